@@ -59,6 +59,8 @@ export type { CoordinationErrorCode } from './client/keys/coordination-error.ts'
 export type { Election } from './client/keys/election.ts'
 export type * from './client/keys/key-types.ts'
 export type { Keys } from './client/keys/keys.ts'
+export type { Table } from './client/table/table.ts'
+export type * from './client/table/table-types.ts'
 export type { Service } from './client/keys/service.ts'
 export type {
   ForwardedRecord,

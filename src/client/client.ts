@@ -31,6 +31,8 @@ import type { HeldLock, KeysOptions, LockOptions } from './keys/key-types.ts'
 import { Keys } from './keys/keys.ts'
 import { runLocked } from './keys/lock.ts'
 import { Service } from './keys/service.ts'
+import { Table } from './table/table.ts'
+import type { TableOptions } from './table/table-types.ts'
 
 /** Connects to a cluster on first use, and creates producers, consumers, queues and an admin interface. */
 export class Client {
@@ -113,6 +115,15 @@ export class Client {
   }
 
   /**
+   * Creates a table: the latest value of each key of a topic, kept current in memory.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  table<K = string, V = ConsumedBytes>(options: TableOptions<K, V>): Table<K, V> {
+    return this.#opened(new Table(this.#cluster, options, (closed) => this.#open.delete(closed)))
+  }
+
+  /**
    * Waits for a lock, runs `work`, and releases the lock. Waiters get it in the order of their arrival.
    *
    * @returns The result of `work`.
@@ -169,11 +180,19 @@ export class Client {
     return this.#cluster.monitor.snapshot()
   }
 
-  /** Drains the client's queues, flushes and closes its producers, closes its consumers, revokes its leases, then closes the connections. */
+  /**
+   * Drains the client's queues, aborts and awaits the work under its locks, flushes and closes its producers, closes its consumers,
+   * revokes its leases, then closes the connections. Do not await it in such work, which it would wait for until its timeout.
+   */
   async close(): Promise<void> {
     // Queues first: their handlers may still use the producers.
     const queues = [...this.#open].filter((one) => one instanceof Queue)
     if (queues.length > 0) await Promise.all(queues.map((queue) => queue.close()))
+    if (this.#keySession?.hasWork === true) {
+      // The work may still send, and may be in a loop that ends only with its consumer.
+      const readers = [...this.#open].filter((one) => !(one instanceof Producer || one instanceof Table))
+      await Promise.all([this.#keySession.stop(), ...readers.map((one) => one.close())])
+    }
     await this.#closeAll()
     // Again for what was made meanwhile: it could do nothing without connections but try again. Only once: an application may make
     // a new consumer whenever one has ended.

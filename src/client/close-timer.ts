@@ -46,6 +46,13 @@ export class CloseTimer {
     return allowedMs > limitMs ? this.#clock.after(limitMs, onExpired) : this.startWith(allowedMs, onExpired)
   }
 
+  /** One step that waits for `work`, which goes on if the time is over. */
+  waitFor(work: Promise<unknown>, limitMs = Infinity): Promise<void> {
+    return new Promise((resolve, reject) => {
+      work.finally(this.start(resolve, limitMs)).then(() => resolve(), reject)
+    })
+  }
+
   /** As `start`, for a step that has a timeout of its own in place of the client's. */
   startWith(timeoutMs: number, onExpired: () => void): Cancel {
     return this.#clock.after(timeoutMs, () => {

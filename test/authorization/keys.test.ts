@@ -55,6 +55,24 @@ it('allows keys by prefix, and hides denied ones from lists and watches', async 
   expect(await run(alice.lock('a/job', () => 'held'))).toBe('held')
 })
 
+it('K4: fails a watch that loses its right, and no other watch of its client', async () => {
+  const { cluster, grant, admin, alice, run } = await start()
+  const denied = alice.keys().watch('a/x', { afterRevision: 0 })
+  const seen = collect(alice.keys().watch('a/y', { afterRevision: 0 }))
+  await cluster.pass(7000)
+  await grant('alice', '!READ TOPIC @keys/a/x*')
+  await cluster.pass(6000)
+  await run(
+    admin.keys().compareAndSet(
+      [],
+      ['a/x', 'a/y'].map((key) => ({ key, value: '' })),
+    ),
+  )
+  await cluster.pass(500)
+  expect(seen).toHaveLength(1)
+  await expect(run(denied.next())).rejects.toMatchObject(DENIED)
+})
+
 it('denies every API to a user without rights on keys', async () => {
   const { admin, eve, connect, run } = await start()
   await run(admin.keys().lease())

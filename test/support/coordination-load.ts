@@ -13,17 +13,33 @@ export const LOAD_TOPICS = [
 
 /** Pairs of keys. Each pair has a history of its own, which keeps the search small. */
 const GROUPS = 4
-const INVARIANTS = { keys: 'K1, G9', append: 'K6', keyed: 'K7', lock: 'K2, K3' }
+const INVARIANTS = { keys: 'K1, G9', append: 'K6', keyed: 'K7', lock: 'K2, K3', guarded: 'K9', ttl: 'K10' }
+/** Drifting clocks see a TTL end a little early. */
+const TTL = { ttlMs: 1500, seenMsMin: 1490 }
 
 export class CoordinationLoad {
   histories = { append: [], lock: [] }
-  counts = { unknown: 0, conflicts: 0, fenced: 0, lostLocks: 0, grants: 0, reads: 0, keyConflicts: 0 }
+  counts = {
+    unknown: 0,
+    conflicts: 0,
+    fenced: 0,
+    lostLocks: 0,
+    grants: 0,
+    reads: 0,
+    keyConflicts: 0,
+    staleWrites: 0,
+    expiries: 0,
+  }
   /** By revision: the acknowledged changes, and those that the watch reported. */
   #written = new Map()
   #watched = []
   #fencedAcks = []
   #keyedWrites = new Map()
   #releases = new Map()
+  /** Completes the end of the last grant. */
+  #endGrant = () => undefined
+  /** Of the last two grants. */
+  #tokens = []
   #tasks = []
   #isRunning = true
   #tick = 0
@@ -44,6 +60,7 @@ export class CoordinationLoad {
     for (const name of ['c1', 'c2'])
       start(name, (actor) => Promise.all([0, 1].map(() => this.#appendToKey(actor))))
     for (const name of ['l1', 'l2', 'l3']) start(name, (actor) => this.#holdLock(actor))
+    start('ttl', (actor) => this.#outliveKey(actor))
     this.watch = this.#watch(options.connect('watcher').client)
     this.watch.catch(() => undefined) // `finish` reports it.
   }
@@ -234,6 +251,63 @@ export class CoordinationLoad {
     }
   }
 
+  /** The history of one key: a put, an expiry at any time from the end of its TTL, and reads until it is gone. */
+  async #outliveKey(actor) {
+    const keys = actor.client.keys({ value: text })
+    const key = `ttl ${++actor.count}`
+    const complete = this.#record(key, { kind: 'write', written: ['put', null] })
+    actor.clock.after(TTL.seenMsMin, () => this.#record(key, { kind: 'write', written: ['', null] }))
+    try {
+      await keys.put(key, 'put', { ttlMs: TTL.ttlMs })
+      complete({ succeeded: true })
+      for (let value = 'put'; value !== ''; await actor.sleep(4 * this.#options.paceMs)) {
+        const call = ++this.#tick
+        value = (await keys.get(key))?.value ?? ''
+        this.#record(key, { kind: 'read', call })({ read: [value, null] })
+      }
+      this.counts.expiries++
+    } catch (error) {
+      if (!['OUTCOME_UNKNOWN', 'CLIENT_TIMED_OUT'].includes(error.code)) throw error
+    }
+  }
+
+  /**
+   * In the history `guarded`, the first key is the holder's token and the second is the key that holders write. A grant ends at
+   * some time before the next.
+   */
+  #granted(call, token) {
+    this.#endGrant({ succeeded: true })
+    const change = (from, to) =>
+      this.#record('guarded', { kind: 'write', call, expected: [from, null], written: [to, null] })
+    change('', String(token))({ succeeded: true })
+    this.#endGrant = change(String(token), '')
+    this.#tokens = [token, this.#tokens[0] ?? token]
+  }
+
+  /** Writes with its own token, or with that of the last holder or the one before, and reads the key. */
+  async #writeGuarded(actor, ownToken) {
+    const keys = actor.client.keys({ value: text })
+    const token = [ownToken, ...this.#tokens][actor.random.below(3)]
+    const value = `${actor.name}-${++actor.count}`
+    const complete = this.#record('guarded', {
+      kind: 'write',
+      expected: [String(token), null],
+      written: [null, value],
+    })
+    try {
+      await keys.put('guarded', value, { token })
+      complete({ succeeded: true })
+      const call = ++this.#tick
+      const read = [null, (await keys.get('guarded')).value]
+      this.#record('guarded', { kind: 'read', call })({ read })
+    } catch (error) {
+      if (error.code === 'LOCK_LOST') {
+        complete({ succeeded: false })
+        this.counts.staleWrites++
+      } else if (!['OUTCOME_UNKNOWN', 'CLIENT_TIMED_OUT'].includes(error.code)) throw error
+    }
+  }
+
   async #holdLock(actor) {
     const { client, name } = actor
     const { ttlMs, holdMsMax, paceMs } = this.#options
@@ -242,6 +316,7 @@ export class CoordinationLoad {
     const work = async ({ signal, token }) => {
       this.#record('lock', { kind: 'acquire', call, token })({})
       this.counts.grants++
+      this.#granted(call, token)
       const release = () =>
         void (this.#releases.delete(name) && this.#record('lock', { kind: 'release', token })({}))
       this.#releases.set(name, release)
@@ -256,6 +331,7 @@ export class CoordinationLoad {
             error instanceof FencedError &&
             (this.counts.fenced++, this.#fencedAcks.push({ offset: null, value })),
         )
+        actor.writing ??= this.#writeGuarded(actor, token).finally(() => (actor.writing = null))
         await actor.sleep(paceMs)
       } while (actor.clock.monotonicMs() < endMs)
       release()
@@ -264,7 +340,7 @@ export class CoordinationLoad {
       if (error.code !== 'LOCK_LOST') throw error
       this.counts.lostLocks++
     })
-    if (!this.#isRunning) await actor.producer.flush()
+    if (!this.#isRunning) await Promise.all([actor.producer.flush(), actor.writing])
   }
 }
 

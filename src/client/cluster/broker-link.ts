@@ -33,6 +33,9 @@ const HANDSHAKE_ATTEMPTS_MAX = 3
 /** One early close can be a restart. This many in a row count as a rejection of the client certificate. */
 const EARLY_CLOSES_MAX = 3
 
+/** APIs from this key on are Millrace's own. */
+const OWN_API_KEY_MIN = 1000
+
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 
 export interface RequestOptions {
@@ -361,6 +364,10 @@ export class ReadyLink {
     const theirs = this.#versions.get(key)
     const version = Math.min(ours.last, theirs?.last ?? -1, versionMax)
     if (version >= ours.first && version >= (theirs?.first ?? 0)) return version
+    if (theirs === undefined && key >= OWN_API_KEY_MIN) {
+      const message = `Cannot send ${api} to ${this.#link.address.label}: this feature needs Millrace, and the broker is Apache Kafka, another product or an older release`
+      throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
+    }
     const found = theirs === undefined ? 'none' : `${theirs.first} to ${theirs.last}`
     const wanted = `${ours.first} to ${Math.min(ours.last, versionMax)}`
     throw new ClientError(

@@ -73,6 +73,8 @@ interface Member {
 
 /** Reads partitions without a group, in one loop at a time. Create one with `client.consumer()`. */
 export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
+  /** @internal The position has passed offsets without a record for the loop, which is waiting for its next one. */
+  onPassed: ((partition: TopicPartition, nextOffset: number) => void) | undefined
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
   readonly #topics: TopicMatcher
@@ -359,6 +361,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         }
         if (records.length === 0) {
           partition.position = chunk.nextOffset
+          this.onPassed?.(partition, chunk.nextOffset)
           continue
         }
         const { topic, highWatermark, nextOffset } = chunk

@@ -14,7 +14,7 @@ export type CoordinationErrorCode =
   | 'REVISION_COMPACTED'
   /** Another holder kept the lock for all of `waitMs`. */
   | 'LOCK_BUSY'
-  /** The lock was lost while the work ran, so another holder may have run at the same time. */
+  /** The lock was lost while the work ran, so another holder may have run at the same time. Or the token of a write holds no lock. */
   | 'LOCK_LOST'
 
 /** A failure of keys, leases or locks. Connection, authorization and argument errors are `ClientError`s. */

@@ -1,7 +1,9 @@
 /**
  * Sends requests to the coordinator of the key store, and retries them as far as that is safe.
  *
- * Invariant: a write that may have been applied is not sent again, and is reported as `OUTCOME_UNKNOWN`.
+ * Invariants:
+ * - A write that may have been applied is not sent again, and is reported as `OUTCOME_UNKNOWN`.
+ * - A write is not sent before the watches that were created before it know their first revision.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
@@ -12,6 +14,7 @@ import { ChannelError } from '../../rpc/client-channel.ts'
 import { abortable, pause } from '../backoff.ts'
 import { brokerError, ClientError, throwIfAborted } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
+import type { ReadyLink } from '../cluster/broker-link.ts'
 import type { Cluster, Purpose } from '../cluster/cluster.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { CoordinationError } from './coordination-error.ts'
@@ -25,6 +28,10 @@ export interface KeyCall extends KeyCallOptions {
   readonly write?: 'once' | 'repeatable'
   /** The signal ends only the retries: a request that is on its way is awaited, so that its result can be undone. */
   readonly finishesAttempt?: boolean
+  /** The request is sent only after this, which never rejects. */
+  readonly after?: Promise<unknown> | undefined
+  /** The version of the API that the request needs. Default 0, which every broker with a key store can forward and serve. */
+  readonly version?: number
   readonly purpose?: Purpose
   /** How long the request itself lets the broker wait. */
   readonly expectedMs?: number
@@ -41,15 +48,26 @@ const CODES: Partial<Record<ErrorName, CoordinationErrorCode>> = {
   MESSAGE_TOO_LARGE: 'TOO_LARGE',
   POLICY_VIOLATION: 'STORE_FULL',
   RESOURCE_NOT_FOUND: 'LEASE_EXPIRED',
+  PRODUCER_FENCED: 'LOCK_LOST',
 }
 
 export class KeyLink {
   readonly cluster: Cluster
   readonly #coordinator: GroupCoordinator
+  /** Settles when all watches have started; undefined if they have. */
+  #starting: Promise<unknown> | undefined
 
   constructor(cluster: Cluster) {
     this.cluster = cluster
     this.#coordinator = new GroupCoordinator(cluster, '', 'key store')
+  }
+
+  /** Holds back later writes until `start` has settled. */
+  precedeWrites(start: Promise<unknown>): void {
+    const starting: Promise<unknown> = Promise.allSettled([this.#starting, start]).then(() => {
+      if (this.#starting === starting) this.#starting = undefined
+    })
+    this.#starting = starting
   }
 
   /** @throws {CoordinationError} @throws {ClientError} */
@@ -58,12 +76,14 @@ export class KeyLink {
     const { attempted, write, signal, expectedMs = 0 } = call
     const timeoutMs = wholeNumber('timeoutMs', call.timeoutMs ?? config.requestTimeoutMs, 1)
     const deadlineMs = ports.clock.monotonicMs() + timeoutMs
+    const earlier = [write && this.#starting, call.after].filter((one) => one !== undefined)
+    const sent = earlier.length === 0 ? call : { ...call, after: Promise.all(earlier) }
     let isInDoubt = false
     for (let count = 1; ; count++) {
       const attempt = { wasSent: false }
       try {
         throwIfAborted(signal, attempted)
-        const response = await this.#send(api, body, call, deadlineMs, expectedMs, attempt)
+        const response = await this.#send(api, body, sent, deadlineMs, expectedMs, attempt)
         const { errorCode, errorMessage } = response as ResponseOf<KeyApi>
         if (errorCode === 0) return response
         const { name } = errorByCode(errorCode)
@@ -98,14 +118,26 @@ export class KeyLink {
   #send<A extends KeyApi>(
     api: A,
     body: RequestInputOf<A>,
-    { attempted, signal, purpose = REQUESTS, silenceMsMax, finishesAttempt = false }: KeyCall,
+    {
+      attempted,
+      signal,
+      purpose = REQUESTS,
+      silenceMsMax,
+      finishesAttempt = false,
+      after,
+      version = 0,
+    }: KeyCall,
     deadlineMs: number,
     expectedMs: number,
     attempt: { wasSent: boolean },
   ): Promise<ResponseOf<A>> {
     const { config, ports } = this.cluster
     let isOver = false
-    const bodyFor = (): RequestInputOf<A> => {
+    const bodyFor = (ready: ReadyLink): RequestInputOf<A> => {
+      if (ready.version(api) < version) {
+        const message = `${attempted}: the broker is too old for a token or a TTL. Upgrade the cluster`
+        throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
+      }
       if (isOver || signal?.aborted === true) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
       attempt.wasSent = true
       return body
@@ -116,8 +148,14 @@ export class KeyLink {
           new ClientError('CLIENT_TIMED_OUT', 'the key store did not respond in time', { retriable: true }),
         ),
       )
-      const options = { timeoutMs: expectedMs + (silenceMsMax ?? config.requestTimeoutMs), expectedMs }
-      this.#coordinator.request(api, bodyFor, options, purpose).then(resolve, reject).finally(cancel)
+      const options = {
+        timeoutMs: expectedMs + (silenceMsMax ?? config.requestTimeoutMs),
+        expectedMs,
+        versionMax: version,
+      }
+      const request = (): Promise<ResponseOf<A>> => this.#coordinator.request(api, bodyFor, options, purpose)
+      const requesting = after === undefined ? request() : after.then(request)
+      requesting.then(resolve, reject).finally(cancel)
     })
     return abortable(sending, attempted, finishesAttempt ? undefined : signal).finally(() => (isOver = true))
   }
@@ -134,6 +172,11 @@ function unknown(attempted: string, cause: ClientError): CoordinationError {
   const what = attempted.replace(/^Cannot /, '')
   const message = `Cannot confirm the request to ${what}: outcome unknown; read before writing again. ${cause.message}`
   return new CoordinationError('OUTCOME_UNKNOWN', message, { cause })
+}
+
+/** Whether a watch or observer should try again. It outlasts outages, but reports a cluster that was never reached. */
+export function isOutage(error: unknown): boolean {
+  return isTransient(error) && !(error instanceof ClientError && error.code === 'CLIENT_CANNOT_CONNECT')
 }
 
 /** Whether a call failed for a reason that may pass, so that a background task should try again. */

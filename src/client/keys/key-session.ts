@@ -1,12 +1,15 @@
 /** What the keys, locks, elections and services of one client share: its way to the store, its leases and its poll. */
+import { onAbort } from '../../base/on-abort.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { GRANTED_LEASE, NO_LEASE } from '../../protocol/key-limits.ts'
 import { abortable, pause } from '../backoff.ts'
 import { show } from '../check-options.ts'
-import { ClientError } from '../client-error.ts'
+import { throwIfAborted, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { hasCode } from './coordination-error.ts'
-import { isTransient, KeyLink } from './key-link.ts'
+import { TimeSlice } from '../time-slice.ts'
+import { CoordinationError, hasCode } from './coordination-error.ts'
+import { isOutage, isTransient, KeyLink } from './key-link.ts'
+import type { KeyCall } from './key-link.ts'
 import type { KeyCallOptions } from './key-types.ts'
 import { closedError, LeaseKeeper } from './lease-keeper.ts'
 import type { KeptLease } from './lease-keeper.ts'
@@ -34,6 +37,8 @@ export interface LeasedKeyRequest extends KeyCallOptions {
   readonly value: Uint8Array
   readonly ttlMs: number
   readonly isClaim: boolean
+  /** It waits until this client's former keys of the same name are gone. */
+  readonly followsReleases: boolean
 }
 
 /** Starts the ID of a claim, so that its deletion can be recognized, too. */
@@ -49,18 +54,33 @@ export class KeySession {
   readonly link: KeyLink
   readonly leases: LeaseKeeper
   readonly poller: WatchPoller
-  /** Leased keys on their way, until they are kept or revoked. */
+  /** Shared by all watches and observers. */
+  readonly slice: TimeSlice
+  /** Leased keys on their way, until they are kept or given up. */
   readonly #creations = new Set<Promise<unknown>>()
-  #isClosed = false
+  /** The work under each lock, until it settles. */
+  readonly #works = new Map<KeptLease, Promise<unknown>>()
+  readonly #stopping = new AbortController()
+  #stopped: Promise<void> | null = null
 
   constructor(cluster: Cluster) {
     this.link = new KeyLink(cluster)
     this.leases = new LeaseKeeper(this.link)
     this.poller = new WatchPoller(this.link)
+    this.slice = new TimeSlice(cluster.ports.clock)
+  }
+
+  /** Aborts when the client starts to close. Keys can still be read and written, but nothing new can wait or hold a lock. */
+  get stopSignal(): AbortSignal {
+    return this.#stopping.signal
   }
 
   get isClosed(): boolean {
-    return this.#isClosed || this.link.cluster.isClosed
+    return this.stopSignal.aborted || this.link.cluster.isClosed
+  }
+
+  get hasWork(): boolean {
+    return this.#works.size > 0
   }
 
   /**
@@ -70,37 +90,93 @@ export class KeySession {
   async createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
     const { attempted, signal } = request
     if (this.isClosed) throw closedError()
-    const creating = this.#createLeased(request)
-    const result = abortable(creating, attempted, signal)
+    throwIfAborted(signal, attempted)
+    const ending = new AbortController()
+    const listeners = [signal, this.stopSignal].map((one) => onAbort(one, () => ending.abort(one!.reason)))
+    const creating = this.#createLeased({ ...request, signal: ending.signal })
+    const result = abortable(creating, attempted, ending.signal)
     const settled: Promise<unknown> = result
-      .catch(async () => (await creating).lease.revoke())
-      .catch(() => undefined)
+      .catch(async () => (await creating).lease.release())
+      .catch(() => undefined) // The caller has the error.
       .finally(() => this.#creations.delete(settled))
     this.#creations.add(settled)
-    return result
+    try {
+      return await result
+    } catch (error) {
+      throw this.stopSignal.aborted ? closedError() : error
+    } finally {
+      for (const forget of listeners) forget()
+    }
   }
 
   /** A retry recognizes the key by its random ID. */
   async #createLeased(request: LeasedKeyRequest): Promise<LeasedKey> {
     const { attempted, name, value, ttlMs, isClaim, signal, timeoutMs } = request
     const { clock, random } = this.link.cluster.ports
+    const { revocations } = this.leases
     const key = `${name}/${isClaim ? CLAIM_MARK : ''}${random.uuid()}`
     const sentAtMs = clock.monotonicMs()
-    const { revision, isHolder, conflict } = await this.link.call(
-      'ChangeKeys',
-      {
-        conditions: [{ key, revision: 0 }],
-        changes: [{ key, value, leaseId: GRANTED_LEASE, isClaim }],
-        grantedTtlMs: ttlMs,
-      },
-      { attempted, write: 'repeatable', signal, timeoutMs, finishesAttempt: true },
-    )
-    const lease = await this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs)
-    if (this.#isClosed) {
-      await lease.revoke()
-      throw closedError()
+    const after = request.followsReleases ? revocations.findPending(name) : undefined
+    try {
+      const { revision, isHolder, conflict } = await this.link.call(
+        'ChangeKeys',
+        {
+          conditions: [{ key, revision: 0 }],
+          changes: [{ key, value, leaseId: GRANTED_LEASE, isClaim }],
+          grantedTtlMs: ttlMs,
+        },
+        { attempted, write: 'repeatable', signal, timeoutMs, finishesAttempt: true, after },
+      )
+      const isHeld = isClaim && conflict !== null ? await this.#isHeld(key, { attempted, signal }) : isHolder
+      const lease = await this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs, name)
+      return { key, createRevision: conflict?.createRevision ?? revision, lease, isHolder: isHeld }
+    } catch (error) {
+      if (hasCode(error, 'OUTCOME_UNKNOWN')) revocations.revokeKey(key, ttlMs, name)
+      throw error
     }
-    return { key, createRevision: conflict?.createRevision ?? revision, lease, isHolder }
+  }
+
+  /** The response to a retry tells only that the claim exists. */
+  async #isHeld(key: string, call: KeyCall): Promise<boolean> {
+    const pollId = this.link.cluster.ports.random.uuid()
+    const request = { pollId, sequence: 0, maxWaitMs: 0, watches: [], claims: [key] }
+    try {
+      return (await this.link.call('WatchKeys', request, call)).heldClaims.length > 0
+    } catch (cause) {
+      if (!isTransient(cause)) return false // The wait for the lock reports it.
+      throw new CoordinationError('OUTCOME_UNKNOWN', toError(cause).message, { cause })
+    }
+  }
+
+  /** Runs the work under a lock. A closing client keeps the lock until it has settled. */
+  async hold<T>(lease: KeptLease, work: () => T | Promise<T>): Promise<T> {
+    let settle = (): void => undefined
+    this.#works.set(lease, new Promise<void>((resolve) => (settle = resolve)))
+    try {
+      return await work()
+    } finally {
+      this.#works.delete(lease)
+      settle()
+    }
+  }
+
+  /** The current revision, for a watch that starts now. It outlasts outages, and this client's later writes wait for it. */
+  findStart(prefix: string, signal: AbortSignal): Promise<number> {
+    const call = { attempted: `Cannot watch ${show(prefix)}`, signal }
+    const find = async (): Promise<number> => {
+      for (;;) {
+        if (this.isClosed) throw closedError()
+        try {
+          return (await this.link.call('ListKeys', { prefix, limit: 0 }, call)).revision
+        } catch (error) {
+          if (!isOutage(error)) throw error
+          await this.pause()
+        }
+      }
+    }
+    const start = this.#untilStopped(find())
+    this.link.precedeWrites(start)
+    return start
   }
 
   /** The entries with a prefix as of one revision, however many pages they take. */
@@ -127,13 +203,13 @@ export class KeySession {
     const isOver = (): boolean => this.isClosed || signal?.aborted === true
     while (!isOver()) {
       try {
-        const { revision, entries } = await this.list(`${name}/`, true, { signal })
+        const { revision, entries } = await this.#untilStopped(this.list(`${name}/`, true, { signal }))
         const state = new Map(entries.map((entry) => [entry.key, entry]))
         yield childrenOf(name, state.values())
         const stream = new RevisionStream(
-          this.poller,
+          this,
           `${name}/`,
-          Promise.resolve(revision),
+          () => Promise.resolve(revision),
           signal,
           (all) => all,
         )
@@ -144,8 +220,7 @@ export class KeySession {
         return
       } catch (error) {
         if (isOver()) return
-        const isUnreached = error instanceof ClientError && error.code === 'CLIENT_CANNOT_CONNECT'
-        if (isUnreached || (!isTransient(error) && !hasCode(error, 'REVISION_COMPACTED'))) throw error
+        if (!isOutage(error) && !hasCode(error, 'REVISION_COMPACTED')) throw error
         await this.pause()
       }
     }
@@ -157,14 +232,32 @@ export class KeySession {
     await pause(ports.clock, RETRY_MS, 'Cannot retry', closeSignal).catch(() => undefined)
   }
 
-  /** Ends watches and waits, and revokes the leases within the client's close timeout. */
-  async close(): Promise<void> {
-    this.#isClosed = true
+  /** Ends watches and waits, aborts the work under locks, and waits for that within the client's close timeout. */
+  stop(): Promise<void> {
+    this.#stopping.abort(closedError())
     this.poller.close(closedError())
-    let cancel = (): void => undefined
-    const late = new Promise<void>((resolve) => (cancel = this.link.cluster.closeTimer.start(resolve)))
-    await Promise.race([Promise.all([this.leases.close(), ...this.#creations]), late])
-    cancel()
+    this.#stopped ??= this.link.cluster.closeTimer.waitFor(Promise.all(this.#works.values()))
+    return this.#stopped
+  }
+
+  /** Stops, and revokes the leases within the close timeout. A lock whose work still runs is left to expire. */
+  async close(): Promise<void> {
+    const { closeTimer, ports } = this.link.cluster
+    await this.stop()
+    if (this.hasWork)
+      ports.logger.warn('Cannot release a lock: its work outlasts closeTimeoutMs; the lock will expire', {
+        event: 'client.lock_not_released',
+        lockCount: this.#works.size,
+      })
+    this.leases.close(new Set(this.#works.keys()))
+    const { revocations } = this.leases
+    await closeTimer.waitFor(Promise.all(this.#creations).then(() => revocations.close()))
+  }
+
+  #untilStopped<T>(promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      promise.then(resolve, reject).finally(onAbort(this.stopSignal, () => reject(closedError())))
+    })
   }
 
   async #list(prefix: string, isLeasedOnly: boolean, options: KeyCallOptions): Promise<WireList> {

@@ -1,11 +1,23 @@
 /** The options and results of keys, leases, locks, elections and services. */
+import type { RecordBytes } from '../consumed-bytes.ts'
 import type { Serde } from '../serde.ts'
 
 /** Options of `client.keys()`. */
 export interface KeysOptions<V> {
   /** Converts values, such as `json()` or `text`. Without it, values are written as text or bytes and read as bytes. */
   readonly value: Serde<V>
+  /** What to do when the deserializer throws. Default 'throw'. */
+  readonly onDeserializeError?: KeyDeserializePolicy<V> | undefined
 }
+
+/**
+ * What happens to a value that cannot be deserialized.
+ *
+ * - `'throw'`: the call or the watch fails with `CLIENT_BAD_FORMAT`.
+ * - `'skip'`: lists and watches leave the key out. `get` and `compareAndSet` throw, because they must not report it as missing.
+ * - A function: its result is used as the value.
+ */
+export type KeyDeserializePolicy<V> = 'throw' | 'skip' | ((entry: KeyEntry<RecordBytes>, error: Error) => V)
 
 /** Options of a single call. */
 export interface KeyCallOptions {
@@ -25,6 +37,8 @@ export interface KeyEntry<V> {
   readonly createRevision: number
   /** The lease with which it ends, or null. */
   readonly leaseId: number | null
+  /** The TTL of its last put, in ms. Absent without one. */
+  readonly ttlMs?: number
 }
 
 /** The keys with a prefix, as of one revision. */
@@ -35,10 +49,18 @@ export interface KeyList<V> {
   readonly entries: readonly KeyEntry<V>[]
 }
 
-/** Options of `put`. */
-export interface PutOptions extends KeyCallOptions {
-  /** The key is deleted when this lease ends. A put without a lease makes the key permanent. */
+/** Options of a write. */
+export interface KeyWriteOptions extends KeyCallOptions {
+  /** A lock's token. Unless it still holds its lock, the write fails with `LOCK_LOST` and changes nothing. */
+  readonly token?: number | undefined
+}
+
+/** Options of `put`. A put without a lease or a TTL makes the key permanent. */
+export interface PutOptions extends KeyWriteOptions {
+  /** The key is deleted when this lease ends. */
   readonly lease?: Lease | undefined
+  /** The key is deleted this many ms after the put, whether or not the client lives; from 1,000. */
+  readonly ttlMs?: number | undefined
 }
 
 /** What must be true of a key. */
@@ -50,7 +72,12 @@ export type KeyCondition<V> =
 
 /** A put or a deletion. */
 export type KeyChange<V> =
-  | { readonly key: string; readonly value: V; readonly lease?: Lease | undefined }
+  | {
+      readonly key: string
+      readonly value: V
+      readonly lease?: Lease | undefined
+      readonly ttlMs?: number | undefined
+    }
   | { readonly key: string; readonly delete: true }
 
 /** The result of `compareAndSet`. */
@@ -76,6 +103,15 @@ export interface KeyUpdate<V> {
   readonly revision: number
   /** `entry` is null for a deletion. */
   readonly changes: readonly { readonly key: string; readonly entry: KeyEntry<V> | null }[]
+}
+
+/** A watch, from `keys.watch()`. */
+export interface KeyWatch<V> extends AsyncIterableIterator<KeyUpdate<V>> {
+  /**
+   * Resolves when the watch has its first revision, so that it sees whatever others write from then on. This client's own
+   * writes wait for that by themselves.
+   */
+  ready(options?: { readonly signal?: AbortSignal | undefined }): Promise<void>
 }
 
 /** Options of a watch or an observer. */
@@ -107,7 +143,7 @@ export interface Lease extends AsyncDisposable {
   readonly ttlMs: number
   /** Aborts when the lease has ended, or before the broker could let it expire. */
   readonly signal: AbortSignal
-  /** Deletes the lease and its keys. If the broker cannot be reached, the lease expires instead. Never rejects. */
+  /** Deletes the lease and its keys. During an outage it stops waiting, and the client goes on trying. Never rejects. */
   revoke(): Promise<void>
 }
 

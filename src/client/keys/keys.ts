@@ -1,17 +1,21 @@
 /** The public interface to keys, leases and watches. It checks arguments and converts values; `KeySession` does the rest. */
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
-import { lockNameOf, NO_LEASE, RAISED_REVISION_MAX } from '../../protocol/key-limits.ts'
-import { checkOptions, functionOf, show } from '../check-options.ts'
-import { ClientError, toError } from '../client-error.ts'
+import {
+  KEY_TTL_MS_MAX,
+  KEY_TTL_MS_MIN,
+  lockNameOf,
+  NO_LEASE,
+  NO_TOKEN,
+  RAISED_REVISION_MAX,
+} from '../../protocol/key-limits.ts'
+import { checkOptions, show } from '../check-options.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ConsumedBytes } from '../consumed-bytes.ts'
-import { runtime } from '../runtime.ts'
-import type { Deserializer, Serializer } from '../serde.ts'
 import { CoordinationError } from './coordination-error.ts'
-import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl, valueBytes } from './key-checks.ts'
+import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl } from './key-checks.ts'
 import type { KeyCall } from './key-link.ts'
 import { isApplicationKey } from './key-session.ts'
-import type { KeySession, WireEntry } from './key-session.ts'
+import type { KeySession } from './key-session.ts'
 import type {
   CompareAndSetResult,
   KeyCallOptions,
@@ -20,7 +24,8 @@ import type {
   KeyEntry,
   KeyList,
   KeysOptions,
-  KeyUpdate,
+  KeyWatch,
+  KeyWriteOptions,
   Lease,
   LeaseDescription,
   LeaseOptions,
@@ -29,13 +34,17 @@ import type {
   PutOptions,
   WatchOptions,
 } from './key-types.ts'
+import { KeyValues } from './key-values.ts'
 import { claimOf } from './lock.ts'
 import { RevisionStream } from './revision-stream.ts'
 
 type ChangeRequest = RequestInputOf<'ChangeKeys'>
 
 const CALL_OPTIONS = { signal: true, timeoutMs: true } as const
-const PUT_OPTIONS = { ...CALL_OPTIONS, lease: true } as const
+const WRITE_OPTIONS = { ...CALL_OPTIONS, token: true } as const
+const PUT_OPTIONS = { ...WRITE_OPTIONS, lease: true, ttlMs: true } as const
+/** The version of ChangeKeys with tokens and TTLs. */
+const TOKEN_VERSION = 1
 
 /**
  * The cluster's key store, from `client.keys()`. Every operation is linearizable. `V` is the type of values that are read, and
@@ -45,49 +54,49 @@ const PUT_OPTIONS = { ...CALL_OPTIONS, lease: true } as const
  */
 export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   readonly #session: KeySession
-  readonly #serialize: Serializer<In> | undefined
-  readonly #deserialize: Deserializer<V> | undefined
+  readonly #values: KeyValues<V, In>
 
   /** @hidden */
   constructor(session: KeySession, options?: KeysOptions<V & In>) {
-    if (options !== undefined) checkOptions('the options of keys', options, { value: true })
     this.#session = session
-    this.#serialize = functionOf('value', options?.value, 'serialize') as Serializer<In> | undefined
-    this.#deserialize = functionOf<'deserialize', Deserializer<V>>('value', options?.value, 'deserialize')
+    this.#values = new KeyValues(session.link.cluster.ports.logger, options)
   }
 
   /** The key's entry, or null if it does not exist. */
   async get(key: string, options: KeyCallOptions = {}): Promise<KeyEntry<V> | null> {
     const call = callOf(`Cannot get ${show(checkKey(key))}`, options)
     const { entry } = await this.#session.link.call('GetKey', { key }, call)
-    return entry && this.#entryOf(entry)
+    return entry && this.#values.getEntry(entry)
   }
 
   /** All keys that start with `prefix`, as of one revision. */
   async list(prefix = '', options: KeyCallOptions = {}): Promise<KeyList<V>> {
     checkOptions('the options of a list', options, CALL_OPTIONS)
     const { revision, entries } = await this.#session.list(checkPrefix(prefix), false, options)
-    return { revision, entries: entries.filter(isApplicationKey).map((entry) => this.#entryOf(entry)) }
+    return {
+      revision,
+      entries: entries.filter(isApplicationKey).flatMap((entry) => this.#values.findEntry(entry) ?? []),
+    }
   }
 
   /** Creates or replaces a key. @returns The revision of the change. */
   async put(key: string, value: In, options: PutOptions = {}): Promise<number> {
     const call = callOf(`Cannot put ${show(key)}`, options, PUT_OPTIONS)
-    const changes = [this.#changeOf({ key, value, lease: options.lease })]
-    return (await this.#change({ changes }, call)).revision
+    const changes = [this.#changeOf({ key, value, lease: options.lease, ttlMs: options.ttlMs })]
+    return (await this.#change({ changes }, call, options)).revision
   }
 
   /** Deletes a key. @returns Whether it existed. */
-  async delete(key: string, options: KeyCallOptions = {}): Promise<boolean> {
-    const call = callOf(`Cannot delete ${show(checkKey(key))}`, options)
-    return (await this.#change({ changes: [{ key, value: null }] }, call)).deletedCount > 0
+  async delete(key: string, options: KeyWriteOptions = {}): Promise<boolean> {
+    const call = callOf(`Cannot delete ${show(checkKey(key))}`, options, WRITE_OPTIONS)
+    return (await this.#change({ changes: [{ key, value: null }] }, call, options)).deletedCount > 0
   }
 
   /** Applies all changes in one revision if all conditions hold, and otherwise none. A false condition is not an error. */
   async compareAndSet(
     conditions: readonly KeyCondition<In>[],
     changes: readonly KeyChange<In>[],
-    options: KeyCallOptions = {},
+    options: KeyWriteOptions = {},
   ): Promise<CompareAndSetResult<V>> {
     if (!isListOfObjects(conditions) || !isListOfObjects(changes))
       throw badArgument('Cannot compare and set: expected an array of conditions and an array of changes')
@@ -97,11 +106,12 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     }
     const { revision, conflictIndex, conflict } = await this.#change(
       request,
-      callOf('Cannot compare and set', options),
+      callOf('Cannot compare and set', options, WRITE_OPTIONS),
+      options,
     )
     if (conflictIndex < 0) return { succeeded: true, revision }
     const { key } = request.conditions[conflictIndex]!
-    return { succeeded: false, revision, key, current: conflict && this.#entryOf(conflict) }
+    return { succeeded: false, revision, key, current: conflict && this.#values.getEntry(conflict) }
   }
 
   /**
@@ -110,24 +120,25 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
    *
    * @throws {CoordinationError} `REVISION_COMPACTED`, from the iterator, if it would miss a change.
    */
-  watch(prefix: string, options: WatchOptions = {}): AsyncIterableIterator<KeyUpdate<V>> {
+  watch(prefix: string, options: WatchOptions = {}): KeyWatch<V> {
     checkOptions('the options of a watch', options, { afterRevision: true, signal: true })
     const { afterRevision, signal } = options
-    const { link, poller } = this.#session
-    const attempted = `Cannot watch ${show(checkPrefix(prefix))}`
-    const start =
-      afterRevision === undefined
-        ? link.call('ListKeys', { prefix, limit: 0 }, { attempted, signal }).then(({ revision }) => revision)
-        : Promise.resolve(checkRevision('afterRevision', afterRevision))
+    const session = this.#session
+    checkPrefix(prefix)
+    if (afterRevision !== undefined) checkRevision('afterRevision', afterRevision)
     return new RevisionStream(
-      poller,
+      session,
       prefix,
-      start,
+      (ending) =>
+        afterRevision === undefined ? session.findStart(prefix, ending) : Promise.resolve(afterRevision),
       signal,
-      (events) => ({
-        revision: events[0]!.revision,
-        changes: events.map(({ key, entry }) => ({ key, entry: entry && this.#entryOf(entry) })),
-      }),
+      (events) => {
+        const changes = events.flatMap(({ key, entry: stored }) => {
+          const entry = stored && this.#values.findEntry(stored)
+          return stored !== null && entry === null ? [] : { key, entry }
+        })
+        return changes.length === 0 ? null : { revision: events[0]!.revision, changes }
+      },
       isApplicationKey,
     )
   }
@@ -197,8 +208,15 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
       .revision
   }
 
-  #change(request: ChangeRequest, call: KeyCall): Promise<ResponseOf<'ChangeKeys'>> {
-    return this.#session.link.call('ChangeKeys', request, { ...call, write: 'once' })
+  #change(
+    request: ChangeRequest,
+    call: KeyCall,
+    options: KeyWriteOptions,
+  ): Promise<ResponseOf<'ChangeKeys'>> {
+    const token = options.token === undefined ? NO_TOKEN : checkRevision('token', options.token)
+    const isNew = token !== NO_TOKEN || request.changes?.some(({ ttlMs = 0 }) => ttlMs > 0) === true
+    const version = isNew ? TOKEN_VERSION : 0
+    return this.#session.link.call('ChangeKeys', { ...request, token }, { ...call, write: 'once', version })
   }
 
   #conditionOf(condition: KeyCondition<In>): { key: string; revision?: number; value?: Uint8Array } {
@@ -208,47 +226,32 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
         `Cannot use the condition on ${show(key)}: expected { key, revision } or { key, value }`,
       )
     if ('revision' in condition) return { key, revision: checkRevision('revision', condition.revision) }
-    return { key, value: this.#bytesOf(key, condition.value) }
+    return { key, value: this.#values.bytesOf(key, condition.value) }
   }
 
-  #changeOf(change: KeyChange<In>): { key: string; value: Uint8Array | null; leaseId: number } {
+  #changeOf(change: KeyChange<In>): {
+    key: string
+    value: Uint8Array | null
+    leaseId: number
+    ttlMs?: number
+  } {
     const key = checkKey(change.key)
     checkOptions(
       'a change',
       change,
-      'delete' in change ? { key: true, delete: true } : { key: true, value: true, lease: true },
+      'delete' in change ? { key: true, delete: true } : { key: true, value: true, lease: true, ttlMs: true },
     )
     if (!('delete' in change))
-      return { key, value: this.#bytesOf(key, change.value), leaseId: leaseIdOf(key, change.lease) }
+      return {
+        key,
+        value: this.#values.bytesOf(key, change.value),
+        leaseId: leaseIdOf(key, change.lease),
+        ttlMs: ttlOf(change),
+      }
     if ((change.delete as unknown) === true) return { key, value: null, leaseId: NO_LEASE }
     throw badArgument(
       `Cannot use the change of ${show(key)}: expected { key, value } or { key, delete: true }`,
     )
-  }
-
-  #bytesOf(key: string, value: In): Uint8Array {
-    if (this.#serialize === undefined || value === undefined) return valueBytes(key, value)
-    const serialize = this.#serialize
-    return valueBytes(
-      key,
-      converted(`serialize the value of ${show(key)}`, () => serialize(value)),
-    )
-  }
-
-  #entryOf({ key, value, revision, createRevision, leaseId }: WireEntry): KeyEntry<V> {
-    // A copy, so that a kept value does not keep the whole response.
-    const bytes = new runtime.Bytes(new Uint8Array(value).buffer, 0, value.length)
-    const deserialize = this.#deserialize
-    return {
-      key,
-      value:
-        deserialize === undefined
-          ? (bytes as V)
-          : converted(`deserialize the value of ${show(key)}`, () => deserialize(bytes)),
-      revision,
-      createRevision,
-      leaseId: leaseId === NO_LEASE ? null : leaseId,
-    }
   }
 }
 
@@ -274,14 +277,16 @@ function leaseIdOf(key: string, lease: Lease | undefined): number {
   })
 }
 
-function isListOfObjects(list: unknown): boolean {
-  return Array.isArray(list) && list.every((item) => typeof item === 'object' && item !== null)
+function ttlOf({
+  key,
+  lease,
+  ttlMs,
+}: { readonly key: string } & Pick<PutOptions, 'lease' | 'ttlMs'>): number {
+  if (ttlMs === undefined) return 0
+  if (lease !== undefined) throw badArgument(`Cannot put ${show(key)}: it has both a lease and ttlMs`)
+  return wholeNumber('ttlMs', ttlMs, KEY_TTL_MS_MIN, KEY_TTL_MS_MAX)
 }
 
-function converted<T>(what: string, convert: () => T): T {
-  try {
-    return convert()
-  } catch (cause) {
-    throw new ClientError('CLIENT_BAD_FORMAT', `Cannot ${what}: ${toError(cause).message}`, { cause })
-  }
+function isListOfObjects(list: unknown): boolean {
+  return Array.isArray(list) && list.every((item) => typeof item === 'object' && item !== null)
 }

@@ -13,6 +13,7 @@ import { CoordinationError } from './coordination-error.ts'
 import { isTransient } from './key-link.ts'
 import type { KeyLink } from './key-link.ts'
 import type { Lease } from './key-types.ts'
+import { Revocations } from './revocations.ts'
 
 const TRUSTED_SHARE = 0.9
 /** With the default TTL this leaves 10.5 s for a renewal, and a broker that hangs is replaced in 9 s. */
@@ -29,10 +30,12 @@ export class KeptLease implements Lease {
   readonly #keeper: LeaseKeeper
   readonly #ending = new AbortController()
   #cancelExpiry: Cancel = () => undefined
-  #revoking: Promise<void> | null = null
+  readonly #name: string | null
+  #waitForRelease: (() => Promise<void>) | null = null
 
-  constructor(keeper: LeaseKeeper, id: number, ttlMs: number) {
+  constructor(keeper: LeaseKeeper, id: number, ttlMs: number, name: string | null) {
     this.#keeper = keeper
+    this.#name = name
     this.id = id
     this.ttlMs = ttlMs
   }
@@ -62,10 +65,15 @@ export class KeptLease implements Lease {
     this.#ending.abort(reason)
   }
 
+  /** Revokes it in the background. */
+  release(): void {
+    this.end(REVOKED)
+    this.#waitForRelease ??= this.#keeper.revocations.revoke(this.id, this.ttlMs, this.#name)
+  }
+
   revoke(): Promise<void> {
-    if (!this.signal.aborted) this.end(REVOKED)
-    this.#revoking ??= this.#keeper.revoke(this)
-    return this.#revoking
+    this.release()
+    return this.#waitForRelease!()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -86,15 +94,16 @@ export class KeptLease implements Lease {
 const REVOKED = new CoordinationError('LEASE_EXPIRED', 'Cannot keep the lease: its holder has revoked it')
 
 export class LeaseKeeper {
+  readonly revocations: Revocations
   readonly #link: KeyLink
   readonly #leases = new Set<KeptLease>()
-  readonly #revocations = new Set<Promise<void>>()
   readonly #alarm: Alarm
   #isRenewing = false
   #isClosed = false
 
   constructor(link: KeyLink) {
     this.#link = link
+    this.revocations = new Revocations(link)
     this.#alarm = new Alarm(this.clock, () => void this.#renew())
   }
 
@@ -102,12 +111,15 @@ export class LeaseKeeper {
     return this.#link.cluster.ports.clock
   }
 
-  /** @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease. */
-  async keep(id: number, ttlMs: number, sentAtMs: number): Promise<KeptLease> {
+  /**
+   * @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease.
+   * @param name - Of its lock or service.
+   */
+  async keep(id: number, ttlMs: number, sentAtMs: number, name: string | null = null): Promise<KeptLease> {
     // A grant that was delayed, as by a failover, would be over before its first renewal.
     const isLate = this.clock.monotonicMs() - sentAtMs > ttlMs * RENEWAL_SHARE && !this.#isClosed
     const renewedAtMs = isLate ? ((await this.#renewNew(id, ttlMs)) ?? sentAtMs) : sentAtMs
-    const lease = new KeptLease(this, id, ttlMs)
+    const lease = new KeptLease(this, id, ttlMs, name)
     this.#leases.add(lease)
     lease.renewed(renewedAtMs)
     if (this.#isClosed) lease.end(closedError())
@@ -120,33 +132,16 @@ export class LeaseKeeper {
     if (this.#leases.size === 0) this.#alarm.clear()
   }
 
-  /** Never rejects. After its TTL the lease has expired anyway. */
-  revoke({ id: leaseId, ttlMs }: KeptLease): Promise<void> {
-    const { cluster } = this.#link
-    const timeoutMs = Math.min(ttlMs, cluster.config.requestTimeoutMs)
-    const call = { attempted: `Cannot revoke lease ${leaseId}`, write: 'repeatable', timeoutMs } as const
-    const revoking = this.#link.call('RevokeLease', { leaseId }, call).then(
-      () => void this.#revocations.delete(revoking),
-      (error: unknown) => {
-        this.#revocations.delete(revoking)
-        if (cluster.isClosed) return
-        cluster.ports.logger.warn('Cannot revoke a lease; it will expire', {
-          event: 'client.lease_not_revoked',
-          leaseId,
-          error: toError(error),
-        })
-      },
-    )
-    this.#revocations.add(revoking)
-    return revoking
-  }
-
-  /** Aborts every signal, and then revokes the leases. */
-  async close(): Promise<void> {
+  /**
+   * Aborts every signal, and then revokes the leases.
+   *
+   * @param inUse - Leases of locks whose work still runs. They expire instead.
+   */
+  close(inUse: ReadonlySet<KeptLease>): void {
     this.#isClosed = true
     const leases = [...this.#leases]
     for (const lease of leases) lease.end(closedError())
-    await Promise.all([...leases.map((lease) => lease.revoke()), ...this.#revocations])
+    for (const lease of leases) if (!inUse.has(lease)) lease.release()
   }
 
   /** @returns When the renewal was sent; null if it failed, which the next one will report. */

@@ -4,8 +4,9 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
+import { abortable } from '../backoff.ts'
 import { checkOptions, show } from '../check-options.ts'
-import { abortedError, throwIfAborted, toError } from '../client-error.ts'
+import { abortedError, ClientError, throwIfAborted, toError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { CoordinationError, hasCode } from './coordination-error.ts'
 import { badArgument, checkName, checkTtl, valueBytes } from './key-checks.ts'
@@ -28,31 +29,36 @@ export async function runLocked<T>(
   if (typeof work !== 'function')
     throw badArgument(`Cannot lock ${show(name)}: ${show(work)}, expected a function`)
   const { lease, createRevision: token } = await acquire(session, name, options)
-  const lost = (): CoordinationError =>
-    new CoordinationError(
-      'LOCK_LOST',
-      `Cannot keep lock ${show(name)}: ${toError(lease.signal.reason).message}`,
-      {
-        cause: lease.signal.reason,
-      },
-    )
+  const { stopSignal } = session
+  const isLost = (): boolean => lease.hasEnded() || stopSignal.aborted
+  const lost = (): CoordinationError => {
+    const cause = toError((lease.signal.aborted ? lease.signal : stopSignal).reason)
+    return new CoordinationError('LOCK_LOST', `Cannot keep lock ${show(name)}: ${cause.message}`, { cause })
+  }
   const ending = new AbortController()
-  const forgetLease = onAbort(lease.signal, () => ending.abort(lost()))
-  const forgetSignal = onAbort(options.signal, () => ending.abort(options.signal!.reason))
+  const listeners = [
+    onAbort(lease.signal, () => ending.abort(lost())),
+    onAbort(stopSignal, () => ending.abort(lost())),
+    onAbort(options.signal, () => ending.abort(options.signal!.reason)),
+  ]
   try {
     throwIfAborted(options.signal, `Cannot lock ${show(name)}`)
-    if (lease.hasEnded()) throw lost()
-    const result = await work({ signal: ending.signal, token })
-    if (lease.hasEnded()) throw lost()
+    if (isLost()) throw lost()
+    const result = await session.hold(lease, () => work({ signal: ending.signal, token }))
+    if (isLost()) throw lost()
     return result
   } catch (error) {
     // Work that stops for the signal throws what its runtime chooses, such as an AbortError.
-    throw lease.hasEnded() && toError(error).name === 'AbortError' ? lost() : error
+    const isAbort =
+      toError(error).name === 'AbortError' ||
+      (error instanceof ClientError && error.code === 'CLIENT_ABORTED')
+    throw isAbort && isLost() ? lost() : error
   } finally {
-    forgetLease()
-    forgetSignal()
+    for (const forget of listeners) forget()
     ending.abort(RELEASED)
-    await lease.revoke()
+    // A closing client releases the lock itself, after it has flushed what the work has sent.
+    if (!stopSignal.aborted) await lease.revoke()
+    else if (lease.hasEnded()) lease.release()
   }
 }
 
@@ -75,26 +81,34 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
   const waitMs = options.waitMs === undefined ? Infinity : wholeNumber('waitMs', options.waitMs, 0)
   const deadlineMs = clock.monotonicMs() + waitMs
   const value = valueBytes(name, options.value ?? '')
-  const request = { attempted, name, value, ttlMs: checkTtl(options.ttlMs), isClaim: true, signal }
+  // Otherwise it could give up because of this client's own former claim.
+  const followsReleases = waitMs < Infinity
+  const request = {
+    attempted,
+    name,
+    value,
+    ttlMs: checkTtl(options.ttlMs),
+    isClaim: true,
+    signal,
+    followsReleases,
+  }
   for (;;) {
     let claim: LeasedKey
     try {
       claim = await session.createLeased(request)
     } catch (error) {
       throwIfAborted(signal, attempted)
-      // A claim that was written after all expires with its lease.
       if (hasCode(error, 'OUTCOME_UNKNOWN') && clock.monotonicMs() < deadlineMs) continue
       throw error
     }
-    let isHeld = false
     try {
-      isHeld =
-        (claim.isHolder || (await awaitTurn(session, claim, deadlineMs, attempted, signal))) &&
-        !claim.lease.hasEnded()
-    } finally {
-      if (!isHeld) await claim.lease.revoke()
+      const isHeld = claim.isHolder || (await awaitTurn(session, claim, deadlineMs, attempted, signal))
+      if (isHeld && !claim.lease.hasEnded()) return claim
+    } catch (error) {
+      claim.lease.release()
+      throw error
     }
-    if (isHeld) return claim
+    await abortable(claim.lease.revoke(), attempted, signal)
     if (clock.monotonicMs() >= deadlineMs)
       throw new CoordinationError('LOCK_BUSY', `${attempted}: it was not free within ${waitMs} ms`)
   }

@@ -1,12 +1,18 @@
 /** One watch as an async iterator: the events of one revision at a time, with a bounded buffer. */
 import { Deque } from '../../base/deque.ts'
 import { onAbort } from '../../base/on-abort.ts'
+import { abortable } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'
-import type { PolledWatch, WatchPoller, WireEvent } from './watch-poller.ts'
+import type { TimeSlice } from '../time-slice.ts'
+import type { PolledWatch, WireEvent } from './polled-items.ts'
+import type { WatchPoller } from './watch-poller.ts'
 
 /** Beyond this the watch waits for its reader, and the broker's history holds the rest. */
 const BUFFER_BYTES_MAX = 1024 * 1024
 const EVENT_BYTES = 256
+
+/** Shared, because every watch needs one. */
+const ENDED = new Error('the watch has ended')
 
 /** The events of one revision. Never empty. */
 export type Revision = readonly WireEvent[]
@@ -15,7 +21,10 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   readonly prefix: string
   revision = 0
   readonly #poller: WatchPoller
-  readonly #convert: (events: Revision) => T
+  readonly #slice: TimeSlice
+  readonly #started: Promise<void>
+  readonly #ending = new AbortController()
+  readonly #convert: (events: Revision) => T | null
   readonly #isWanted: (event: WireEvent) => boolean
   readonly #buffer = new Deque<Revision>()
   readonly #readers = new Deque<() => void>()
@@ -25,27 +34,34 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   /** Null while it runs. An error is thrown once, after the buffered revisions. */
   #end: Error | 'done' | null = null
 
-  /** @param start - The revision after which the watch begins. */
+  /**
+   * @param start - Finds the revision after which the watch begins. Its signal aborts when the watch ends.
+   * @param convert - Null skips the revision.
+   */
   constructor(
-    poller: WatchPoller,
+    { poller, slice }: { readonly poller: WatchPoller; readonly slice: TimeSlice },
     prefix: string,
-    start: Promise<number>,
+    start: (signal: AbortSignal) => Promise<number>,
     signal: AbortSignal | undefined,
-    convert: (events: Revision) => T,
+    convert: (events: Revision) => T | null,
     isWanted: (event: WireEvent) => boolean = () => true,
   ) {
     this.#poller = poller
+    this.#slice = slice
     this.prefix = prefix
     this.#convert = convert
     this.#isWanted = isWanted
     this.#forgetSignal = onAbort(signal, () => void this.return())
     if (signal?.aborted === true) void this.return()
-    start
-      .then((revision) => {
-        this.revision = revision
-        if (this.#end === null) this.#remove = poller.add(this)
-      })
-      .catch((error: unknown) => this.fail(toError(error)))
+    this.#started = start(this.#ending.signal).then((revision) => {
+      this.revision = revision
+      if (this.#end === null) this.#remove = poller.add(this)
+    })
+    this.#started.catch((error: unknown) => this.fail(toError(error)))
+  }
+
+  ready(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
+    return abortable(this.#started, 'Cannot wait for the watch', options.signal)
   }
 
   get isFull(): boolean {
@@ -76,28 +92,26 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
   }
 
   async next(): Promise<IteratorResult<T, undefined>> {
-    while (this.#buffer.count === 0 && this.#end === null)
-      await new Promise<void>((resolve) => this.#readers.push(resolve))
-    const events = this.#buffer.shift()
-    if (events === undefined) {
+    for (;;) {
+      // One response can wake thousands of readers, so each of them waits for a turn of its own.
+      const mustPause = this.#buffer.count === 0 || this.#slice.isOver()
+      while (this.#buffer.count === 0 && this.#end === null)
+        await new Promise<void>((resolve) => this.#readers.push(resolve))
+      if (mustPause && this.#buffer.count > 0) await this.#slice.pause()
+      const events = this.#buffer.shift()
+      const value = events === undefined ? null : this.#take(events)
+      if (value !== null) return { done: false, value }
+      if (events !== undefined || this.#end === null) continue
       const end = this.#end
       this.#end = 'done'
       if (end instanceof Error) throw end
       return { done: true, value: undefined }
     }
-    const wasFull = this.isFull
-    this.#bytes -= sizeOf(events)
-    if (this.isFull !== wasFull) this.#poller.refresh()
-    try {
-      return { done: false, value: this.#convert(events) }
-    } catch (error) {
-      void this.return()
-      throw error
-    }
   }
 
   return(): Promise<IteratorResult<T, undefined>> {
     this.#end = 'done'
+    this.#ending.abort(ENDED)
     this.#buffer.clear()
     this.#remove()
     this.#forgetSignal()
@@ -107,6 +121,18 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
 
   [Symbol.asyncIterator](): this {
     return this
+  }
+
+  #take(events: Revision): T | null {
+    const wasFull = this.isFull
+    this.#bytes -= sizeOf(events)
+    if (this.isFull !== wasFull) this.#poller.resume(this)
+    try {
+      return this.#convert(events)
+    } catch (error) {
+      void this.return()
+      throw error
+    }
   }
 
   #wake(): void {

@@ -38,6 +38,8 @@ export class Service {
       value: valueBytes(name, value),
       ttlMs: checkTtl(options.ttlMs),
       isClaim: false,
+      // The broker may still count a former lease, and the process must not be listed twice.
+      followsReleases: true,
     }
     const member = await this.#session.createLeased({ ...request, signal: options.signal })
     return new KeptRegistration(this.#session, request, member)
@@ -117,8 +119,7 @@ class KeptRegistration implements Registration {
       service,
       error: toError(lease.signal.reason),
     })
-    // The broker may still count the old lease, and the process must not be listed twice.
-    await lease.revoke()
+    lease.release()
     for (let attempt = 1; !this.#isOver(); attempt++) {
       try {
         this.#member = await this.#session.createLeased(this.#request)

@@ -1,22 +1,23 @@
 /**
- * One long poll for all watches and lock waiters of a client.
+ * One long poll for all watches and lock waiters of a client. It names only those that the coordinator does not keep.
  *
  * When one is added, the next poll leaves on another connection, and the broker ends the earlier one. Any response may be
  * applied, also a late one: each watch takes only the events after its own revision.
  *
  * Invariant (docs/development/faults.md K4): a watch's `revision` advances only together with all its events up to it.
  */
-import { PrefixIndex } from '../../base/prefix-index.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
+import { ANY_REVISION, REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
 import { show } from '../check-options.ts'
 import { brokerError, toError } from '../client-error.ts'
 import { CoordinationError } from './coordination-error.ts'
 import { badArgument } from './key-checks.ts'
 import { isTransient } from './key-link.ts'
 import type { KeyLink } from './key-link.ts'
+import { PolledItems } from './polled-items.ts'
+import type { PolledClaim, PolledItem, PolledWatch, PollSession, WireEvent } from './polled-items.ts'
 
 /** A coordinator that hangs is noticed after this long. */
 const WAIT_MS = 5000
@@ -25,34 +26,25 @@ const CONNECTIONS_MAX = 3
 const RETRY_MS = 250
 
 type Response = ResponseOf<'WatchKeys'>
-export type WireEvent = Response['events'][number]
 
-export interface PolledWatch {
-  readonly prefix: string
-  /** It has every event up to this revision. */
-  revision: number
-  /** Its reader has fallen behind. It is left out of polls until `refresh`. */
-  readonly isFull: boolean
-  /** Whole revisions, in order. */
-  deliver(events: readonly WireEvent[]): void
-  fail(error: Error): void
-}
-
-export interface PolledClaim {
-  readonly key: string
-  settle(isHeld: boolean): void
-  fail(error: Error): void
+interface Poll {
+  readonly sequence: number
+  /** The named watches, each with the revision that it asked for. */
+  readonly watches: ReadonlyMap<PolledWatch, number>
+  readonly claims: readonly PolledClaim[]
+  readonly session: PollSession
+  /** The revision that it asked for on behalf of the kept watches. */
+  readonly afterRevision: number
 }
 
 export class WatchPoller {
   readonly #link: KeyLink
   readonly #pollId: string
-  readonly #watches = new Set<PolledWatch>()
-  readonly #claims = new Set<PolledClaim>()
+  /** Also the full watches, which `#items` lacks. */
+  readonly #all = new Set<PolledItem>()
+  readonly #items = new PolledItems()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
-  /** The watches of each poll in flight, by its sequence number. */
-  readonly #inFlight = new Map<number, readonly PolledWatch[]>()
-  #sequence = 0
+  readonly #inFlight = new Set<Poll>()
   /** The newest poll is in flight and covers everything that waits. */
   #isCovered = false
   #isScheduled = false
@@ -65,18 +57,19 @@ export class WatchPoller {
   }
 
   /** @returns A function that removes it. */
-  add(item: PolledWatch | PolledClaim): () => void {
+  add(item: PolledItem): () => void {
     if (this.#closeError !== null) throw this.#closeError
-    if (this.#watches.size + this.#claims.size >= REQUEST_ITEMS_MAX)
+    if (this.#all.size >= REQUEST_ITEMS_MAX)
       throw badArgument(`Cannot wait for more than ${REQUEST_ITEMS_MAX} watches and locks in one client`)
-    if ('key' in item) this.#claims.add(item)
-    else this.#watches.add(item)
-    this.refresh()
-    return () => this.#remove(item)
+    this.#all.add(item)
+    this.resume(item)
+    return () => void this.#remove(item)
   }
 
-  /** The poll in flight lacks something. */
-  refresh(): void {
+  /** Polls for a watch that is no longer full. */
+  resume(item: PolledItem): void {
+    if (!this.#all.has(item)) return
+    this.#items.add(item)
     this.#isCovered = false
     this.#schedule()
   }
@@ -84,17 +77,16 @@ export class WatchPoller {
   close(error: Error): void {
     this.#closeError = error
     this.#cancelRetry()
-    for (const item of [...this.#watches, ...this.#claims]) this.#fail(item, error)
+    for (const item of [...this.#all]) this.#fail(item, error)
   }
 
-  #remove(item: PolledWatch | PolledClaim): void {
-    if ('key' in item) this.#claims.delete(item)
-    else this.#watches.delete(item)
+  #remove(item: PolledItem): boolean {
+    this.#items.delete(item)
+    return this.#all.delete(item)
   }
 
-  #fail(item: PolledWatch | PolledClaim, error: Error): void {
-    this.#remove(item)
-    item.fail(error)
+  #fail(item: PolledItem, error: Error): void {
+    if (this.#remove(item)) item.fail(error)
   }
 
   #schedule(): void {
@@ -107,92 +99,127 @@ export class WatchPoller {
   }
 
   async #poll(): Promise<void> {
-    const watches = [...this.#watches].filter(({ isFull }) => !isFull)
-    const claims = [...this.#claims]
-    if (watches.length + claims.length === 0) return
-    const connection = this.#idleConnections.pop()
+    const connection = this.#items.count === 0 ? undefined : this.#idleConnections.pop()
     if (connection === undefined) return
-    const sequence = ++this.#sequence
-    const { config, ports } = this.#link.cluster
-    const asked = watches.map(({ prefix, revision }) => ({ prefix, afterRevision: revision }))
+    const poll = this.#nextPoll()
     this.#isCovered = true
-    this.#inFlight.set(sequence, watches)
-    let needsPause = false
+    this.#inFlight.add(poll)
+    let needsPause: boolean
     try {
-      const response = await this.#link.call(
-        'WatchKeys',
-        {
-          pollId: this.#pollId,
-          sequence,
-          maxWaitMs: WAIT_MS,
-          watches: asked,
-          claims: claims.map(({ key }) => key),
-        },
-        {
-          attempted: 'Cannot watch keys',
-          purpose: `fetches watches-${connection}`,
-          expectedMs: WAIT_MS,
-          timeoutMs: WAIT_MS + config.requestTimeoutMs,
-        },
-      )
-      needsPause = this.#applyToWatches(response, watches, asked, sequence)
-      for (const index of response.heldClaims) this.#settle(claims[index], true)
-      for (const index of response.lostClaims) this.#settle(claims[index], false)
+      needsPause = this.#apply(poll, await this.#send(poll, connection))
     } catch (error) {
       needsPause = isTransient(error)
-      if (!needsPause) for (const item of [...watches, ...claims]) this.#fail(item, toError(error))
+      if (!needsPause)
+        for (const item of [...poll.watches.keys(), ...poll.claims, ...poll.session.kept])
+          this.#fail(item, toError(error))
     }
-    this.#inFlight.delete(sequence)
+    this.#inFlight.delete(poll)
+    const { clock } = this.#link.cluster.ports
     if (needsPause && this.#closeError === null)
-      await new Promise<void>((resolve) => (this.#cancelRetry = ports.clock.after(RETRY_MS, resolve)))
+      await new Promise<void>((resolve) => (this.#cancelRetry = clock.after(RETRY_MS, resolve)))
     this.#idleConnections.push(connection)
-    if (sequence === this.#sequence) this.#isCovered = false
+    if (poll.sequence === this.#items.sequence) this.#isCovered = false
     this.#schedule()
   }
 
-  #settle(claim: PolledClaim | undefined, isHeld: boolean): void {
-    if (claim !== undefined && this.#claims.delete(claim)) claim.settle(isHeld)
+  #nextPoll(): Poll {
+    const { named, session } = this.#items
+    const watches = new Map<PolledWatch, number>()
+    const claims: PolledClaim[] = []
+    for (const item of named.keys()) {
+      if ('key' in item) claims.push(item)
+      else watches.set(item, item.revision)
+    }
+    return { sequence: ++this.#items.sequence, watches, claims, session, afterRevision: session.revision }
+  }
+
+  #send({ sequence, watches, claims, session, afterRevision }: Poll, connection: number): Promise<Response> {
+    return this.#link.call(
+      'WatchKeys',
+      {
+        pollId: this.#pollId,
+        sequence,
+        maxWaitMs: WAIT_MS,
+        watches: Array.from(watches, ([{ prefix }, revision]) => ({ prefix, afterRevision: revision })),
+        claims: claims.map(({ key }) => key),
+        session: { baseSequence: session.baseSequence, afterRevision, removed: [...session.removed.keys()] },
+      },
+      {
+        attempted: 'Cannot watch keys',
+        purpose: `fetches watches-${connection}`,
+        expectedMs: WAIT_MS,
+        timeoutMs: WAIT_MS + this.#link.cluster.config.requestTimeoutMs,
+      },
+    )
   }
 
   /** @returns Whether a watch's error was put off, because the response to an earlier poll may still advance its revision. */
-  #applyToWatches(
-    response: Response,
-    watches: readonly PolledWatch[],
-    asked: readonly { readonly afterRevision: number }[],
-    sequence: number,
-  ): boolean {
-    let isPutOff = false
-    const denied = new Set(response.deniedWatches)
-    const byPrefix = new PrefixIndex<PolledWatch>()
-    const live: PolledWatch[] = []
-    for (const [index, watch] of watches.entries()) {
-      if (!this.#watches.has(watch)) continue
-      const { afterRevision } = asked[index]!
-      const error = findWatchError(response, watch.prefix, afterRevision, denied.has(index))
-      if (error === null) {
-        live.push(watch)
-        if (response.events.length > 0) byPrefix.add(watch.prefix, watch)
-      } else if (afterRevision !== watch.revision) continue
-      else if (afterRevision < response.oldestRevision && this.#isInEarlierPoll(watch, sequence))
-        isPutOff = true
-      else this.#fail(watch, error)
-    }
-    const matched = new Map<PolledWatch, WireEvent[]>()
-    for (const event of response.events) {
-      for (const watch of byPrefix.matching(event.key)) {
-        if (event.revision <= watch.revision) continue
-        const events = matched.get(watch)
-        if (events === undefined) matched.set(watch, [event])
-        else events.push(event)
-      }
-    }
-    for (const watch of live) watch.revision = Math.max(watch.revision, response.revision)
-    for (const [watch, events] of matched) watch.deliver(events)
+  #apply(poll: Poll, response: Response): boolean {
+    const { sequence, session, afterRevision } = poll
+    const items = this.#items
+    const { served, isPutOff } = this.#checkNamed(poll, response)
+    const isInHistory = afterRevision >= response.oldestRevision && afterRevision <= response.newestRevision
+    // A later poll has confirmed watches that this one may not have had.
+    const servesKept = response.hasSession && isInHistory && sequence > session.baseSequence
+    if (servesKept && session !== items.session)
+      for (const item of session.kept) if (!('key' in item) && !items.session.kept.has(item)) served.add(item)
+    this.#deliver(response, served, servesKept && session === items.session)
+    for (const index of response.heldClaims) this.#settle(poll.claims[index], true)
+    for (const index of response.lostClaims) this.#settle(poll.claims[index], false)
+    for (const { key, isHeld } of response.settledClaims) this.#settle(items.claims.get(key), isHeld)
+    if (session !== items.session) return isPutOff
+    if (response.hasSession && (isInHistory || afterRevision === ANY_REVISION))
+      items.confirm(sequence, [...served, ...poll.claims], response.revision)
+    else if (sequence === items.sequence) items.restart()
     return isPutOff
   }
 
-  #isInEarlierPoll(watch: PolledWatch, sequence: number): boolean {
-    return [...this.#inFlight].some(([earlier, watches]) => earlier < sequence && watches.includes(watch))
+  /** Fails the named watches that the response does not serve. */
+  #checkNamed(poll: Poll, response: Response): { served: Set<PolledWatch>; isPutOff: boolean } {
+    const denied = new Set(response.deniedWatches)
+    const served = new Set<PolledWatch>()
+    let isPutOff = false
+    for (const [index, [watch, afterRevision]] of [...poll.watches].entries()) {
+      const error = findWatchError(response, watch.prefix, afterRevision, denied.has(index))
+      if (error === null) served.add(watch)
+      else if (afterRevision !== watch.revision || !this.#items.named.has(watch)) continue
+      else if (afterRevision < response.oldestRevision && this.#isInEarlierPoll(watch, poll)) isPutOff = true
+      else this.#fail(watch, error)
+    }
+    return { served, isPutOff }
+  }
+
+  #deliver({ events, revision }: Response, served: ReadonlySet<PolledWatch>, servesKept: boolean): void {
+    const items = this.#items
+    const { session } = items
+    const matched = new Map<PolledWatch, WireEvent[]>()
+    for (const event of events) {
+      for (const watch of items.watches.matching(event.key)) {
+        const isKept = session.kept.has(watch)
+        if (!served.has(watch) && !(isKept && servesKept)) continue
+        if (event.revision <= watch.revision || (isKept && event.revision <= session.revision)) continue
+        const own = matched.get(watch)
+        if (own === undefined) matched.set(watch, [event])
+        else own.push(event)
+      }
+    }
+    if (servesKept) session.revision = Math.max(session.revision, revision)
+    for (const watch of served) if (items.has(watch)) watch.revision = Math.max(watch.revision, revision)
+    for (const [watch, own] of matched) {
+      watch.deliver(own)
+      if (watch.isFull) items.delete(watch)
+    }
+  }
+
+  #settle(claim: PolledClaim | undefined, isHeld: boolean): void {
+    if (claim !== undefined && this.#remove(claim)) claim.settle(isHeld)
+  }
+
+  #isInEarlierPoll(watch: PolledWatch, { sequence }: Poll): boolean {
+    return [...this.#inFlight].some(
+      (earlier) =>
+        earlier.sequence < sequence && (earlier.watches.has(watch) || earlier.session.kept.has(watch)),
+    )
   }
 }
 

@@ -346,7 +346,7 @@ describe('A lock', () => {
   it('is released when its client closes, after the signal, and its claim cannot be overwritten', async () => {
     const { cluster, run, client } = await start()
     const [holder, other, held] = [client('a'), client('b'), gate()]
-    void holder.lock('job', held.enter)
+    void holder.lock('job', held.enter).catch(() => undefined)
     await run(() => held.lock !== null)
     const waiting = holder.lock('job', () => 0).catch(({ code }) => code)
     expect((await run(other.keys().list('job/'))).entries).toEqual([])
@@ -355,6 +355,7 @@ describe('A lock', () => {
     ).entries
     await expect(run(other.keys().delete(key))).rejects.toThrow('Revoke lease 1 instead')
 
+    held.lock.signal.addEventListener('abort', held.leave)
     await run(holder.close())
 
     expect([held.lock.signal.aborted, await run(waiting)]).toEqual([true, 'CLIENT_CLOSED'])

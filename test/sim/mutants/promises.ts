@@ -9,6 +9,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('P', 1, 4),
   ...numbered('G', 1, 9),
   ...numbered('K', 1, 7),
+  ...numbered('K', 9, 10),
   ...numbered('SR', 1, 4),
   ...numbered('T', 1, 8),
   ...numbered('O', 1, 8),

@@ -35,9 +35,9 @@ skipUnless(go)('Porcupine', () => {
   it.each(SEEDS)('accepts the histories of seed %i', { timeout: 120_000 }, async (seed) => {
     const load = await runCoordination(seed)
     load.expectLinearizable(porcupine)
-    const { reads, conflicts, grants, keyConflicts } = load.counts
+    const { staleWrites, expiries, reads, conflicts, grants, keyConflicts } = load.counts
     expect(
-      Math.min(reads / 100, conflicts / 5, grants / 5, keyConflicts / 5),
+      Math.min(staleWrites / 5, expiries / 3, reads / 100, conflicts / 5, grants / 5, keyConflicts / 5),
       JSON.stringify(load.counts),
     ).toBeGreaterThan(1)
     if (process.env.SEEDS) console.log(seed, JSON.stringify(load.counts))

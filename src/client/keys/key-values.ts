@@ -1,0 +1,86 @@
+/** Converts the values of keys, and applies the policy for one that cannot be deserialized. */
+import type { Logger } from '../../env/index.ts'
+import { NO_LEASE } from '../../protocol/key-limits.ts'
+import { checkOptions, functionOf, show } from '../check-options.ts'
+import { ClientError, toError } from '../client-error.ts'
+import { runtime } from '../runtime.ts'
+import type { Deserializer, Serializer } from '../serde.ts'
+import { badArgument, valueBytes } from './key-checks.ts'
+import type { WireEntry } from './key-session.ts'
+import type { KeyDeserializePolicy, KeyEntry, KeysOptions } from './key-types.ts'
+
+export class KeyValues<V, In> {
+  readonly #logger: Logger
+  readonly #serialize: Serializer<In> | undefined
+  readonly #deserialize: Deserializer<V> | undefined
+  readonly #policy: KeyDeserializePolicy<V>
+  #hasWarned = false
+
+  constructor(logger: Logger, options: KeysOptions<V & In> | undefined) {
+    if (options !== undefined)
+      checkOptions('the options of keys', options, { value: true, onDeserializeError: true })
+    this.#logger = logger
+    this.#serialize = functionOf('value', options?.value, 'serialize') as Serializer<In> | undefined
+    this.#deserialize = functionOf<'deserialize', Deserializer<V>>('value', options?.value, 'deserialize')
+    this.#policy = options?.onDeserializeError ?? 'throw'
+    if (typeof this.#policy !== 'function' && !['throw', 'skip'].includes(this.#policy))
+      throw badArgument(
+        `Cannot use onDeserializeError: ${show(this.#policy)}, expected 'throw', 'skip' or a function`,
+      )
+  }
+
+  bytesOf(key: string, value: In): Uint8Array {
+    if (this.#serialize === undefined || value === undefined) return valueBytes(key, value)
+    let payload: unknown
+    try {
+      payload = this.#serialize(value)
+    } catch (cause) {
+      throw badFormat('serialize', key, cause)
+    }
+    return valueBytes(key, payload)
+  }
+
+  /** @throws {ClientError} `CLIENT_BAD_FORMAT`, also under the policy 'skip'. */
+  getEntry({ key, value, revision, createRevision, leaseId, ttlMs }: WireEntry): KeyEntry<V> {
+    const entry = {
+      key,
+      // A copy, so that a kept value does not keep the whole response.
+      value: new runtime.Bytes(new Uint8Array(value).buffer, 0, value.length),
+      revision,
+      createRevision,
+      leaseId: leaseId === NO_LEASE ? null : leaseId,
+      ...(ttlMs > 0 && { ttlMs }),
+    }
+    const deserialize = this.#deserialize
+    const policy = this.#policy
+    if (deserialize === undefined) return entry as KeyEntry<V>
+    try {
+      return { ...entry, value: deserialize(entry.value) }
+    } catch (cause) {
+      const error = badFormat('deserialize', key, cause)
+      if (typeof policy !== 'function') throw error
+      return { ...entry, value: policy(entry, error) }
+    }
+  }
+
+  /** @returns Null if the policy skips it. */
+  findEntry(entry: WireEntry): KeyEntry<V> | null {
+    try {
+      return this.getEntry(entry)
+    } catch (error) {
+      if (this.#policy !== 'skip') throw error
+      if (!this.#hasWarned)
+        this.#logger.warn('Cannot deserialize the value of a key; skipping it (logged once)', {
+          event: 'client.key_skipped',
+          error: toError(error),
+        })
+      this.#hasWarned = true
+      return null
+    }
+  }
+}
+
+function badFormat(verb: string, key: string, cause: unknown): ClientError {
+  const message = `Cannot ${verb} the value of ${show(key)}: ${toError(cause).message}`
+  return new ClientError('CLIENT_BAD_FORMAT', message, { cause })
+}

@@ -1,0 +1,105 @@
+/**
+ * Revokes leases that the client has given up, and retries for as long as the client lives: a new coordinator gives every lease a
+ * full TTL, so an abandoned one does not expire during an outage. Callers wait for a limited time only.
+ */
+import { pause } from '../backoff.ts'
+import { toError } from '../client-error.ts'
+import { isTransient } from './key-link.ts'
+import type { KeyLink } from './key-link.ts'
+
+const RETRY_MS = 250
+/** What a closing client grants even to a revocation that is older than its TTL. */
+const LAST_WAIT_MS = 1000
+
+interface Revocation {
+  /** Of the lock or service; null for a plain lease. */
+  readonly name: string | null
+  /** Monotonic: when the lease expires if its coordinator stays. Nobody waits beyond it. */
+  readonly expiresAtMs: number
+  readonly done: Promise<void>
+}
+
+export class Revocations {
+  readonly #link: KeyLink
+  readonly #pending = new Set<Revocation>()
+
+  constructor(link: KeyLink) {
+    this.#link = link
+  }
+
+  /** @returns A wait for the revocation, which ends after the TTL or the close timeout at the latest and never rejects. */
+  revoke(leaseId: number, ttlMs: number, name: string | null): () => Promise<void> {
+    const done = this.#start(name, ttlMs, leaseId, () => this.#revoke(leaseId, ttlMs))
+    return () => this.#link.cluster.closeTimer.waitFor(done, ttlMs)
+  }
+
+  /** Revokes the lease of a key whose creation had an unknown outcome, if it exists. */
+  revokeKey(key: string, ttlMs: number, name: string): void {
+    void this.#start(name, ttlMs, null, async () => {
+      const { entry } = await this.#link.call(
+        'GetKey',
+        { key },
+        { attempted: 'Cannot find an abandoned key' },
+      )
+      if (entry !== null) await this.#revoke(entry.leaseId, ttlMs)
+    })
+  }
+
+  /** Resolves when this client's former keys of a lock or service are gone; undefined if they are. */
+  findPending(name: string): Promise<unknown> | undefined {
+    const own = [...this.#pending].filter((one) => one.name === name)
+    return own.length === 0 ? undefined : Promise.all(own.map(({ done }) => done))
+  }
+
+  /** Waits for those that are pending, within the close timeout. */
+  async close(): Promise<void> {
+    if (this.#pending.size === 0) return
+    const nowMs = this.#link.cluster.ports.clock.monotonicMs()
+    let limitMs = LAST_WAIT_MS
+    for (const { expiresAtMs } of this.#pending) limitMs = Math.max(limitMs, expiresAtMs - nowMs)
+    await this.#link.cluster.closeTimer.waitFor(
+      Promise.all(Array.from(this.#pending, ({ done }) => done)),
+      limitMs,
+    )
+  }
+
+  #start(
+    name: string | null,
+    ttlMs: number,
+    leaseId: number | null,
+    attempt: () => Promise<void>,
+  ): Promise<void> {
+    const done = this.#repeat(leaseId, attempt).finally(() => this.#pending.delete(revocation))
+    const revocation = { name, expiresAtMs: this.#link.cluster.ports.clock.monotonicMs() + ttlMs, done }
+    this.#pending.add(revocation)
+    return done
+  }
+
+  async #revoke(leaseId: number, ttlMs: number): Promise<void> {
+    const timeoutMs = Math.min(ttlMs, this.#link.cluster.config.requestTimeoutMs)
+    const call = { attempted: `Cannot revoke lease ${leaseId}`, write: 'repeatable', timeoutMs } as const
+    await this.#link.call('RevokeLease', { leaseId }, call)
+  }
+
+  async #repeat(leaseId: number | null, attempt: () => Promise<void>): Promise<void> {
+    const { cluster } = this.#link
+    for (let count = 1; ; count++) {
+      try {
+        await attempt()
+        return
+      } catch (error) {
+        if (cluster.isClosed) return
+        const isFinal = !isTransient(error)
+        if (isFinal || count === 1)
+          cluster.ports.logger.warn(`Cannot revoke a lease; ${isFinal ? 'it will expire' : 'retrying'}`, {
+            event: 'client.lease_not_revoked',
+            leaseId,
+            error: toError(error),
+          })
+        if (isFinal) return
+        // The next attempt reports that the client has closed.
+        await pause(cluster.ports.clock, RETRY_MS, 'Cannot retry', cluster.closeSignal).catch(() => undefined)
+      }
+    }
+  }
+}

@@ -1,0 +1,311 @@
+/**
+ * The latest value of each key of a topic, in memory. Data plane.
+ *
+ * Invariant: the rows are the fold of exactly the records below each partition's read offset. A table that would miss a record
+ * fails, and then serves nothing.
+ */
+import { abortable, pause } from '../backoff.ts'
+import { checkObject, checkOptions, checkTopics, functionOf, show } from '../check-options.ts'
+import { ClientError, toError } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { tryRefresh } from '../cluster/stale-metadata.ts'
+import type { ConsumedBytes, RecordBytes } from '../consumed-bytes.ts'
+import { Consumer } from '../consumer/consumer.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { keyPartitioner } from '../producer/partitioner.ts'
+import { runtime } from '../runtime.ts'
+import { text } from '../serde.ts'
+import type { Deserializer, Serializer } from '../serde.ts'
+import { ReadOffsets } from './read-offsets.ts'
+import type { TableChange, TableOptions, TablePosition, TableRow, TableWaitOptions } from './table-types.ts'
+
+const OPTIONS: Readonly<Record<keyof TableOptions<never, never>, true>> = {
+  topic: true,
+  key: true,
+  value: true,
+  isolation: true,
+  onDeserializeError: true,
+  onChange: true,
+  bytesMax: true,
+}
+const DEFAULT_BYTES_MAX = 256 * 1024 * 1024
+/** The heap of a row beside its key and value. */
+const ROW_BYTES = 200
+const RETRY_MS = 250
+/** Arguments of one call of `String.fromCharCode`. */
+const CHARACTERS_MAX = 4096
+
+const encoder = new TextEncoder()
+
+interface Row<K, V> {
+  readonly key: K
+  readonly value: V
+  readonly partition: number
+  readonly bytes: number
+}
+
+type Key<K> = { readonly id: string; readonly key: K } | null
+type Value<V> = { readonly value: V; readonly size: number } | null
+
+/** A topic as a map from each key to its latest value, kept current. Create one with `client.table()`, and await `ready()`. */
+export class Table<K = string, V = ConsumedBytes> {
+  readonly topic: string
+  readonly #cluster: Cluster
+  readonly #consumer: Consumer<Key<K>, Value<V>>
+  readonly #serializeKey: Serializer<K>
+  readonly #onChange: ((change: TableChange<K, V>) => void) | undefined
+  readonly #bytesMax: number
+  readonly #offsets: ReadOffsets
+  readonly #onClosed: () => void
+  /** By the bytes of the key. */
+  readonly #rows = new Map<string, Row<K, V>>()
+  /** Its reason is what every call throws from then on. */
+  readonly #ending = new AbortController()
+  #bytes = 0
+
+  /** @hidden */
+  constructor(cluster: Cluster, options: TableOptions<K, V>, onClosed: (table: Table<K, V>) => void) {
+    checkOptions('the options of a table', options, OPTIONS)
+    const {
+      topic,
+      key = text,
+      isolation = 'read_committed',
+      onDeserializeError = 'throw',
+      onChange,
+    } = options
+    checkTopics([topic])
+    if (onChange !== undefined && typeof onChange !== 'function')
+      throw badArgument(`Cannot use onChange: ${show(onChange)}, expected a function`)
+    const readKey = functionOf<'deserialize', unknown>('key', key, 'deserialize') as Deserializer<K>
+    const readValue = (functionOf('value', options.value, 'deserialize') ??
+      ((bytes) => bytes)) as Deserializer<V>
+    this.topic = topic
+    this.#cluster = cluster
+    this.#serializeKey = functionOf<'serialize', unknown>('key', key, 'serialize') as Serializer<K>
+    this.#onChange = onChange
+    this.#bytesMax = wholeNumber(
+      'bytesMax',
+      options.bytesMax ?? DEFAULT_BYTES_MAX,
+      1,
+      Number.MAX_SAFE_INTEGER,
+    )
+    this.#offsets = new ReadOffsets(cluster.ports.clock, topic)
+    this.#onClosed = () => onClosed(this)
+    this.#consumer = new Consumer<Key<K>, Value<V>>(
+      cluster,
+      {
+        ...{ topics: [topic], from: 'beginning', isolation, onDeserializeError },
+        key: { deserialize: (bytes) => bytes && { id: idOf(bytes), key: readKey(copyOf(bytes)) } },
+        value: { deserialize: (bytes) => bytes && { value: readValue(copyOf(bytes)), size: bytes.length } },
+      },
+      () => undefined,
+    )
+    this.#consumer.onPassed = ({ partition }, nextOffset) => this.#offsets.advance(partition, nextOffset)
+    this.#follow().catch((error: unknown) => this.#fail(toError(error)))
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#live.size
+  }
+
+  /** Aborts when the table has failed or was closed. Its reason is what reads and waits throw from then on. */
+  get signal(): AbortSignal {
+    return this.#ending.signal
+  }
+
+  /** The key's latest value, or undefined. */
+  get(key: K): V | undefined {
+    return this.#live.get(idOf(this.#bytesOf(key)))?.value
+  }
+
+  has(key: K): boolean {
+    return this.#live.has(idOf(this.#bytesOf(key)))
+  }
+
+  /** The key's latest value, with what a conditional send needs. @throws {ClientError} Before the topic was found. */
+  row(key: K): TableRow<V> {
+    const bytes = this.#bytesOf(key)
+    const row = this.#live.get(idOf(bytes))
+    const count = this.#cluster.countPartitions(this.topic)
+    if (row === undefined && count === 0)
+      throw badArgument(`Cannot find the partition of a key of '${this.topic}': await ready() first`)
+    const partition = row?.partition ?? keyPartitioner(this.topic, bytes, count)!
+    return { value: row?.value, partition, nextOffset: this.#offsets.get(partition) }
+  }
+
+  /** The keys with their values, in no particular order. */
+  *[Symbol.iterator](): IterableIterator<[K, V]> {
+    for (const { key, value } of this.#live.values()) yield [key, value]
+  }
+
+  /**
+   * Resolves when the table has read every record that its topic had at the time of this call. Call it again to catch up again.
+   *
+   * @throws {ClientError} `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, `CLIENT_CLOSED`, or the failure of the table.
+   */
+  async ready(options: TableWaitOptions = {}): Promise<void> {
+    const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#timeoutOf(options)
+    const lookUp = async (): ReturnType<Consumer['endOffsets']> => {
+      await this.#consumer.ready()
+      // The topic may have new partitions.
+      await tryRefresh(this.#cluster, { deadlineMs, signal: this.signal })
+      return this.#consumer.endOffsets()
+    }
+    const ends = await this.#within(deadlineMs, options, lookUp())
+    await Promise.all(
+      ends.map(({ partition, offset }) => this.waitFor({ partition, nextOffset: offset }, options)),
+    )
+  }
+
+  /** Resolves when the table has reached a position. @throws {ClientError} As `ready`. */
+  async waitFor(position: TablePosition, options: TableWaitOptions = {}): Promise<void> {
+    checkObject('the position', position)
+    const timeoutMs = this.#timeoutOf(options)
+    const partition = wholeNumber('partition', position.partition, 0)
+    const nextOffset =
+      'nextOffset' in position
+        ? wholeNumber('nextOffset', position.nextOffset, 0, Number.MAX_SAFE_INTEGER)
+        : wholeNumber('offset', position.offset, 0, Number.MAX_SAFE_INTEGER) + 1
+    if (this.#offsets.get(partition) === 0 && nextOffset > 0) {
+      const deadlineMs = this.#cluster.ports.clock.monotonicMs() + timeoutMs
+      await this.#within(deadlineMs, options, this.#findStart(partition, deadlineMs))
+    }
+    this.signal.throwIfAborted()
+    await this.#offsets.wait(partition, nextOffset, timeoutMs, options.signal)
+  }
+
+  /** Stops reading and frees the rows. */
+  async close(): Promise<void> {
+    this.#end(new ClientError('CLIENT_CLOSED', 'Cannot use the table: it is closed'))
+    await this.#consumer.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  get #live(): ReadonlyMap<string, Row<K, V>> {
+    this.signal.throwIfAborted()
+    return this.#rows
+  }
+
+  async #follow(): Promise<void> {
+    for (;;) {
+      try {
+        for await (const record of this.#consumer) this.#apply(record)
+        return
+      } catch (error) {
+        // The consumer outlasts outages, except while it looks for a partition's start.
+        const isOutage =
+          error instanceof ClientError && error.retriable && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION'
+        if (!isOutage || this.#cluster.nodes.size === 0 || this.signal.aborted) throw error
+        await pause(this.#cluster.ports.clock, RETRY_MS, 'Cannot read the table', this.signal)
+      }
+    }
+  }
+
+  #apply({ key, value, partition, offset }: ConsumerRecord<Key<K>, Value<V>>): void {
+    if (this.signal.aborted) return
+    if (key !== null) {
+      const bytes = value === null ? 0 : ROW_BYTES + key.id.length + value.size
+      this.#bytes += bytes - (this.#rows.get(key.id)?.bytes ?? 0)
+      if (value === null) this.#rows.delete(key.id)
+      else this.#rows.set(key.id, { key: key.key, value: value.value, partition, bytes })
+    }
+    // The position is also past the markers that follow the last record of a batch.
+    this.#offsets.advance(partition, this.#consumer.position({ topic: this.topic, partition }) ?? offset + 1)
+    if (this.#bytes > this.#bytesMax) {
+      const message = `Cannot keep the table of '${this.topic}': it exceeds bytesMax (${this.#bytesMax}). Raise the limit`
+      this.#fail(new ClientError('POLICY_VIOLATION', message, { topic: this.topic, partition, offset }))
+    }
+    try {
+      if (key !== null && !this.#ending.signal.aborted)
+        this.#onChange?.({ key: key.key, value: value?.value, partition, offset })
+    } catch (error) {
+      this.#fail(toError(error))
+    }
+  }
+
+  /** A partition may start above 0 and have no record to tell that. */
+  async #findStart(partition: number, deadlineMs: number): Promise<void> {
+    const { topic } = this
+    const isAssigned = (): boolean => this.#consumer.assignment.some((one) => one.partition === partition)
+    await this.#consumer.ready()
+    if (!isAssigned()) await tryRefresh(this.#cluster, { deadlineMs, signal: this.signal })
+    await this.#consumer.ready()
+    if (!isAssigned())
+      throw badArgument(`Cannot wait for ${topic}-${partition}: the topic has no such partition`)
+    const startOffset = this.#consumer.originOf({ topic, partition })?.offset ?? 0
+    if (this.#offsets.get(partition) < startOffset) this.#offsets.advance(partition, startOffset)
+  }
+
+  async #within<T>(deadlineMs: number, { signal }: TableWaitOptions, lookUp: Promise<T>): Promise<T> {
+    const { clock } = this.#cluster.ports
+    const attempted = `Cannot find the offsets of '${this.topic}'`
+    let cancel = (): void => undefined
+    const late = new Promise<never>((_, reject) => {
+      cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), () =>
+        reject(new ClientError('CLIENT_TIMED_OUT', `${attempted}: no response in time`, { retriable: true })),
+      )
+    })
+    try {
+      return await abortable(Promise.race([lookUp, late]), attempted, signal)
+    } catch (error) {
+      this.signal.throwIfAborted()
+      throw error
+    } finally {
+      cancel()
+    }
+  }
+
+  #timeoutOf(options: TableWaitOptions): number {
+    checkOptions('the options of a wait', options, { signal: true, timeoutMs: true })
+    this.signal.throwIfAborted()
+    return wholeNumber('timeoutMs', options.timeoutMs ?? this.#cluster.config.requestTimeoutMs, 1)
+  }
+
+  #bytesOf(key: K): Uint8Array {
+    const payload: unknown = key === null || key === undefined ? null : this.#serializeKey(key)
+    if (typeof payload === 'string') return encoder.encode(payload)
+    if (ArrayBuffer.isView(payload)) return payload as Uint8Array
+    throw badArgument(`Cannot look up ${show(key)}: expected a key that serializes to text or bytes`)
+  }
+
+  #fail(error: Error): void {
+    if (this.signal.aborted) return
+    this.#cluster.ports.logger.warn('Cannot keep a table current; its reads now fail', {
+      event: 'client.table_failed',
+      topic: this.topic,
+      error,
+    })
+    this.#end(error)
+    void this.#consumer.close()
+  }
+
+  #end(error: Error): void {
+    if (this.signal.aborted) return
+    this.#rows.clear()
+    this.#ending.abort(error)
+    this.#offsets.fail(error)
+    this.#onClosed()
+  }
+}
+
+/** One character for each byte: decoding as text would merge keys that are not UTF-8. */
+function idOf(bytes: Uint8Array): string {
+  let id = ''
+  for (let at = 0; at < bytes.length; at += CHARACTERS_MAX)
+    id += String.fromCharCode(...bytes.subarray(at, at + CHARACTERS_MAX))
+  return id
+}
+
+/** What a deserializer keeps must not keep the whole fetch response. */
+function copyOf(bytes: Uint8Array): RecordBytes {
+  return new runtime.Bytes(new Uint8Array(bytes).buffer, 0, bytes.length)
+}
+
+function badArgument(message: string): ClientError {
+  return new ClientError('CLIENT_BAD_ARGUMENT', message)
+}
