@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { Command, Option } from 'commander'
 import type { CompareAndSetResult, KeyCondition } from '../../src/index.ts'
-import { parseCount } from '../arguments.ts'
+import { parseCount, parseDuration } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -26,6 +26,8 @@ interface Row {
 interface WriteOptions extends OutputOptions {
   readonly ifRevision?: number
   readonly ifValue?: string
+  readonly ifToken?: number
+  readonly ttl?: number
 }
 
 interface WatchOptions extends OutputOptions {
@@ -100,11 +102,16 @@ function putCommand(context: Context): Command {
     .description('Create or replace a key, and print the revision of the change.')
     .argument('<key>', 'the key')
     .argument('[value]', 'the value (default: all of stdin)')
+    .option('--ttl <time>', 'delete the key after this time, from 1s (default: never)', parseDuration)
   return addConnectOptions(addConditionOptions(command)).action(
     async (key: string, given: string | undefined, options: WriteOptions) => {
       const value = given ?? (await readInput(context))
       await withClient(context, options, async (client) => {
-        const result = await client.keys().compareAndSet(conditionsOf(key, options), [{ key, value }])
+        const result = await client
+          .keys()
+          .compareAndSet(conditionsOf(key, options), [{ key, value, ttlMs: options.ttl }], {
+            token: options.ifToken,
+          })
         checkSucceeded('put', result)
         await context.out.line(String(result.revision))
       })
@@ -120,9 +127,10 @@ function deleteCommand(context: Context): Command {
   return addConnectOptions(addConditionOptions(command)).action((key: string, options: WriteOptions) =>
     withClient(context, options, async (client) => {
       const conditions = conditionsOf(key, options)
+      const call = { token: options.ifToken }
       if (conditions.length > 0)
-        checkSucceeded('delete', await client.keys().compareAndSet(conditions, [{ key, delete: true }]))
-      else if (!(await client.keys().delete(key))) throw missing('delete', key)
+        checkSucceeded('delete', await client.keys().compareAndSet(conditions, [{ key, delete: true }], call))
+      else if (!(await client.keys().delete(key, call))) throw missing('delete', key)
     }),
   )
 }
@@ -195,6 +203,11 @@ function addConditionOptions(command: Command): Command {
       parseCount,
     )
     .option('--if-value <text>', 'only if the key has this value')
+    .option(
+      '--if-token <token>',
+      'only if this token still holds its lock, such as $MILLRACE_LOCK_TOKEN',
+      parseCount,
+    )
 }
 
 function conditionsOf(key: string, { ifRevision, ifValue }: WriteOptions): KeyCondition<string>[] {

@@ -10,6 +10,7 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { ExitCode } from '../exit-codes.ts'
+import { untilGroupEnds } from './process-group.ts'
 
 interface SignalRelay {
   send: (signal: NodeJS.Signals) => void
@@ -26,6 +27,8 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2']
 const DEFAULT_TTL_MS = 15_000
 /** The client gives up a tenth of the TTL before the broker. The command gets half of that to stop by itself. */
 const GRACE_SHARE = 0.05
+/** After this long, the wait for what the command has left running is announced. */
+const NOTICE_MS = 2000
 /** As in shells. */
 const CANNOT_EXECUTE = 126
 const NOT_FOUND = 127
@@ -35,7 +38,7 @@ export function lockCommand(context: Context): Command {
   const command = new Command('lock')
     .description(
       'Wait for a lock, run a command with its token in $MILLRACE_LOCK_TOKEN, and exit with the code of the command. ' +
-        'If the lock is lost, the command gets SIGTERM, and SIGKILL before another can have the lock.',
+        'The lock is held until its whole process group has ended. If the lock is lost, the command gets SIGTERM, and SIGKILL before another can have the lock.',
     )
     .usage('[options] <name> -- <command...>')
     .argument('<name>', 'the name of the lock')
@@ -72,8 +75,8 @@ export function lockCommand(context: Context): Command {
   )
 }
 
-function runChild(
-  { environment }: Context,
+async function runChild(
+  { environment, err }: Context,
   [program = '', ...args]: readonly string[],
   name: string,
   { signal, token }: HeldLock,
@@ -99,17 +102,28 @@ function runChild(
     killTimer = setTimeout(() => send('SIGKILL'), graceMs)
   }
   signal.addEventListener('abort', stop)
-  return new Promise<number>((resolve, reject) => {
+  const exited = new Promise<number>((resolve, reject) => {
     child.on('exit', (code, cause) => resolve(code ?? SIGNALLED + constants.signals[cause!]))
     child.on('error', (error: NodeJS.ErrnoException) => {
       const isMissing = error.code === 'ENOENT'
       const message = `Cannot run ${JSON.stringify(program)}: ${isMissing ? 'it was not found' : error.message}`
       reject(new CommandError((isMissing ? NOT_FOUND : CANNOT_EXECUTE) as ExitCode, message))
     })
-  }).finally(() => {
+  })
+  let hasNoticed = false
+  const notice = (waitedMs: number): void => {
+    if (hasNoticed || waitedMs < NOTICE_MS) return
+    hasNoticed = true
+    void err.line(`The command has exited; holding the lock until process group ${child.pid} has ended`)
+  }
+  try {
+    const code = await exited
+    // A shell dies of SIGTERM at once, while the program that it started is still stopping.
+    if (detached) await untilGroupEnds(child.pid!, notice)
+    return code
+  } finally {
     signal.removeEventListener('abort', stop)
     clearTimeout(killTimer)
-    if (signal.aborted) send('SIGKILL')
     relay.send = () => undefined
-  })
+  }
 }

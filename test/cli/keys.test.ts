@@ -1,6 +1,7 @@
 /** `millrace kv`, and keys and conditional topics in a backup. test/e2e/coordination.slow.test.ts runs `millrace lock`. */
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { keySection } from '../../cli/backup/key-section.ts'
 import { silentLogger } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { gate } from '../client/keys/support.ts'
@@ -21,6 +22,20 @@ beforeEach(async () => {
 afterEach(async () => {
   await client.close()
   await broker.close()
+})
+
+it('puts a key with a TTL or a token, and leaves the first out of a backup', async () => {
+  await client.lock('job', async ({ token }) => {
+    expect((await millrace(`kv put held x --if-token ${token}`)).code).toBe(0)
+  })
+  for (const line of ['kv put held y --if-token 1', 'kv delete held --if-token 1'])
+    expect(await millrace(line)).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('does not hold a lock'),
+    })
+  await millrace('kv put brief x --ttl 1h')
+  expect(await client.keys().get('brief')).toMatchObject({ ttlMs: 3_600_000 })
+  expect((await keySection.save(client, {})).keys.map(({ key }) => key)).toEqual(['held'])
 })
 
 it('puts, gets, lists and deletes keys, with conditions', async () => {

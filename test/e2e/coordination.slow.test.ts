@@ -152,6 +152,19 @@ describe('millrace lock', () => {
     },
   )
 
+  it('holds the lock until the whole process group has ended', { timeout: 60_000 }, async () => {
+    await using broker = await startBroker()
+    const file = join(temporaryDirectory('lock'), 'log')
+    const job = `trap 'sleep 1; echo old >>"$0"; exit' TERM; echo ready; while :; do sleep 0.05; done`
+    const holder = lock(broker, '--', 'sh', '-c', 'sh -c "$0" "$1"; echo never', job, file)
+    await holder.line()
+    const next = lock(broker, '--', 'sh', '-c', 'echo next >>"$0"; sleep 1; cat "$0"', file)
+    await until('it waits', async () => (await broker.client().keys().listLocks())[0].waiters.length === 1)
+    expect((await holder.kill('SIGTERM')).code).toBe(143)
+    await next.exited
+    expect(next.outLines).toEqual(['old', 'next'])
+  })
+
   it('passes on the signals that would otherwise end it and leave the command running', async () => {
     await using broker = await startBroker()
     const script =

@@ -1,0 +1,62 @@
+/** Waits for the end of a POSIX process group. Only a parent is told of an exit, so the other members are polled. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+const POLL_MS = 25
+
+/** @param onWait - Called before each pause, with the time waited so far. */
+export async function untilGroupEnds(groupId: number, onWait: (waitedMs: number) => void): Promise<void> {
+  let memberId: string | null = null
+  for (let waitedMs = 0; exists(groupId); waitedMs += POLL_MS) {
+    // A zombie stays in its group until it is reaped, which never happens in a container without an init process.
+    if (process.platform === 'linux' && (memberId === null || stateOf(memberId, groupId) !== 'running')) {
+      const members = listMembers(groupId)
+      memberId = members.find(({ state }) => state === 'running')?.id ?? null
+      // Twice: a member may have started another and exited during the first pass.
+      if (
+        memberId === null &&
+        members.length > 0 &&
+        listMembers(groupId).every(({ id }) => members.some((one) => one.id === id))
+      )
+        return
+    }
+    onWait(waitedMs)
+    await sleep(POLL_MS)
+  }
+}
+
+function exists(groupId: number): boolean {
+  try {
+    return process.kill(-groupId, 0)
+  } catch (error) {
+    // EPERM: its members belong to another user, as after sudo.
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH'
+  }
+}
+
+function listMembers(groupId: number): { readonly id: string; readonly state: 'running' | 'zombie' }[] {
+  let ids: string[]
+  try {
+    ids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
+  } catch {
+    return [] // Without /proc, the group's existence decides.
+  }
+  return ids.flatMap((id) => {
+    const state = stateOf(id, groupId)
+    return state === null ? [] : { id, state }
+  })
+}
+
+/** Null if the process is gone or in another group. */
+function stateOf(id: string, groupId: number): 'running' | 'zombie' | null {
+  let stat: string
+  try {
+    stat = readFileSync(`/proc/${id}/stat`, 'latin1')
+  } catch {
+    return null
+  }
+  // proc(5): after the name come the state, the parent, the group and, 18th, the number of threads.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  if (Number(fields[2]) !== groupId) return null
+  return fields[0] === 'Z' && Number(fields[17]) <= 1 ? 'zombie' : 'running'
+}
