@@ -1,7 +1,7 @@
 /** `millrace queue dead-letters`, `redrive` and `discard`. */
 import { Command, InvalidArgumentError } from 'commander'
 import type { DeadLetter } from '../../src/index.ts'
-import { parseWhole } from '../arguments.ts'
+import { parseCount, parseWhole } from '../arguments.ts'
 import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -18,6 +18,7 @@ interface Options extends OutputOptions {
   readonly limit?: number
   readonly only?: readonly Place[]
   readonly topic?: string
+  readonly fencingToken?: number
   readonly yes?: boolean
 }
 
@@ -125,13 +126,18 @@ export function redriveCommand(context: Context): Command {
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
     .option('--only <ids>', ONLY_HELP, parseIds)
     .option('-t, --topic <topic>', 'send them to this topic instead')
+    .option(
+      '--fencing-token <token>',
+      'for a fenced topic: the token of its lock, such as $MILLRACE_LOCK_TOKEN',
+      parseCount,
+    )
     .option('-y, --yes', 'skip the confirmation prompt')
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
-      const { limit, only, topic } = options
+      const { limit, only, topic, fencingToken: token } = options
       const question = `Redrive ${selection(await getQueue(client, groupId), options)}?`
       await requireConfirmation(context, options, 'Cannot redrive dead letters', question)
-      const count = await client.admin().redriveDeadLetters(groupId, { limit, only, topic })
+      const count = await client.admin().redriveDeadLetters(groupId, { limit, only, topic, token })
       await context.out.line(`Redrove ${counted(count, 'dead letter')} of queue ${printable(groupId)}`)
     }),
   )

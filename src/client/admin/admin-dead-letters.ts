@@ -6,6 +6,7 @@
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
+import { EXPECTED_OFFSET_HEADER, KEY_CONDITION_HEADER } from '../../records/append-conditions.ts'
 import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -24,6 +25,8 @@ import type { PendingRange } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
+/** They were conditions of the first append, and are false by now. */
+const CONDITION_HEADERS = [EXPECTED_OFFSET_HEADER, KEY_CONDITION_HEADER]
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
 const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true } as const
@@ -63,10 +66,11 @@ export async function redriveDeadLetters(
   groupId: string,
   options: RedriveOptions,
 ): Promise<number> {
-  checkOptions('the options of redriveDeadLetters', options, { ...OPTIONS, topic: true })
+  checkOptions('the options of redriveDeadLetters', options, { ...OPTIONS, topic: true, token: true })
   checkList('Cannot redrive dead letters', [groupId], 'billing')
   const { cluster } = requests
-  const { topic, signal } = options
+  const { topic, signal, token } = options
+  if (token !== undefined) wholeNumber('token', token, 0, Number.MAX_SAFE_INTEGER)
   if (topic !== undefined) checkTopics([topic])
   const [described] = await describeConfigs(requests, [{ type: 'group', name: groupId }], options)
   const isCopied = described!.configs.find(({ name }) => name === COPY_CONFIG)?.value !== 'false'
@@ -98,11 +102,13 @@ export async function redriveDeadLetters(
       ...destination,
       key,
       value,
-      headers: headers.map((header) => [header.key, header.value] as const),
+      headers: headers
+        .filter((header) => !CONDITION_HEADERS.includes(header.key))
+        .map((header) => [header.key, header.value] as const),
     }
   }
 
-  const sender = new RedriveSender(cluster, requests.timeoutMs(options))
+  const sender = new RedriveSender(cluster, requests.timeoutMs(options), token)
   try {
     return await consume(requests, groupId, options, async (letters) => {
       const records: ProducerRecord[] = []

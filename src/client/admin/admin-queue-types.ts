@@ -73,4 +73,6 @@ export interface DeadLetterOptions extends AdminOptions {
 export interface RedriveOptions extends DeadLetterOptions {
   /** Sends the records to this topic instead of their original partitions. */
   readonly topic?: string | undefined
+  /** The token of the holder of the destination's `fencing.lock`. It replaces the token of the original. */
+  readonly token?: number | undefined
 }

@@ -1,6 +1,7 @@
 /** Sends redriven records. One that fitted its topic only because it was compressed is compressed again. Control plane. */
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { FencedError } from '../producer/condition-errors.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerRecord } from '../producer/producer-options.ts'
 
@@ -11,9 +12,11 @@ const TOO_LARGE: ReadonlySet<string> = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIS
 export class RedriveSender {
   readonly #cluster: Cluster
   readonly #timeoutMs: number
+  readonly #token: number | undefined
   readonly #producers = new Map<string, Producer>()
 
-  constructor(cluster: Cluster, timeoutMs: number) {
+  constructor(cluster: Cluster, timeoutMs: number, token: number | undefined) {
+    this.#token = token
     this.#cluster = cluster
     this.#timeoutMs = timeoutMs
   }
@@ -31,9 +34,11 @@ export class RedriveSender {
   async #sendOne(record: ProducerRecord, signal: AbortSignal | undefined): Promise<void> {
     for (const compression of COMPRESSIONS) {
       try {
-        await this.#producerFor(compression).send(record, { signal })
+        await this.#producerFor(compression).send(record, { signal, token: this.#token })
         return
       } catch (error) {
+        if (error instanceof FencedError && this.#token === undefined)
+          error.message += `. To redrive to a fenced topic, hold its lock and pass the token`
         const isTooLarge = error instanceof ClientError && TOO_LARGE.has(error.code)
         if (!isTooLarge || compression === COMPRESSIONS.at(-1)) throw error
       }
