@@ -84,7 +84,7 @@ describe('the documents', () => {
   })
 })
 
-describe('TypeScript samples', () => {
+describe('JavaScript and TypeScript samples', () => {
   const sources = new Map(
     Object.entries(manifest.exports).flatMap(([name, entry]) => {
       if (typeof entry === 'string') return []
@@ -94,7 +94,9 @@ describe('TypeScript samples', () => {
   )
   const typed = samples.filter(({ language }) => language === 'ts' || language === 'typescript')
   const virtualPath = (name: string) => join(root, `sample-of-${name.replace(/[/:]/g, '-')}.ts`)
-  const texts = new Map(typed.map(({ name, text }) => [virtualPath(name), `${text}\nexport {}\n`]))
+  // A reader pastes JavaScript into a TypeScript file, too.
+  const programs = [...typed, ...samples.filter(({ language }) => language === 'js')]
+  const texts = new Map(programs.map(({ name, text }) => [virtualPath(name), `${text}\nexport {}\n`]))
   const missing = [...sources].filter(([, source]) => !existsSync(join(root, source))).map(([name]) => name)
   let program: ts.Program | undefined
 
@@ -127,7 +129,7 @@ describe('TypeScript samples', () => {
     expect([...sources.values()].filter((source) => !/^src\/[\w-]+\.ts$/.test(source))).toEqual([])
   })
 
-  it.for(typed)('$name compiles against the source', (sample, context) => {
+  it.for(programs)('$name compiles against the source', (sample, context) => {
     const needed = missing.filter((name) => sample.text.includes(`'${name}'`))
     context.skip(needed.length > 0, `${needed.join(', ')} is not written yet`)
     program ??= compile()
