@@ -10,7 +10,10 @@ import { LineProcess } from '../support/child-process.ts'
 import { until as poll } from '../support/cluster-processes.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
-const LOOPS = ['run', 'records', 'batches', 'pipeTo', 'transform', 'queue']
+const GROUP_LOOPS = ['run', 'records', 'batches', 'pipeTo', 'transform']
+/** They read keys in place of records. */
+const KEY_LOOPS = ['watch', 'lock', 'election']
+const LOOPS = [...GROUP_LOOPS, 'queue', ...KEY_LOOPS]
 const MIB = 1024 * 1024
 /** At 5 ms each, it takes longer than a session. */
 const BACKLOG = 1500
@@ -45,6 +48,16 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
   const fill = (topic, length, value) => producer.sendAll(Array.from({ length }, () => ({ topic, value })))
   await fill('backlog', BACKLOG, 'x')
   await fill('small', SMALL, 'x')
+  const keys = client.keys({ value: text })
+  const fillKeys = (topic, length, first = 0) =>
+    Promise.all(
+      Array.from({ length }, (_, index) =>
+        keys.put(`${topic}/${first + index}`, index === length - 1 ? 'last' : ''),
+      ),
+    )
+  await keys.put('large/0', '')
+  await fillKeys('backlog', BACKLOG)
+  await fillKeys('small', SMALL)
   await fill('large', LARGE_BYTES / (MIB / 4), new Uint8Array(MIB / 4))
 
   const start = (loop, kinds, env = {}) =>
@@ -70,6 +83,7 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
 
   const isDone = async (loop, kind): Promise<boolean> => {
     const group = `${loop}-${kind}`
+    if (KEY_LOOPS.includes(loop)) return Number((await keys.get(`done/${group}`))?.value) === COUNTS[kind]
     if (loop === 'queue') return (await admin.describeQueues([group]))[0].depth === 0
     return (await admin.listGroupOffsets([group]))[0].offsets[0]?.offset === COUNTS[kind]
   }
@@ -83,12 +97,13 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
       if (values.push(Number(value)) === length) break
     expect(values, `the output with the ${kind} handler`).toEqual(Array.from({ length }, (_, index) => index))
   }
-  const stuckGroups = LOOPS.filter((loop) => loop !== 'queue').map((loop) => `${loop}-stuck`)
+  const stuckGroups = GROUP_LOOPS.map((loop) => `${loop}-stuck`)
   const haveLeft = async () =>
     (await admin.describeGroups(stuckGroups)).every(({ members }) => members.length === 0)
   await until('the stuck members have left', haveLeft)
 
   const states = services.map(stateOf)
+  await fillKeys('backlog', BACKLOG, BACKLOG)
   await fill('backlog', 4 * BACKLOG, 'x')
   const areBusy = () => services.every((one, index) => stateOf(one).busyCalls > states[index].busyCalls)
   await until('every busy handler has started again', areBusy)
@@ -109,7 +124,7 @@ it('every loop makes progress in bounded memory, and exits in time', { timeout: 
     expect(state.busyCallsPerTickMax, loop).toBeLessThanOrEqual(loop === 'batches' ? 1000 : 50)
     expect(state.bufferedBytesMax, loop).toBeLessThan(16 * MIB)
     expect(state.residentBytesMax, loop).toBeLessThan(LARGE_BYTES)
-    if (loop !== 'queue')
+    if (GROUP_LOOPS.includes(loop))
       expect(services[index].errLines.join('\n'), loop).toMatch(/uncommitted="backlog-0: \d+ to \d+"/)
   }
 })

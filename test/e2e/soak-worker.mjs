@@ -11,6 +11,8 @@ const [bootstrap, loop, ...kinds] = process.argv.slice(2)
 const client = new Client({ bootstrap, closeTimeoutMs: 2000 })
 const stop = new AbortController()
 const { signal } = stop
+/** Shorter than the busy handler's backlog. */
+const ttlMs = 6000
 process.once('SIGTERM', () => stop.abort())
 
 const state = { busyCalls: 0, busyCallsPerTickMax: 0, failures: 0, bufferedBytesMax: 0, residentBytesMax: 0 }
@@ -71,6 +73,24 @@ const LOOPS = {
       { signal },
     ),
   queue: (queue, handle) => queue.run(handle, { signal }),
+  watch: (source, handle) => follow(source, handle, { signal }),
+  lock: (source, handle) =>
+    follow(source, (record) => client.lock(source.group, () => handle(record), { signal, ttlMs }), {
+      signal,
+    }),
+  election: (source, handle) =>
+    client.election(source.group).campaign('me', (lock) => follow(source, handle, lock), { signal, ttlMs }),
+}
+
+/** Handles the keys `topic/offset` from the first, and stores its progress at each key with a value. */
+async function follow({ group, topics: [topic] }, handle, { signal, token }) {
+  const keys = client.keys()
+  for await (const { changes } of keys.watch(`${topic}/`, { afterRevision: 0, signal })) {
+    const offset = Number(changes[0].key.slice(topic.length + 1))
+    await handle({ offset })
+    if (changes[0].entry.value.length > 0)
+      await keys.put(`done/${group}`, String(offset + 1), { signal, token })
+  }
 }
 
 async function serve(kind) {
@@ -79,8 +99,9 @@ async function serve(kind) {
   const handlerTimeoutMs = kind === 'stuck' ? 3000 : 300_000
   const isTransform = loop === 'transform'
   const exactlyOnce = isTransform ? { commit: 'manual', isolation: 'read_committed' } : {}
-  const source =
-    loop === 'queue'
+  const source = ['watch', 'lock', 'election'].includes(loop)
+    ? options
+    : loop === 'queue'
       ? client.queue(options)
       : client.consumer({ ...options, ...exactlyOnce, handlerTimeoutMs })
   const producer = isTransform
