@@ -13,7 +13,7 @@ export const LOAD_TOPICS = [
 
 /** Pairs of keys. Each pair has a history of its own, which keeps the search small. */
 const GROUPS = 4
-const INVARIANTS = { keys: 'K1, G9', append: 'K6', keyed: 'K7', lock: 'K2, K3', guarded: 'K9', ttl: 'K10' }
+const INVARIANTS = { keys: 'K1, G9, K9, K10', append: 'K6', keyed: 'K7', lock: 'K2, K3' }
 /** Drifting clocks see a TTL end a little early. */
 const TTL = { ttlMs: 1500, seenMsMin: 1490 }
 
@@ -254,7 +254,7 @@ export class CoordinationLoad {
   /** The history of one key: a put, an expiry at any time from the end of its TTL, and reads until it is gone. */
   async #outliveKey(actor) {
     const keys = actor.client.keys({ value: text })
-    const key = `ttl ${++actor.count}`
+    const key = `keys ttl ${++actor.count}`
     const complete = this.#record(key, { kind: 'write', written: ['put', null] })
     actor.clock.after(TTL.seenMsMin, () => this.#record(key, { kind: 'write', written: ['', null] }))
     try {
@@ -272,13 +272,13 @@ export class CoordinationLoad {
   }
 
   /**
-   * In the history `guarded`, the first key is the holder's token and the second is the key that holders write. A grant ends at
+   * In the history `keys guarded`, the first key is the holder's token and the second is the key that holders write. A grant ends at
    * some time before the next.
    */
   #granted(call, token) {
     this.#endGrant({ succeeded: true })
     const change = (from, to) =>
-      this.#record('guarded', { kind: 'write', call, expected: [from, null], written: [to, null] })
+      this.#record('keys guarded', { kind: 'write', call, expected: [from, null], written: [to, null] })
     change('', String(token))({ succeeded: true })
     this.#endGrant = change(String(token), '')
     this.#tokens = [token, this.#tokens[0] ?? token]
@@ -289,7 +289,7 @@ export class CoordinationLoad {
     const keys = actor.client.keys({ value: text })
     const token = [ownToken, ...this.#tokens][actor.random.below(3)]
     const value = `${actor.name}-${++actor.count}`
-    const complete = this.#record('guarded', {
+    const complete = this.#record('keys guarded', {
       kind: 'write',
       expected: [String(token), null],
       written: [null, value],
@@ -299,7 +299,7 @@ export class CoordinationLoad {
       complete({ succeeded: true })
       const call = ++this.#tick
       const read = [null, (await keys.get('guarded')).value]
-      this.#record('guarded', { kind: 'read', call })({ read })
+      this.#record('keys guarded', { kind: 'read', call })({ read })
     } catch (error) {
       if (error.code === 'LOCK_LOST') {
         complete({ succeeded: false })

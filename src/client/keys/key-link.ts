@@ -32,6 +32,8 @@ export interface KeyCall extends KeyCallOptions {
   readonly after?: Promise<unknown> | undefined
   /** The version of the API that the request needs. Default 0, which every broker with a key store can forward and serve. */
   readonly version?: number
+  /** Called when an attempt has failed and the write may have been applied. */
+  readonly onDoubt?: () => void
   readonly purpose?: Purpose
   /** How long the request itself lets the broker wait. */
   readonly expectedMs?: number
@@ -96,6 +98,7 @@ export class KeyLink {
         const wasSent = error.cause instanceof ChannelError ? error.cause.wasSent : true
         isInDoubt ||=
           write !== undefined && attempt.wasSent && wasSent && error.code !== 'CLIENT_BAD_ARGUMENT'
+        if (isInDoubt) call.onDoubt?.()
         if (isInDoubt && (write === 'once' || !error.retriable)) throw unknown(attempted, error)
         // A cluster that was never reached is reported at once, as by every other call.
         if (!error.retriable || (this.cluster.nodes.size === 0 && error.code === 'CLIENT_CANNOT_CONNECT'))

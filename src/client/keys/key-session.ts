@@ -117,6 +117,8 @@ export class KeySession {
     const key = `${name}/${isClaim ? CLAIM_MARK : ''}${random.uuid()}`
     const sentAtMs = clock.monotonicMs()
     const after = request.followsReleases ? revocations.findPending(name) : undefined
+    const claim = { mayExist: false }
+    const onDoubt = (): void => void (claim.mayExist = true)
     try {
       const { revision, isHolder, conflict } = await this.link.call(
         'ChangeKeys',
@@ -125,13 +127,13 @@ export class KeySession {
           changes: [{ key, value, leaseId: GRANTED_LEASE, isClaim }],
           grantedTtlMs: ttlMs,
         },
-        { attempted, write: 'repeatable', signal, timeoutMs, finishesAttempt: true, after },
+        { attempted, write: 'repeatable', signal, timeoutMs, finishesAttempt: true, after, onDoubt },
       )
       const isHeld = isClaim && conflict !== null ? await this.#isHeld(key, { attempted, signal }) : isHolder
       const lease = await this.leases.keep(conflict?.leaseId ?? revision, ttlMs, sentAtMs, name)
       return { key, createRevision: conflict?.createRevision ?? revision, lease, isHolder: isHeld }
     } catch (error) {
-      if (hasCode(error, 'OUTCOME_UNKNOWN')) revocations.revokeKey(key, ttlMs, name)
+      if (claim.mayExist) revocations.revokeKey(key, ttlMs, name)
       throw error
     }
   }
