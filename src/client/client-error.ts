@@ -100,8 +100,17 @@ export function brokerError(
 ): ClientError {
   const { name, retriable, description } = errorByCode(errorCode)
   const told = detail === null || detail === '' ? description : withoutAttempt(detail, attempted)
-  return new ClientError(name, `${attempted}: ${told} (${name})`, { retriable, ...locationOf(location) })
+  const hint =
+    name === 'INVALID_CONFIG' && UNKNOWN_OWN_CONFIG.test(told) ? '. This setting needs Millrace' : ''
+  return new ClientError(name, `${attempted}: ${told} (${name})${hint}`, {
+    retriable,
+    ...locationOf(location),
+  })
 }
+
+/** How Kafka refuses the topic configs of conditions and fencing. */
+const UNKNOWN_OWN_CONFIG =
+  /^Unknown topic config name: (conditional\.append\.enable|key\.condition\.enable|fencing\.lock)$/
 
 /** A broker's message may name the same attempt, with double quotes. */
 function withoutAttempt(detail: string, attempted: string): string {
