@@ -15,7 +15,7 @@ it(
   'the bank counts each command once, and conflicts only on shared accounts',
   { timeout: 180_000 },
   async () => {
-    const cluster = await ClusterProcesses.start({
+    const cluster = await ClusterProcesses.forTest({
       directory: temporaryDirectory('bank'),
       settings: { 'offsets.topic.num.partitions': '1', 'group.consumer.heartbeat.interval.ms': '500' },
     })

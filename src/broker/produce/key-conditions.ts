@@ -53,6 +53,15 @@ export class KeyConditions {
     table.batchCount++
     for (let index = 0; index < hashes.length; index++) {
       if (hashes[index] === NO_KEY) continue
+      // While memory is plentiful a table grows before it forgets anything, so a burst of new keys has no false conflicts.
+      while (
+        offsets.sizeBytes < TABLE_BYTES_MAX &&
+        this.#bytes < BROKER_BYTES_MAX / 2 &&
+        offsets.wouldFill(hashes[index]!)
+      ) {
+        this.#bytes += offsets.sizeBytes
+        offsets.grow()
+      }
       offsets.add(hashes[index]!, baseOffset + index)
       if (!offsets.isCrowded || offsets.sizeBytes >= TABLE_BYTES_MAX || this.#bytes >= BROKER_BYTES_MAX)
         continue

@@ -32,6 +32,17 @@ export class KeyOffsets {
     return this.#evictionCount * 32 * BUCKET_BYTES > this.sizeBytes
   }
 
+  /** Whether adding the key would leave its bucket without an unused entry, and so raise the bound of other keys. */
+  wouldFill(hash: number): boolean {
+    const bucket = this.#bucketOf(hash)
+    let unusedCount = 0
+    for (let at = bucket; at < bucket + BUCKET_LENGTH; at += 2) {
+      if (this.#entries[at] === hash) return false
+      if (this.#entries[at] === UNUSED) unusedCount++
+    }
+    return unusedCount < 2
+  }
+
   /** No record with this key has a higher offset. */
   boundOf(hash: number): number {
     return this.#entries[this.#find(hash) + 1]!
