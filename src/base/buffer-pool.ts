@@ -1,5 +1,5 @@
 /**
- * Reuses the large buffers that fetches read into, which saves an allocation, its page faults and a collection for each read.
+ * Reuses the large buffers that fetches and uploads read into, which saves an allocation, its page faults and a collection for each read.
  *
  * Invariant: a buffer belongs to at most one lease. A lease that is never released is simply garbage collected, so the
  * owner releases it only when it is certain that nothing refers to its buffers. Data plane.
@@ -43,7 +43,12 @@ export class BufferLease {
 export class BufferPool {
   /** Oldest first. */
   readonly #free: Uint8Array[] = []
+  readonly #freeBytesMax: number
   #freeBytes = 0
+
+  constructor(freeBytesMax = FREE_BYTES_MAX) {
+    this.#freeBytesMax = freeBytesMax
+  }
 
   take(bytes: number): Uint8Array {
     const index = this.#free.findLastIndex(
@@ -58,6 +63,6 @@ export class BufferPool {
   put(buffer: Uint8Array): void {
     this.#free.push(buffer)
     this.#freeBytes += buffer.length
-    while (this.#freeBytes > FREE_BYTES_MAX) this.#freeBytes -= this.#free.shift()!.length
+    while (this.#freeBytes > this.#freeBytesMax) this.#freeBytes -= this.#free.shift()!.length
   }
 }

@@ -1,4 +1,6 @@
 /** Copies a range of a log into one segment object. The log verifies the batches as it reads them. */
+import { BufferLease } from '../base/buffer-pool.ts'
+import type { BufferPool } from '../base/buffer-pool.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { fillerBatch } from '../records/batch-filter.ts'
 import { baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../records/batch-header.ts'
@@ -26,6 +28,7 @@ export interface UploadRange {
 
 export interface UploadPorts {
   readonly store: ObjectStore
+  readonly buffers: BufferPool
   /** Resolves when the rate limit allows these bytes. */
   readonly admit: (bytes: number) => Promise<void>
   readonly nowMs: number
@@ -38,11 +41,12 @@ export interface UploadedSegment {
 
 /** @throws {LogError | FileError | ObjectStoreError} */
 export async function uploadSegment(
-  { store, admit, nowMs }: UploadPorts,
+  { store, buffers, admit, nowMs }: UploadPorts,
   log: PartitionLog,
   names: ObjectNames,
   { startOffset, endOffset, bytesMax, isDropped }: UploadRange,
 ): Promise<UploadedSegment> {
+  const lease = new BufferLease(buffers)
   const builder = new SegmentBuilder()
   // Listed before the reads, because entries leave the log together with their batches.
   const abortedBefore = log.aborted.overlapping(startOffset, endOffset)
@@ -54,6 +58,7 @@ export async function uploadSegment(
       endOffset,
       readBytes,
       builder.sizeBytes === 0 || readBytes === READ_BYTES,
+      lease,
     )
     if (slice.bytes === 0) break
     const chunks = isDropped ? slice.chunks.flatMap((chunk) => without(chunk, isDropped)) : slice.chunks
@@ -69,6 +74,8 @@ export async function uploadSegment(
   const name = names.segment(part.baseOffset)
   await admit(part.sizeBytes)
   await store.put(logKey(names.directory, name), chunks)
+  // Not after a failure: a write that timed out may still be reading them.
+  lease.release()
   return { part: { ...part, name }, lastEpoch: builder.lastEpoch }
 }
 

@@ -1,5 +1,6 @@
 /** Runs the uploaders of the partitions that this broker leads, in turns and within bounds on requests and memory. Control plane. */
 import { backoffMs } from '../../base/backoff.ts'
+import { BufferPool } from '../../base/buffer-pool.ts'
 import { Lanes } from '../../base/serial-queue.ts'
 import { FileError } from '../../env/index.ts'
 import type { Env } from '../../env/index.ts'
@@ -12,7 +13,7 @@ import { logKey } from '../../tiered/layout.ts'
 import type { ObjectNames } from '../../tiered/layout.ts'
 import type { Part } from '../../tiered/manifests.ts'
 import { Pacer } from '../../tiered/pacer.ts'
-import { uploadSegment } from '../../tiered/segment-upload.ts'
+import { OBJECT_BYTES, uploadSegment } from '../../tiered/segment-upload.ts'
 import type { UploadedSegment, UploadRange } from '../../tiered/segment-upload.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { Mark } from '../cut/mark.ts'
@@ -31,6 +32,8 @@ const BACKLOG_BYTES = 2 ** 20
 /** Objects above this size are uploaded in one of a few lanes, which bounds their memory. */
 const SMALL_OBJECT_BYTES = 2 ** 21
 const LANE_COUNT = 3
+/** The reads of one object, which end in part of a batch. Reusing them halves an uploading leader's garbage collection. */
+const FREE_BYTES_MAX = 1.25 * OBJECT_BYTES
 const BACKOFF = { initialMs: 100, maxMs: 5000 }
 /** A cut is given up when one of its uploads has failed for this long: its marks stop compaction. */
 const FAILING_MS_MAX = 20_000
@@ -70,6 +73,7 @@ export class Uploads {
   readonly #ports: UploaderPorts
   readonly #pacer: Pacer
   readonly #lanes = new Lanes(LANE_COUNT)
+  readonly #buffers = new BufferPool(FREE_BYTES_MAX)
   readonly #tasks = new Map<Partition, Task>()
   readonly #waiting = new Set<Task>()
   /** The newest cut that marked a partition here. */
@@ -332,7 +336,7 @@ export class Uploads {
       log.export.bytesFrom(range.startOffset) < BACKLOG_BYTES && !hasMissedCut(this.#tasks.get(partition))
     const admit = (bytes: number): Promise<void> => this.#pacer.admit(bytes, isUrgent)
     const upload = (bytesMax: number): Promise<UploadedSegment> =>
-      uploadSegment({ store: bucket.store, admit, nowMs: nowMs() }, log, names, {
+      uploadSegment({ store: bucket.store, buffers: this.#buffers, admit, nowMs: nowMs() }, log, names, {
         ...range,
         bytesMax,
       })
