@@ -98,7 +98,9 @@ async function findIntactBefore(
   let source = await findEarlier(manifests, request, target, before)
   for (; source !== null; source = await findEarlier(manifests, request, target, source)) {
     const copies = source.topics.flatMap((topic) => topic.copies)
-    const reading = forEachInParallel(copies, async (copy) => void (await readTotal(manifests, copy)))
+    const reading = forEachInParallel(copies, async (copy) => {
+      await readTotal(manifests, copy)
+    })
     if ((await unlessLost(reading)) !== null) break
   }
   return source
