@@ -16,7 +16,7 @@ import { BackupWriter } from './backup-writer.ts'
 import { checkSameTopics, choosePoint, findNewlyCompacted, snapshotCluster } from './cluster-snapshot.ts'
 import type { ClusterSnapshot } from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
-import { FORMAT, FORMAT_VERSION, recordFileName } from './manifest.ts'
+import { BASE_FORMAT_VERSION, FORMAT, recordFileName } from './manifest.ts'
 import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
 import { describeSections, saveSections, skipOption } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
@@ -124,7 +124,11 @@ async function backUpOnce(
     const compacted = snapshot.isExact ? await findNewlyCompacted(client, snapshot, call) : null
     if (compacted !== null) throw new CutLost(`${compacted} became a compacted topic`)
     const values = Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved]))
-    await writer.finish({ format: FORMAT, version: FORMAT_VERSION, ...snapshot, topics, sections: values })
+    const version = Math.max(
+      BASE_FORMAT_VERSION,
+      ...sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0),
+    )
+    await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
     return { topics, groups: snapshot.groups, sections }
   } catch (error) {
     // The first failure is the one to report. A restore rejects whatever is left.

@@ -10,7 +10,9 @@ import { configs, count, InvalidField, list, object, string } from './fields.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
-export const FORMAT_VERSION = 2
+export const FORMAT_VERSION = 3
+/** What a backup is written as unless a section needs more, so that release 0.2.0 can restore it. */
+export const BASE_FORMAT_VERSION = 2
 
 export type Configs = Readonly<Record<string, string>>
 

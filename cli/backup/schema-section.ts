@@ -49,6 +49,16 @@ export const schemaSection: BackupSection<SchemaExport> = {
     }
   },
 
+  // A release that reads only format 2 would restore these schemas without a word about the fields that it drops.
+  formatOf: ({ versions }) =>
+    versions.some(
+      (one) =>
+        (one.metadata ?? one.ruleSet ?? one.unchecked ?? one.messageIndexes) !== undefined ||
+        one.subject.startsWith(':.'),
+    )
+      ? 3
+      : 2,
+
   describe: ({ versions }) => counted(versions.length, 'schema version'),
 
   async isUsed(client, saved, isResumed, options) {
@@ -88,11 +98,13 @@ function identityOf(item: object): string {
 
 function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
   const fields = object(value, at)
-  const { schema, isDeleted } = fields
+  const { schema, isDeleted, metadata, ruleSet, messageIndexes } = fields
   const type = TYPES.find((one) => one === fields['type'])
   if (type === undefined) throw new InvalidField(`${at}.type`, TYPES.join(', '))
   if (typeof schema !== 'string') throw new InvalidField(`${at}.schema`, 'a string')
   if (typeof isDeleted !== 'boolean') throw new InvalidField(`${at}.isDeleted`, 'true or false')
+  if (messageIndexes !== undefined && messageIndexes !== 'text')
+    throw new InvalidField(`${at}.messageIndexes`, '"text"')
   const place = (
     item: Readonly<Record<string, unknown>>,
     path: string,
@@ -110,6 +122,9 @@ function parseVersion(value: unknown, at: string): SchemaExport['versions'][numb
     type,
     schema,
     references,
+    ...(metadata !== undefined && { metadata: object(metadata, `${at}.metadata`) }),
+    ...(ruleSet !== undefined && { ruleSet: object(ruleSet, `${at}.ruleSet`) }),
+    ...(messageIndexes !== undefined && { messageIndexes }),
     isDeleted,
   }
 }

@@ -17,6 +17,8 @@ export interface BackupSection<Saved = unknown> {
   save(client: Client, options: AdminOptions): Promise<Saved | null>
   /** A backup is untrusted input. @throws {InvalidField} */
   parse(value: unknown, at: string): Saved
+  /** The version of the backup format that `saved` needs, if it is a later one than 2. */
+  formatOf?(saved: Saved): number
   /** For the summary, such as "3 ACLs". */
   describe(saved: Saved): string
   /** Writes nothing. @throws {CommandError} If the cluster cannot accept `saved`. */

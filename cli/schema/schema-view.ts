@@ -91,6 +91,8 @@ export function getCommand(context: Context): Command {
         const found = await (subject === undefined
           ? registry.getSchema(id!)
           : registry.getVersion(subject, version, { deleted }))
+        if (found.unchecked !== undefined && output !== 'json')
+          await context.err.note(`this schema was imported unchecked: ${printable(found.unchecked)}`)
         if (output === 'json') await out.line(formatJson(found))
         else if (!out.isTty) await out.write(found.schema.endsWith('\n') ? found.schema : `${found.schema}\n`)
         else for (const { text } of await registry.diff(found, found)) await out.line(shown(text))

@@ -12,13 +12,13 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
-import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printFields } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { LOGIN_HELP, openRegistry, parseVersion } from './registry-flags.ts'
+import { parseVersion } from './registry-flags.ts'
 import { addSchemaFile, readSchemaFile } from './schema-file.ts'
 import type { SchemaFileFlags } from './schema-file.ts'
+import { importCommand } from './schema-import.ts'
 import { diffCommand, getCommand, listCommand, VERSION_COLUMNS } from './schema-view.ts'
 
 interface ConfigureOptions extends OutputOptions {
@@ -36,8 +36,6 @@ const LEVELS = [
   'full-transitive',
   'none',
 ]
-/** Short, so that a wrong address is reported soon. */
-const SOURCE_TIMEOUT_MS = 10_000
 
 const SETTING_COLUMNS: readonly Column<SchemaSettings>[] = [
   { name: 'compatibility', title: 'Compatibility', value: ({ compatibility = 'BACKWARD' }) => compatibility },
@@ -191,30 +189,5 @@ function deleteCommand(context: Context): Command {
         `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${deleted.length === 1 ? 'version' : 'versions'} ${deleted.join(', ')} of ${printable(subject)}`,
       )
     },
-  )
-}
-
-function importCommand(context: Context): Command {
-  const command = new Command('import')
-    .summary('copy another registry with its IDs')
-    .description(
-      'Copy the subjects, versions, IDs and settings of a Confluent-compatible registry. Nothing is written if an ID or version ' +
-        `belongs to another schema here. Repeat it to add what is new. For the source, ${LOGIN_HELP}.`,
-    )
-    .argument('<url>', 'the source, such as http://registry:8081')
-    .option('--prefix <text>', 'only subjects that start with this, and those that they reference')
-    .option('--dry-run', 'only check for conflicts')
-  return addConnectOptions(command).action(
-    (url: string, options: ConnectOptions & { readonly prefix?: string; readonly dryRun?: boolean }) =>
-      withClient(context, options, async (client) => {
-        await client.connect()
-        const contents = await openRegistry(context, client, url).export({
-          prefix: options.prefix,
-          timeoutMs: SOURCE_TIMEOUT_MS,
-        })
-        const count = await client.schemas().import(contents, { validateOnly: options.dryRun })
-        const summary = `${counted(count, 'version')} of ${counted(contents.subjects.length, 'subject')}; ${contents.versions.length - count} existed already`
-        await context.out.line(`${options.dryRun === true ? 'Would import' : 'Imported'} ${summary}`)
-      }),
   )
 }

@@ -15,9 +15,11 @@ export type RouteMatch<R> =
   | { readonly kind: 'missing'; readonly allowed: readonly string[] }
 
 export class RouteTable<R extends Route<unknown, unknown>> {
+  readonly routes: readonly R[]
   readonly #routes: readonly { readonly route: R; readonly segments: readonly string[] }[]
 
   constructor(routes: readonly R[]) {
+    this.routes = routes
     this.#routes = routes.map((route) => ({ route, segments: route.path.split('/') }))
   }
 

@@ -210,6 +210,8 @@ export interface HttpRequest {
   readonly headers: ReadonlyMap<string, string>
   /** Reads the body; call it once at most. Resolves to null if it has more than `bytesMax` bytes, or the connection ends first. */
   readonly readBody?: (bytesMax: number) => Promise<Uint8Array | null>
+  /** Resolves when the response has been handed to the operating system, or the connection has ended. */
+  readonly whenSent?: Promise<void>
   /** As on `Connection`. */
   readonly remote?: string
   readonly tls?: TlsPeer | undefined

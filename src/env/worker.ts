@@ -13,3 +13,8 @@ export interface WorkerThread {
 export class WorkerLimitError extends Error {
   override readonly name = 'WorkerLimitError'
 }
+
+/** A job has had too little CPU time to finish or to exceed its limit, and was ended. That says nothing about the job. */
+export class WorkerStarvedError extends Error {
+  override readonly name = 'WorkerStarvedError'
+}

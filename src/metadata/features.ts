@@ -55,6 +55,8 @@ export const VersionLevel = {
   KEY_CONDITIONS: 4,
   /** Keys with a TTL, a lock's token as the condition of a write, and short retention of the key store's tombstones. */
   KEY_TTLS: 4,
+  /** Schemas that are unchecked, in a context, with metadata or rules, or identified and numbered by the current rules. */
+  SCHEMA_EXTENSIONS: 4,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -3,7 +3,7 @@ import { NodeWorker } from '../env/node/node-worker.ts'
 import type { WorkerThread } from '../env/worker.ts'
 
 /** A schema of the largest size takes well under a second. */
-const SCHEMA_JOB_LIMITS = { timeoutMs: 5000, heapMiB: 512 }
+const SCHEMA_JOB_LIMITS = { cpuMs: 5000, timeoutMs: 20_000, heapMiB: 512 }
 
 export function recordsWorker(): WorkerThread {
   return new NodeWorker(() => locate('records-worker'))

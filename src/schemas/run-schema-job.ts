@@ -1,12 +1,22 @@
 /** Runs a job of the registry. A format and its library are loaded by the first job that needs them. */
 import { sha256 } from '@noble/hashes/sha2.js'
 import { loadModule } from '../base/module-loads.ts'
+import { parseJson, stringifyJson } from './core/exact-json.ts'
 import type { FormatRules } from './core/format.ts'
-import { FINDINGS_MAX } from './core/limits.ts'
+import { FINDINGS_MAX, VALUE_DEPTH_MAX } from './core/limits.ts'
 import { SchemaFault, shorten } from './core/schema-fault.ts'
 import type { SchemaSource, SchemaType } from './core/schema-types.ts'
 import { toBase64 } from './core/values.ts'
-import type { CompareJob, JobOutcome, JobResults, ParseJob, SchemaJob } from './schema-job.ts'
+import type {
+  CompareJob,
+  DigestJob,
+  JobOutcome,
+  JobResults,
+  ParsedSchema,
+  ParseJob,
+  SchemaHashes,
+  SchemaJob,
+} from './schema-job.ts'
 
 const RULES: Readonly<Record<SchemaType, () => Promise<FormatRules<unknown>>>> = {
   AVRO: async () => (await import('./avro/avro-rules.ts')).avroRules,
@@ -17,6 +27,7 @@ const RULES: Readonly<Record<SchemaType, () => Promise<FormatRules<unknown>>>> =
 const utf8 = new TextEncoder()
 
 export async function runSchemaJob(job: SchemaJob): Promise<JobOutcome> {
+  if (job.kind === 'digest') return { result: digest(job) }
   if (job.kind === 'serialize') {
     const { parseProtoSchema, serializeProto } = await loadModule(() => import('./protobuf/proto-schema.ts'))
     return attempt(() => serializeProto(parseProtoSchema(job.source)))
@@ -37,22 +48,42 @@ function attempt<Result>(run: () => Result): JobOutcome<Result> {
   }
 }
 
-function parse(
-  rules: FormatRules<unknown>,
-  { source, references, normalizes, isNew }: ParseJob,
-): JobResults['parse'] {
+function parse(rules: FormatRules<unknown>, job: ParseJob): JobResults['parse'] {
+  const { source, normalizes, isNew, previous } = job
   const schema = rules.parse(source)
   const checked = attempt(() => {
-    if (isNew) rules.check(schema)
+    if (isNew) rules.check(schema, previous === undefined ? null : rules.parse(previous))
   })
-  const hash = (isNormal: boolean): string =>
-    toBase64(sha256(utf8.encode(`${source.type}\n${references}\n${rules.identify(schema, isNormal)}`)))
+  const hashes = (identify: (isNormal: boolean) => string): SchemaHashes => {
+    const normalHash = hashOf(job, identify(true))
+    return { hash: normalizes ? normalHash : hashOf(job, identify(false)), normalHash }
+  }
+  const current = hashes((isNormal) => rules.identify(schema, isNormal))
+  // A schema that the former rules refuse was never stored under them.
+  const former = attempt(() => {
+    const identify = rules.identifyFormerly(schema, source)
+    return identify === null ? current : hashes(identify)
+  })
   return {
     text: rules.print(schema, normalizes),
-    hash: hash(normalizes),
-    normalHash: hash(true),
+    ...current,
+    ...rules.traits(schema),
+    former: 'result' in former ? former.result : current,
     objection: 'fault' in checked ? checked.fault : null,
   }
+}
+
+/** The layout of JSON does not count, since clients send their own. */
+function digest(job: DigestJob): ParsedSchema {
+  const { text } = job.source
+  const json = attempt(() => parseJson(text, VALUE_DEPTH_MAX, { numbers: 'exact', allowsComments: true }))
+  const hash = (sortsKeys: boolean): string =>
+    hashOf(job, `unchecked\n${'result' in json ? stringifyJson(json.result, { sortsKeys }) : text.trim()}`)
+  return { text, hash: hash(false), normalHash: hash(true) }
+}
+
+function hashOf({ source, references }: ParseJob | DigestJob, identity: string): string {
+  return toBase64(sha256(utf8.encode(`${source.type}\n${references}\n${identity}`)))
 }
 
 function compare(

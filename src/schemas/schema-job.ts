@@ -1,4 +1,5 @@
 /** The work that the registry does off the event loop. Jobs and results are plain data, so that they can cross threads. */
+import type { SchemaTraits } from './core/format.ts'
 import type { CompatibilityPolicy, SchemaSource } from './core/schema-types.ts'
 
 export interface ParseJob {
@@ -9,6 +10,12 @@ export interface ParseJob {
   readonly normalizes: boolean
   /** See `FormatRules.check`. */
   readonly isNew: boolean
+  readonly previous?: SchemaSource | undefined
+}
+
+/** Identifies a schema that cannot be parsed, by its text. */
+export interface DigestJob extends Pick<ParseJob, 'source' | 'references'> {
+  readonly kind: 'digest'
 }
 
 export interface CompareJob {
@@ -26,19 +33,28 @@ export interface SerializeJob {
   readonly source: SchemaSource
 }
 
-export type SchemaJob = ParseJob | CompareJob | SerializeJob
+export type SchemaJob = ParseJob | DigestJob | CompareJob | SerializeJob
 
-export interface ParsedSchema {
-  readonly text: string
+export interface SchemaHashes {
   /** Equal for schemas that share an ID. */
   readonly hash: string
   /** Equal for schemas with the same normal form. */
   readonly normalHash: string
 }
 
+export interface ParsedSchema extends SchemaHashes {
+  readonly text: string
+}
+
 export interface JobResults {
   /** `objection` is why `FormatRules.check` refuses the schema. */
-  readonly parse: ParsedSchema & { readonly objection: string | null }
+  readonly parse: ParsedSchema &
+    SchemaTraits & {
+      readonly objection: string | null
+      /** See `FormatRules.identifyFormerly`. */
+      readonly former: SchemaHashes
+    }
+  readonly digest: ParsedSchema
   /** One sentence for each incompatibility. */
   readonly compare: readonly string[]
   readonly serialize: string

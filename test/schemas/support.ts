@@ -1,5 +1,6 @@
 /** Runs the registry's jobs and the client's codecs without a broker. */
 import { avroCodecs } from '../../src/schemas/avro/avro-codecs.ts'
+import { parseJson } from '../../src/schemas/core/exact-json.ts'
 import { ValueWriter } from '../../src/schemas/core/value-writer.ts'
 import { jsonCodecs } from '../../src/schemas/json/json-codecs.ts'
 import { protoCodecs } from '../../src/schemas/protobuf/proto-codecs.ts'
@@ -47,6 +48,12 @@ export function encode(type, schema, value, options = {}) {
   CODECS[type].encoder(sourceOf(type, schema), { ...PLAIN, ...options })(writer, value)
   return writer.toBytes()
 }
+
+/** As `jsonEncoder` does. */
+export const encodeJson = (type, schema, json) =>
+  encode(type, schema, parseJson(json, 100, { numbers: type === 'JSON' ? 'written' : 'exact' }), {
+    isJson: true,
+  })
 
 export function decode(type, writer, bytes, { reader, ...options } = {}) {
   return CODECS[type].decoder(sourceOf(type, writer), reader === undefined ? null : sourceOf(type, reader), {

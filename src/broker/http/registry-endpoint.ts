@@ -96,5 +96,6 @@ async function serve(
     body,
     requester,
     timeoutMs: REGISTRY_TIMEOUT_MS,
+    whenSent: request.whenSent,
   })
 }

@@ -22,6 +22,7 @@ import { metadataGrowth } from './metadata-growth.ts'
 import type { GrowingApi } from './metadata-growth.ts'
 import { MetadataQuota } from './metadata-quota.ts'
 import { ProducerShares } from './producer-shares.ts'
+import { registryShares } from './registry-shares.ts'
 import { restrictedUser, slotsPerUser } from '../authorization/restricted-user.ts'
 import { SharedBudget } from './shared-budget.ts'
 import { excessBytes, largePartitions, memoryPartitions, stateKinds } from './state-kinds.ts'
@@ -113,6 +114,16 @@ export class ClientLimits {
       this.#memoryPartitions,
     ])
     this.#metadata = new MetadataQuota(clock, config, sources.image, state.limitBytes)
+    const { requests, unsent, kinds } = this
+    sources.schemas.useBudgets(
+      registryShares({
+        state: this.state,
+        kind: kinds.schemas,
+        requests,
+        responses: this.#responses,
+        unsent,
+      }),
+    )
     // A partition leader can add partitions for the producer, and does not say who that is.
     sources.transactions.growth = {
       isAllowed: (id) => {

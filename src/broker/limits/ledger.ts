@@ -11,7 +11,7 @@ import type { Owner, SharedBudget } from './shared-budget.ts'
 
 /** New items are rejected from this part of a share on, and new parts of an item from the next, so that existing ones keep working. */
 const NEW_ITEMS_FRACTION = 0.8
-const NEW_PARTS_FRACTION = 0.9
+export const NEW_PARTS_FRACTION = 0.9
 /** A share shrinks when others grow. An owner beyond its share can write its items until they have grown by this part. */
 const OVERDRAFT_FRACTION = 0.05
 /** Everything is measured again after this long, or after the shorter time if a request would be rejected. */

@@ -4,6 +4,7 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import { DERIVED } from '../config/limit-settings.ts'
 import type { GroupCoordination } from '../coordinator/group-coordination.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { RegistryServer } from '../schemas/registry-server.ts'
 import type { ShareCoordination } from '../share/share-coordination.ts'
 import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
 import type { StateKind } from './ledger.ts'
@@ -17,6 +18,7 @@ export interface StateSources {
   readonly transactions: TransactionCoordination
   readonly shares: ShareCoordination
   readonly keys: KeyCoordination
+  readonly schemas: Pick<RegistryServer, 'bytesByOwner' | 'useBudgets'>
   readonly partitions: PartitionRegistry
 }
 
@@ -27,15 +29,16 @@ const SEGMENT_BYTES = 2048
 const ABORTED_BYTES = 160
 const USUAL_LOG_BYTES = 4 * SEGMENT_BYTES
 
-export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions' | 'keys'
+export type StateKindName = 'group' | 'transaction' | 'shareSession' | 'sharePartitions' | 'keys' | 'schemas'
 
-/** Share sessions are keyed by `shareSessionKey`, keys and leases by user, the rest by group or transactional ID. */
+/** Share sessions are keyed by `shareSessionKey`, keys, leases and schemas by user, the rest by group or transactional ID. */
 export function stateKinds({
   config,
   groups,
   transactions,
   shares,
   keys,
+  schemas,
 }: StateSources): Readonly<Record<StateKindName, StateKind<string>>> {
   return {
     group: {
@@ -59,6 +62,10 @@ export function stateKinds({
       keys: () => [],
     },
     keys: keysByUser(keys, config.keysBytesMax),
+    schemas: {
+      sizeOf: (user) => schemas.bytesByOwner?.get(user) ?? 0,
+      keys: () => schemas.bytesByOwner?.keys() ?? [],
+    },
   }
 }
 

@@ -11,6 +11,8 @@ export interface RegistryCall {
   /** Null: the broker asks for itself. */
   readonly requester: Requester | null
   readonly timeoutMs: number
+  /** Resolves when the response has left, or never will. Absent: the caller accounts for the response once it has it. */
+  readonly whenSent?: Promise<void> | undefined
 }
 
 export interface RegistryReply {
@@ -29,6 +31,26 @@ const utf8 = new TextEncoder()
 
 export function textReply(text: string, status = 200): RegistryReply {
   return { status, body: utf8.encode(text) }
+}
+
+/** Stored JSON in a response. It is parsed only while the response is written. */
+export class RawJson {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+
+  toJSON(): unknown {
+    return JSON.parse(this.text)
+  }
+}
+
+/** About the number of characters that a result has as JSON. */
+export function lengthOf(result: unknown): number {
+  if (typeof result === 'string') return result.length + 3
+  if (typeof result !== 'object' || result === null) return 8
+  return Object.values(result).reduce((sum: number, item) => sum + lengthOf(item), 2)
 }
 
 export function errorReply({ status, errorCode, message }: RegistryError): RegistryReply {

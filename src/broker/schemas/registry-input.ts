@@ -1,16 +1,22 @@
 /** Reads the parameters and the body of a request to the registry. Invalid input throws a `RegistryError`. */
-import type { VersionSelector } from '../../coordinator/schemas/registry-queries.ts'
-import { invalidSchema } from '../../coordinator/schemas/registration.ts'
-import type { SchemaInput } from '../../coordinator/schemas/registration.ts'
-import { isList, isObject } from '../../schemas/core/exact-json.ts'
+import type { AssumedVersion, VersionSelector } from '../../coordinator/schemas/registry-queries.ts'
+import { invalidSchema } from '../../coordinator/schemas/candidate.ts'
+import type { SchemaInput } from '../../coordinator/schemas/candidate.ts'
+import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { JsonObject } from '../../schemas/core/exact-json.ts'
-import { IMPORTS_MAX, SUBJECT_LENGTH_MAX } from '../../schemas/core/limits.ts'
+import {
+  EXTRAS_LENGTH_MAX,
+  IMPORTS_MAX,
+  SCHEMA_DEPTH_MAX,
+  SUBJECT_LENGTH_MAX,
+} from '../../schemas/core/limits.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import type { REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
 import { SCHEMA_ID_MAX, SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
 import type { SchemaReference } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'
 
 type ErrorName = keyof typeof REGISTRY_ERRORS
 
@@ -19,12 +25,16 @@ const REFERENCE_NAME_LENGTH_MAX = 1024
 const BODY_VALUES_MAX = 10_000
 
 export class RegistryInput {
+  /** Of a path below `/contexts/NAME`; otherwise empty. */
+  readonly context: string
   readonly #parameters: ReadonlyMap<string, string>
   readonly #query: URLSearchParams
   readonly #bytes: Uint8Array
   #body: JsonObject | null = null
 
-  constructor(parameters: ReadonlyMap<string, string>, query: string, body: Uint8Array) {
+  constructor(parameters: ReadonlyMap<string, string>, query: string, body: Uint8Array, context = '') {
+    const name = decodeSubject(context).replace(/^:(.*):$/, '$1')
+    this.context = name === '' ? '' : contextOf(checkSubject(`:${name.startsWith('.') ? '' : '.'}${name}:`))
     this.#parameters = parameters
     this.#query = new URLSearchParams(query)
     this.#bytes = body
@@ -32,24 +42,12 @@ export class RegistryInput {
 
   /** Null if the route has none: it is about the whole registry. */
   get scope(): string | null {
-    return this.#parameters.has('subject') ? this.subject : null
+    return this.subject === '' ? null : this.subject
   }
 
   get subject(): string {
-    const encoded = this.#parameters.get('subject') ?? ''
-    const invalid = (cause: string): RegistryError =>
-      new RegistryError('INVALID_SUBJECT', `Cannot use subject ${quote(encoded)}: ${cause}`)
-    let subject: string
-    try {
-      subject = decodeURIComponent(encoded)
-    } catch {
-      throw invalid('its percent-encoding is invalid')
-    }
-    if (subject.length > SUBJECT_LENGTH_MAX)
-      throw invalid(`it has more than ${SUBJECT_LENGTH_MAX} characters`)
-    if (/\p{Cc}|^\.\.?$/u.test(subject)) throw invalid('it is a dot or two, or has a control character')
-    if (subject.startsWith(':.')) throw invalid('schema contexts are not supported')
-    return subject
+    const given = decodeSubject(this.#parameters.get('subject') ?? '')
+    return checkSubject(inContext(checkSubject(given), this.context))
   }
 
   get version(): VersionSelector {
@@ -125,13 +123,9 @@ export class RegistryInput {
     )
   }
 
-  /** Dropping a rule, such as one that encrypts a field, would be worse than refusing it. */
+  /** Dropping a setting, such as a rule that encrypts a field, would be worse than refusing it. */
   refuseFields(names: readonly string[], error: ErrorName): void {
-    const isSet = (value: unknown): boolean =>
-      isObject(value) || isList(value)
-        ? Object.values(value).some(isSet)
-        : value !== undefined && value !== null && value !== false && value !== ''
-    const name = names.find((one) => isSet(this.body[one]))
+    const name = names.find((one) => isSet(withoutNulls(this.body[one], 0)))
     if (name !== undefined) throw new RegistryError(error, `Cannot use "${name}": it is not supported`)
   }
 
@@ -139,9 +133,16 @@ export class RegistryInput {
     const { schema, references } = this.body
     if (typeof schema !== 'string' || schema.trim() === '')
       throw invalidSchema(`"schema" must be its text as a string, found ${quote(schema)}`)
-    this.refuseFields(['ruleSet', 'metadata'], 'INVALID_SCHEMA')
+    const { subject } = this
+    if (withoutContext(subject) === '')
+      throw new RegistryError(
+        'INVALID_SUBJECT',
+        `Cannot use subject ${quote(subject)}: it names only a context`,
+      )
     return {
-      subject: this.subject,
+      subject,
+      metadata: this.#extra('metadata'),
+      ruleSet: this.#extra('ruleSet'),
       type: this.choice('schemaType', SCHEMA_TYPES, 'INVALID_SCHEMA') ?? 'AVRO',
       text: cleanText(schema),
       references: parseReferences(references ?? []),
@@ -150,11 +151,101 @@ export class RegistryInput {
     }
   }
 
+  /** What the trial of an import takes as written already. */
+  get assumed(): AssumedVersion[] {
+    const { assumed = [] } = this.body
+    const invalid = new RegistryError(
+      'BAD_REQUEST',
+      `Cannot use "assumed": expected up to ${IMPORTS_MAX} versions`,
+    )
+    if (!isList(assumed) || assumed.length > IMPORTS_MAX) throw invalid
+    return assumed.map((item) => {
+      const {
+        subject,
+        version,
+        id,
+        schema,
+        schemaType = 'AVRO',
+        references = [],
+      } = isObject(item) ? item : {}
+      const type = SCHEMA_TYPES.find((one) => one === schemaType)
+      if (
+        typeof subject !== 'string' ||
+        typeof schema !== 'string' ||
+        !isId(version) ||
+        !isId(id) ||
+        type === undefined
+      )
+        throw invalid
+      return {
+        subject: inContext(subject, ''),
+        version,
+        id,
+        type,
+        text: schema,
+        references: parseReferences(references),
+        isDeleted: false,
+      }
+    })
+  }
+
+  /** See `SchemaInput.metadata`. */
+  #extra(name: string): string | null | undefined {
+    const value = withoutNulls(this.body[name], 0)
+    if (value === undefined || value === null) return undefined
+    if (!isSet(value)) return null
+    if (!isObject(value)) throw invalidSchema(`"${name}" must be an object, found ${quote(value)}`)
+    const text = stringifyJson(value, { sortsKeys: true })
+    if (text.length > EXTRAS_LENGTH_MAX)
+      throw invalidSchema(`"${name}" has more than ${EXTRAS_LENGTH_MAX} characters`)
+    return text
+  }
+
   #integer(name: string): number | null {
     const text = this.text(name)
     if (text === '' || /^-?\d{1,10}$/.test(text)) return text === '' ? null : Number(text)
     throw new RegistryError('BAD_REQUEST', `Cannot use ${name}=${quote(text)}: expected an integer`)
   }
+}
+
+function decodeSubject(encoded: string): string {
+  try {
+    return decodeURIComponent(encoded)
+  } catch {
+    throw new RegistryError(
+      'INVALID_SUBJECT',
+      `Cannot use subject ${quote(encoded)}: its percent-encoding is invalid`,
+    )
+  }
+}
+
+function checkSubject(subject: string): string {
+  const invalid = (cause: string): RegistryError =>
+    new RegistryError('INVALID_SUBJECT', `Cannot use subject ${quote(subject)}: ${cause}`)
+  if (subject.length > SUBJECT_LENGTH_MAX) throw invalid(`it has more than ${SUBJECT_LENGTH_MAX} characters`)
+  if (/\p{Cc}|^\.\.?$/u.test(subject)) throw invalid('it is a dot or two, or has a control character')
+  const name = withoutContext(subject)
+  if (name.startsWith(':.')) throw invalid('expected one context, as in :.CONTEXT:NAME')
+  return subject
+}
+
+function isSet(value: unknown): boolean {
+  return isObject(value) || isList(value)
+    ? Object.values(value).some(isSet)
+    : value !== undefined && value !== null && value !== false && value !== ''
+}
+
+/** Clients differ in whether they send an absent field as null. */
+function withoutNulls(value: unknown, depth: number): unknown {
+  if (depth > SCHEMA_DEPTH_MAX)
+    throw new RegistryError(
+      'BAD_REQUEST',
+      `Cannot read the request body: it is nested more than ${SCHEMA_DEPTH_MAX} levels deep`,
+    )
+  if (isList(value)) return value.map((item) => withoutNulls(item, depth + 1))
+  if (!isObject(value)) return value
+  const entries = Object.entries(value).filter(([, item]) => item !== null)
+  return Object.fromEntries(entries.map(([key, item]) => [key, withoutNulls(item, depth + 1)]))
 }
 
 function parseBody(bytes: Uint8Array): JsonObject {

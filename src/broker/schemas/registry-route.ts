@@ -1,5 +1,5 @@
 /** The form of a route of the registry. */
-import type { RunJob } from '../../coordinator/schemas/registration.ts'
+import type { RunJob } from '../../coordinator/schemas/candidate.ts'
 import type { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
 import type { Route } from '../route-table.ts'
 import type { RegistryInput } from './registry-input.ts'
@@ -12,6 +12,8 @@ export interface RouteContext {
   readonly run: RunJob
   /** The client's name, if per-user limits apply to it. */
   readonly owner: string | undefined
+  /** The cause and remedy for an error, until feature level 4 is finalized. */
+  readonly missingUpgrade: string | null
 }
 
 /** Runs on the broker that receives the request, and again on the leader. @throws {RegistryError} */

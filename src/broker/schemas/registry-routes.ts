@@ -2,6 +2,7 @@
 import { deleteSubject, deleteVersion } from '../../coordinator/schemas/deletion.ts'
 import { RouteTable } from '../route-table.ts'
 import { SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import type { OperationName } from '../../security/acl.ts'
 import type { Authorize, Handle, RegistryRoute } from './registry-route.ts'
 import * as schemas from './schema-handlers.ts'
@@ -20,7 +21,8 @@ const withReferences =
   (operation: OperationName): Authorize =>
   (access, input) => {
     access.require(operation, input.subject)
-    for (const { subject } of input.schema.references) access.require('DESCRIBE', subject)
+    for (const { subject } of input.schema.references)
+      access.require('DESCRIBE', inContext(subject, contextOf(input.subject)))
   }
 
 /** IDs are global, so choosing one is not for the owner of a subject. */
@@ -42,7 +44,11 @@ const [get, ask] = [route('GET', 'read'), route('POST', 'read')]
 const [post, put, remove] = [route('POST', 'write'), route('PUT', 'write'), route('DELETE', 'write')]
 
 const READ = needs('DESCRIBE')
-const CONFIGURE = needs('ALTER_CONFIGS')
+/** An import also passes a read-only mode. */
+const CONFIGURE: Authorize = (access, input) => {
+  access.require('ALTER_CONFIGS', input.scope)
+  if (input.flag('import')) access.require('ALTER', null)
+}
 
 export const REGISTRY_ROUTES = new RouteTable([
   get('/schemas/ids/:id', anyClient, schemas.schemaById),
@@ -51,7 +57,7 @@ export const REGISTRY_ROUTES = new RouteTable([
   get('/schemas/ids/:id/versions', anyClient, schemas.versionsOfSchema),
   get('/schemas/types', anyClient, () => Promise.resolve(SCHEMA_TYPES)),
   get('/schemas', anyClient, schemas.listSchemas),
-  get('/contexts', anyClient, () => Promise.resolve(['.'])),
+  get('/contexts', anyClient, schemas.listContexts),
 
   get('/subjects', anyClient, schemas.listSubjects),
   ask('/subjects/:subject', withReferences('DESCRIBE'), schemas.lookUp),
@@ -87,7 +93,7 @@ export const REGISTRY_ROUTES = new RouteTable([
 
   get('/millrace/subjects/:subject/ids', READ, schemas.listIds),
   get('/millrace/highest-id', anyClient, settings.getHighestId),
-  put('/millrace/highest-id', needs('ALTER'), settings.raiseHighestId),
+  put('/millrace/highest-id', (access) => access.require('ALTER', null), settings.raiseHighestId),
 ])
 
 /** Serializers probe /associations, and expect the registry's own 404. */

@@ -7,24 +7,27 @@
  * been applied: repeated, the deletion of `latest` would remove a second version.
  */
 import { backoffMs } from '../../base/backoff.ts'
+import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import type { Env } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { REGISTRY_ERRORS, RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
+import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import { ANONYMOUS, principalText } from '../../security/principal.ts'
 import type { Authorizer } from '../authorization/authorizer.ts'
 import { principalFields } from '../authorization/forwarded-principal.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ClientQuotas } from '../quotas/client-quotas.ts'
-import { BODY_BYTES_MAX, errorReply, REGISTRY_TIMEOUT_MS, textReply } from './registry-call.ts'
+import type { RegistryBudgets, Release } from './registry-budgets.ts'
+import { BODY_BYTES_MAX, errorReply, lengthOf, REGISTRY_TIMEOUT_MS, textReply } from './registry-call.ts'
 import type { RegistryCall, RegistryReply } from './registry-call.ts'
 import { RegistryInput } from './registry-input.ts'
 import type { RegistryRoute } from './registry-route.ts'
@@ -36,7 +39,9 @@ import { SubjectAccess } from './subject-access.ts'
 
 const BACKOFF = { initialMs: 10, maxMs: 250 }
 /** A job that starts at the deadline, and its commit. */
-const FORWARD_GRACE_MS = 10_000
+const FORWARD_GRACE_MS = 25_000
+/** A response up to this size is within what any connection may hold. */
+const SMALL_RESPONSE_BYTES = 32 * 1024
 /** The statuses by which the leader says that it did not apply a request, or may have. They never reach a client. */
 const NOT_APPLIED = 503
 const OUTCOME_UNKNOWN = 504
@@ -61,16 +66,19 @@ interface Admitted {
   /** It may wait for the worker thread. */
   readonly isSlow: boolean
   readonly deadlineMs: number
+  /** What its response has taken from the user's share. */
+  readonly releases: Release[]
 }
 
 export class RegistryServer {
   /** For the bodies that are being received. */
-  readonly uploads = new RequestSlots()
+  readonly uploads = new RequestSlots(() => this.#budgets)
   readonly #ports: Pick<Env, 'clock' | 'random'>
   readonly #parts: RegistryServerParts
   readonly #jobs: SchemaJobs
-  readonly #received = new RequestSlots()
-  readonly #led = new RequestSlots()
+  readonly #received = new RequestSlots(() => this.#budgets)
+  /** Its turns are separate: a connection responds in order, so a request that waited for its user's local ones would hold up others. */
+  readonly #forwarded = new RequestSlots(() => this.#budgets)
   readonly #pauses = new Set<() => void>()
   #isClosed = false
 
@@ -80,19 +88,37 @@ export class RegistryServer {
     this.#jobs = new SchemaJobs(ports)
   }
 
+  get #budgets(): RegistryBudgets {
+    return this.#parts.coordination.budgets
+  }
+
+  /** What each user has stored, while this broker leads the registry; see `RegistryState`. */
+  get bytesByOwner(): ReadonlyMap<string, number> | null {
+    const shard = this.#parts.coordination.findShard()
+    return typeof shard === 'string' ? null : shard.bytesByOwner
+  }
+
+  useBudgets(budgets: RegistryBudgets): void {
+    this.#parts.coordination.budgets = budgets
+  }
+
   /** For a client, or for this broker. */
   serve(call: RegistryCall): Promise<RegistryReply> {
     return replying(() => {
       const request = this.#admit(call)
-      return this.#received.hold(request.user, call.body.length, () => this.#repeat(request))
+      return this.#hold(this.#received, request, (turns) => this.#repeat(request, turns))
     })
   }
 
   /** For another broker, which takes this one for the leader. */
   serveForwarded(call: RegistryCall): Promise<RegistryReply> {
-    return replying(() =>
-      this.#parts.coordination.isEnabled ? this.#asLeader(this.#admit(call)) : textReply('', NOT_APPLIED),
-    )
+    return replying(() => {
+      if (!this.#parts.coordination.isEnabled) return textReply('', NOT_APPLIED)
+      const request = this.#admit(call)
+      return this.#hold(this.#forwarded, request, (turns) =>
+        this.#inTurn(request, turns, () => this.#asLeader(request)),
+      )
+    })
   }
 
   /** Ends the requests that wait for a leader. */
@@ -104,7 +130,8 @@ export class RegistryServer {
   #admit(call: RegistryCall): Admitted {
     const { authorizer, config, coordination, image } = this.#parts
     const { method, requester } = call
-    const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(call.target) ?? []
+    const [, context = '', path = '', query = ''] =
+      /^(?:\/contexts\/([^/?]+)(?=\/))?([^?]*)\??(.*)$/s.exec(call.target) ?? []
     const match = REGISTRY_ROUTES.match(method, path.replace(/\/$/, ''))
     if (match.kind === 'missing') {
       if (match.allowed.length === 0)
@@ -121,7 +148,7 @@ export class RegistryServer {
         `Cannot use the schema registry: ${upgradeRequired(image(), VersionLevel.SCHEMA_REGISTRY)}`,
       )
     const { route, parameters } = match
-    const input = new RegistryInput(parameters, query, call.body)
+    const input = new RegistryInput(parameters, query, call.body, context)
     const access = new SubjectAccess(
       requester && authorizer.accessOf(requester, `${route.method} ${route.path}`),
     )
@@ -134,14 +161,52 @@ export class RegistryServer {
       user: requester && restrictedUser(config, requester.principal),
       isSlow: route.method !== 'GET' || input.text('format') !== '',
       deadlineMs: this.#ports.clock.monotonicMs() + Math.min(call.timeoutMs, REGISTRY_TIMEOUT_MS),
+      releases: [],
     }
   }
 
-  async #repeat(request: Admitted): Promise<RegistryReply> {
+  async #hold(
+    slots: RequestSlots,
+    { call, user, releases }: Admitted,
+    work: (turns: SerialQueue | null) => Promise<RegistryReply>,
+  ): Promise<RegistryReply> {
+    const releaseAll = (): void => {
+      for (const release of releases) release()
+    }
+    try {
+      return await slots.hold(user, call.body.length, work)
+    } finally {
+      if (call.whenSent === undefined) releaseAll()
+      else void call.whenSent.then(releaseAll)
+    }
+  }
+
+  /** A restricted user has one slow request at a time beyond this point, on the broker that forwards it and on the leader. */
+  #inTurn(
+    request: Admitted,
+    turns: SerialQueue | null,
+    work: () => Promise<RegistryReply>,
+  ): Promise<RegistryReply> {
+    return turns !== null && request.isSlow ? turns.run(work) : work()
+  }
+
+  /** Only a read can have a large response, so a refusal loses nothing. @throws {RegistryError} `THROTTLED`. */
+  #takeForResponse({ user, route, releases }: Admitted, bytes: number): void {
+    if (user === null || bytes <= SMALL_RESPONSE_BYTES || route.kind === 'write') return
+    const release = this.#budgets.takeForResponse(user, bytes)
+    if (release === null)
+      throw new RegistryError(
+        'THROTTLED',
+        "Cannot send the response: the user's unread responses exceed its share of memory.in.flight.max.bytes. Read them, and retry",
+      )
+    releases.push(release)
+  }
+
+  async #repeat(request: Admitted, turns: SerialQueue | null): Promise<RegistryReply> {
     const { clock, random } = this.#ports
     let mayBeApplied = false
     for (let attempt = 1; ; attempt++) {
-      const reply = await this.#attempt(request)
+      const reply = await this.#inTurn(request, turns, () => this.#attempt(request))
       if (reply.status !== NOT_APPLIED && reply.status !== OUTCOME_UNKNOWN) return reply
       mayBeApplied ||= reply.status === OUTCOME_UNKNOWN && request.route.kind === 'write'
       const isOver = this.#isClosed || clock.monotonicMs() >= request.deadlineMs
@@ -171,10 +236,12 @@ export class RegistryServer {
     const { leaderId } = coordination
     if (leaderId === config.nodeId) return this.#asLeader(request)
     if (leaderId === null || peers === null) return textReply('', NOT_APPLIED)
-    const { requester, ...fields } = call
+    const { requester, method, target, body } = call
     const { principal = ANONYMOUS, clientHost = '', clientId = null } = requester ?? {}
     const forwarded = {
-      ...fields,
+      method,
+      target,
+      body,
       ...principalFields(principal),
       user: principal.name,
       timeoutMs,
@@ -184,30 +251,27 @@ export class RegistryServer {
     }
     try {
       // A connection responds in order, so reads have their own.
-      return await peers
+      const reply = await peers
         .channel(leaderId, isSlow ? 'schema-writes' : 'schema-reads')
         .call('ForwardSchemaRequest', forwarded, { timeoutMs: timeoutMs + FORWARD_GRACE_MS })
+      this.#takeForResponse(request, reply.body.length)
+      return reply
     } catch (error) {
       if (!(error instanceof ChannelError)) throw error
       return textReply('', error.wasSent ? OUTCOME_UNKNOWN : NOT_APPLIED)
     }
   }
 
-  #asLeader(request: Admitted): Promise<RegistryReply> {
-    const serve = async (): Promise<RegistryReply> => {
-      const shard = this.#parts.coordination.findShard()
-      if (typeof shard === 'string') return textReply('', NOT_APPLIED)
-      try {
-        return await this.#handle(request, shard)
-      } catch (error) {
-        if (!(error instanceof CoordinatorFailure)) throw error
-        if (error.error === 'MESSAGE_TOO_LARGE') throw new RegistryError('TOO_LARGE', error.message)
-        return textReply('', OUTCOME_UNKNOWN)
-      }
+  async #asLeader(request: Admitted): Promise<RegistryReply> {
+    const shard = this.#parts.coordination.findShard()
+    if (typeof shard === 'string') return textReply('', NOT_APPLIED)
+    try {
+      return await this.#handle(request, shard)
+    } catch (error) {
+      if (!(error instanceof CoordinatorFailure)) throw error
+      if (error.error === 'MESSAGE_TOO_LARGE') throw new RegistryError('TOO_LARGE', error.message)
+      return textReply('', OUTCOME_UNKNOWN)
     }
-    return this.#led.hold(request.user, request.call.body.length, (turns) =>
-      turns !== null && request.isSlow ? turns.run(serve) : serve(),
-    )
   }
 
   async #handle(request: Admitted, shard: SchemaShard): Promise<RegistryReply> {
@@ -221,19 +285,31 @@ export class RegistryServer {
         'THROTTLED',
         `Cannot accept the request: the user's request_percentage quota is used up. Retry in ${delayMs} ms`,
       )
+    const image = this.#parts.image()
+    const missingUpgrade = isVersionFinalized(image, VersionLevel.SCHEMA_EXTENSIONS)
+      ? null
+      : upgradeRequired(image, VersionLevel.SCHEMA_EXTENSIONS)
     try {
+      if (missingUpgrade !== null && route.kind === 'write' && contextOf(input.subject) !== '')
+        throw new RegistryError('NOT_PERMITTED', `Cannot use a context: ${missingUpgrade}`)
       const startMs = clock.monotonicMs()
       const handled = route.handle({
         input,
         access,
         shard,
         owner: user ?? undefined,
+        missingUpgrade,
         run: this.#jobs.runner(deadlineMs, charge),
       })
       charge(clock.monotonicMs() - startMs)
       const result = await handled
       this.#audit(request, 'NONE', result)
-      return textReply(typeof result === 'string' ? result : JSON.stringify(result))
+      // By the estimate first, so that a refused response is never built.
+      this.#takeForResponse(request, lengthOf(result))
+      const reply = textReply(typeof result === 'string' ? result : JSON.stringify(result))
+      request.releases.pop()?.()
+      this.#takeForResponse(request, reply.body.length)
+      return reply
     } catch (error) {
       const name =
         error instanceof RegistryError

@@ -1,15 +1,23 @@
 /** Bounds the registry's requests in progress on one broker, with their bodies, and gives restricted users a share and a turn each. */
 import { SerialQueue } from '../../base/serial-queue.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
+import type { RegistryBudgets } from './registry-budgets.ts'
 
 const BYTES_MAX = 64 * 1024 * 1024
 const USER_BYTES_MAX = BYTES_MAX / 4
 /** What a request costs beside its body: up to 4,096 can be in progress. */
 const REQUEST_BYTES = 16 * 1024
+/** A body is held as bytes and, parsed, as text of up to two bytes for each. */
+const BODY_FACTOR = 3
 
 export class RequestSlots {
   #bytes = 0
+  readonly #budgets: () => RegistryBudgets
   readonly #users = new Map<string, { bytes: number; readonly turns: SerialQueue }>()
+
+  constructor(budgets: () => RegistryBudgets) {
+    this.#budgets = budgets
+  }
 
   /**
    * @param user - Null for an unrestricted client.
@@ -24,7 +32,10 @@ export class RequestSlots {
     const bytes = REQUEST_BYTES + bodyBytes
     const own =
       user === null ? null : (this.#users.get(user) ?? { bytes: 0, turns: new SerialQueue(Infinity) })
-    if (this.#bytes + bytes > BYTES_MAX || (own !== null && own.bytes + bytes > USER_BYTES_MAX))
+    const isFull = this.#bytes + bytes > BYTES_MAX || (own !== null && own.bytes + bytes > USER_BYTES_MAX)
+    const isCharged = !isFull && user !== null && bodyBytes > REQUEST_BYTES
+    const release = isCharged ? this.#budgets().takeForRequest(user, BODY_FACTOR * bodyBytes) : undefined
+    if (isFull || release === null)
       throw new RegistryError('THROTTLED', 'Cannot accept the request: too many are in progress. Retry later')
     const add = (change: number): void => {
       this.#bytes += change
@@ -38,6 +49,7 @@ export class RequestSlots {
       return await work(own?.turns ?? null)
     } finally {
       add(-bytes)
+      release?.()
     }
   }
 }

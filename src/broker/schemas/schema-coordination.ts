@@ -16,6 +16,8 @@ import type { CoordinatorsPorts } from '../coordinator/coordinators.ts'
 import { InternalTopic } from '../coordinator/internal-topic.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { InternalTopicSpec } from '../coordinator/internal-topic.ts'
+import { NO_BUDGETS } from './registry-budgets.ts'
+import type { RegistryBudgets } from './registry-budgets.ts'
 
 const COMMIT_TIMEOUT_MS = 5000
 /** A schema of the largest size, with every character escaped. */
@@ -33,6 +35,7 @@ export interface SchemaCoordinationParts {
 export class SchemaCoordination {
   /** Stands in for the registry before its topic exists. */
   readonly emptyShard: SchemaShard
+  budgets: RegistryBudgets = NO_BUDGETS
   readonly #parts: SchemaCoordinationParts
   readonly #topic: InternalTopic
   readonly #coordinators: Coordinators<SchemaRecord, SchemaShard>
@@ -42,6 +45,7 @@ export class SchemaCoordination {
     const options = {
       bytesMax: config.schemaBytesMax,
       userPercent: config.userMemoryPercent,
+      budget: () => this.budgets.state,
       countRecoveries: () => countRecoveries(image()),
     }
     this.#parts = parts

@@ -1,22 +1,22 @@
 /** The routes for subjects, versions and schemas, in the JSON shapes of Confluent's REST API. */
-import {
-  compare,
-  findSame,
-  parseCandidate,
-  planComparison,
-  register,
-} from '../../coordinator/schemas/registration.ts'
+import { findSame, parseCandidate } from '../../coordinator/schemas/candidate.ts'
+import { compare, planComparison, register } from '../../coordinator/schemas/registration.ts'
 import {
   getSchema,
   getSource,
   getVersion,
   getVersions,
   liveVersions,
+  schemaOf,
 } from '../../coordinator/schemas/registry-queries.ts'
+import { keyOf } from '../../coordinator/schemas/registry-state.ts'
 import type { RegistryState, SubjectVersion } from '../../coordinator/schemas/registry-state.ts'
-import type { StoredSchema } from '../../coordinator/schemas/schema-record.ts'
+import { schemaKey, splitKey } from '../../coordinator/schemas/schema-record.ts'
+import type { SchemaKey, SchemaRecord, StoredSchema } from '../../coordinator/schemas/schema-record.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
+import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'
+import { lengthOf, RawJson } from './registry-call.ts'
 import type { RegistryInput } from './registry-input.ts'
 import type { Handle, RouteContext } from './registry-route.ts'
 
@@ -29,19 +29,22 @@ interface SchemaBody {
 }
 
 export function schemaById(context: RouteContext): Promise<SchemaBody> {
-  const { shard, input, access } = context
-  return shard.query((state) => {
-    const schema = getSchema(state, input.id)
-    access.requireSchema(input.id, state.usesOf(input.id))
-    return formatted(context, state, schema, input.flag('fetchMaxId') ? { maxId: state.highestId } : {})
-  })
+  const { shard, input } = context
+  return shard.query((state) =>
+    formatted(
+      context,
+      state,
+      getKey(context, state),
+      input.flag('fetchMaxId') ? { maxId: state.highestId } : {},
+    ),
+  )
 }
 
 export function versionOfSubject(context: RouteContext): Promise<SchemaBody> {
   const { shard, input } = context
   return shard.query((state) => {
     const found = getVersion(state, input.subject, input.version, input.flag('deleted'))
-    return formatted(context, state, getSchema(state, found.id), versionFields(found))
+    return formatted(context, state, keyOf(found), versionFields(found))
   })
 }
 
@@ -61,6 +64,12 @@ export const versionsOfSchema: Handle = (context) =>
 
 export const listSubjects: Handle = (context) =>
   context.shard.query((state) => context.input.page(subjectsOf(context, state)))
+
+export const listContexts: Handle = ({ shard, access }) =>
+  shard.query((state) => {
+    const named = state.subjects().filter((subject) => contextOf(subject) !== '' && access.mayRead(subject))
+    return ['.', ...new Set(named.map(contextOf))]
+  })
 
 export const listVersions: Handle = ({ shard, input }) =>
   shard.query((state) => {
@@ -84,8 +93,8 @@ export const listSchemas: Handle = (context) =>
     }
     const page = input
       .page(versions(), SCHEMAS_PER_PAGE)
-      .map((one) => ({ ...versionFields(one), ...schemaFields(getSchema(state, one.id)) }))
-    if (page.reduce((size, { schema }) => size + schema.length, 0) <= PAGE_CHARACTERS_MAX) return page
+      .map((one) => ({ ...versionFields(one), ...schemaFields(schemaOf(state, one)) }))
+    if (lengthOf(page) <= PAGE_CHARACTERS_MAX) return page
     throw new RegistryError(
       'TOO_LARGE',
       `Cannot list ${page.length} schemas: they have more than ${PAGE_CHARACTERS_MAX} characters; use offset and limit`,
@@ -94,37 +103,45 @@ export const listSchemas: Handle = (context) =>
 
 export const referencedBy: Handle = ({ shard, input }) =>
   shard.query((state) => {
-    const ids = [...state.referrersOf(getVersion(state, input.subject, input.version, true))]
+    const keys = [...state.referrersOf(getVersion(state, input.subject, input.version, true))]
     return input.page(
-      ids.filter((id) => [...state.usesOf(id)].some(({ isDeleted }) => !isDeleted)).sort((a, b) => a - b),
+      keys
+        .filter((key) => [...state.usesOf(key)].some(({ isDeleted }) => !isDeleted))
+        .map((key) => splitKey(key).id)
+        .sort((a, b) => a - b),
     )
   })
 
-export const registerSchema: Handle = ({ shard, input, owner, run }) => {
+export const registerSchema: Handle = ({ shard, input, owner, run, missingUpgrade }) => {
+  const [isImport, isTrial] = [input.flag('import'), input.flag('validateOnly')]
   const registration = {
     ...input.schema,
+    assumed: isImport && isTrial ? input.assumed : undefined,
     id: input.number('id'),
     version: input.number('version'),
-    isImport: input.flag('import'),
+    isImport,
     isDeleted: input.body['deleted'] === true,
+    messageIndexes: input.body['messageIndexes'] === 'text' ? ('text' as const) : undefined,
     owner,
+    missingUpgrade,
   }
+  const assumedBytes = isTrial ? (input.number('assumedBytes') ?? 0) : undefined
   return shard.change(owner, async (state) => {
     const { records, result } = await register(state, registration, run)
-    return {
-      records: input.flag('validateOnly') ? [] : records,
-      result: { id: result.id, version: result.version },
-    }
+    const { id, version, unchecked } = result
+    const growth = (kind: SchemaRecord['kind']): number =>
+      records.reduce((sum, record) => sum + (record.kind === kind ? state.growthBy(record) : 0), 0)
+    const details = isImport && { unchecked, schemaBytes: growth('schema'), versionBytes: growth('version') }
+    return { records, assumedBytes, result: { id, version, ...details } }
   })
 }
 
 export const lookUp: Handle = (context) =>
   context.shard.query(async (state) => {
     const { input, run } = context
-    const candidate = await parseCandidate(state, input.schema, run, false)
+    const candidate = await parseCandidate(state, input.schema, run, 'lookup')
     const found = findSame(state, getVersions(state, input.subject, input.flag('deleted')), candidate).at(-1)
-    if (found !== undefined)
-      return formatted(context, state, getSchema(state, found.id), versionFields(found))
+    if (found !== undefined) return formatted(context, state, keyOf(found), versionFields(found))
     throw new RegistryError(
       'SCHEMA_NOT_FOUND',
       `Cannot find the schema under subject ${quote(input.subject)}`,
@@ -134,7 +151,7 @@ export const lookUp: Handle = (context) =>
 export const checkCompatibility: Handle = ({ shard, input, run }) =>
   shard.query(async (state) => {
     const { subject } = input
-    const candidate = await parseCandidate(state, input.schema, run, true)
+    const candidate = await parseCandidate(state, input.schema, run, 'new')
     const live = liveVersions(state, subject)
     const only =
       !input.hasVersion || (input.version === 'latest' && live.length === 0)
@@ -148,19 +165,41 @@ export const checkCompatibility: Handle = ({ shard, input, run }) =>
 
 function* subjectsOf({ input, access }: RouteContext, state: RegistryState): Generator<string> {
   // `:*:` stands for every context.
-  const prefix = input.text('subjectPrefix').replace(/^:[*.]:/, '')
+  const given = input.text('subjectPrefix') || (input.context === '' ? ':*:' : '')
+  const isAnywhere = given.startsWith(':*:')
+  const prefix = isAnywhere ? given.slice(3) : inContext(given, input.context)
+  const hasPrefix = (subject: string): boolean =>
+    isAnywhere
+      ? withoutContext(subject).startsWith(prefix)
+      : subject.startsWith(prefix) && (prefix !== '' || contextOf(subject) === '')
   const [includesDeleted, isDeletedOnly] = [input.flag('deleted'), input.flag('deletedOnly')]
   for (const subject of state.subjects()) {
-    if (!subject.startsWith(prefix)) continue
+    if (!hasPrefix(subject)) continue
     const isLive = state.versionsOf(subject).some(({ isDeleted }) => !isDeleted)
     if ((isLive ? !isDeletedOnly : includesDeleted || isDeletedOnly) && access.mayRead(subject)) yield subject
   }
 }
 
-function usesOf({ input, access }: RouteContext, state: RegistryState): SubjectVersion[] {
-  getSchema(state, input.id)
-  access.requireSchema(input.id, state.usesOf(input.id))
-  return [...state.usesOf(input.id)]
+/**
+ * The schema that the route's ID means, if the client may read it. Deserializers add `subject`. If that names no context and the
+ * default one has no such ID under it, the ID is of the first context that has.
+ */
+function getKey({ input, access }: RouteContext, state: RegistryState): SchemaKey {
+  const subject = inContext(input.text('subject'), input.context)
+  let key = schemaKey(contextOf(subject), input.id)
+  const isUnder = (name: string): boolean => state.versionsOf(name).some(({ id }) => id === input.id)
+  if (subject !== '' && subject === input.text('subject') && contextOf(subject) === '' && !isUnder(subject)) {
+    const other = state.contexts().find((context) => isUnder(inContext(subject, context)))
+    if (other !== undefined) key = schemaKey(other, input.id)
+  }
+  getSchema(state, key)
+  access.requireSchema(input.id, state.usesOf(key))
+  return key
+}
+
+function usesOf(context: RouteContext, state: RegistryState): SubjectVersion[] {
+  const { input, access } = context
+  return [...state.usesOf(getKey(context, state))]
     .filter(deletionFilter(input))
     .filter(({ subject }) => access.mayRead(subject))
     .sort((a, b) => (a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1))
@@ -174,19 +213,34 @@ function deletionFilter(input: RegistryInput): (version: SubjectVersion) => bool
 async function formatted(
   { input, run }: RouteContext,
   state: RegistryState,
-  schema: StoredSchema,
+  key: SchemaKey,
   fields: object,
 ): Promise<SchemaBody> {
+  const schema = getSchema(state, key)
   const body = { ...fields, ...schemaFields(schema) }
   if (schema.type !== 'PROTOBUF' || input.text('format') !== 'serialized') return body
-  return { ...body, schema: await run({ kind: 'serialize', source: getSource(state, schema) }) }
+  // An imported descriptor that could not be parsed is stored as it came.
+  if (schema.unchecked !== undefined && /^[\w+/]+=*$/.test(schema.text)) return body
+  return {
+    ...body,
+    schema: await run({ kind: 'serialize', source: getSource(state, schema, splitKey(key).context) }),
+  }
 }
 
 function versionFields({ subject, version, id, isDeleted }: SubjectVersion): object {
   return { subject, version, id, ...(isDeleted && { deleted: true }) }
 }
 
-function schemaFields({ type, text, references }: StoredSchema): SchemaBody {
-  const fields = { schemaType: type, ...(references.length > 0 && { references }), schema: text }
+function schemaFields(schema: StoredSchema): SchemaBody {
+  const { type, text, references, metadata, ruleSet, unchecked, messageIndexes } = schema
+  const fields = {
+    schemaType: type,
+    ...(references.length > 0 && { references }),
+    ...(metadata !== undefined && { metadata: new RawJson(metadata) }),
+    ...(ruleSet !== undefined && { ruleSet: new RawJson(ruleSet) }),
+    ...(unchecked !== undefined && { unchecked }),
+    ...(messageIndexes !== undefined && { messageIndexes }),
+    schema: text,
+  }
   return fields
 }

@@ -1,10 +1,10 @@
 /** Runs the registry's jobs one at a time on a worker thread. Without one, as in the simulator, they run on the event loop. */
 import { loadModule } from '../../base/module-loads.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
-import { invalidSchema } from '../../coordinator/schemas/registration.ts'
-import type { RunJob } from '../../coordinator/schemas/registration.ts'
+import { invalidSchema } from '../../coordinator/schemas/candidate.ts'
+import type { RunJob } from '../../coordinator/schemas/candidate.ts'
 import type { Env } from '../../env/index.ts'
-import { WorkerLimitError } from '../../env/worker.ts'
+import { WorkerLimitError, WorkerStarvedError } from '../../env/worker.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import type { JobOutcome, JobResults, SchemaJob } from '../../schemas/schema-job.ts'
 
@@ -50,6 +50,11 @@ export class SchemaJobs {
         const work = job.kind === 'compare' ? 'comparing it with earlier versions' : 'parsing it'
         if (error instanceof WorkerLimitError)
           return { fault: `${work} ${error.message}; simplify its patterns and alternatives` }
+        if (error instanceof WorkerStarvedError)
+          throw new RegistryError(
+            'THROTTLED',
+            'Cannot process the schema in time: the broker is short of CPU time. Retry later',
+          )
         // An application's bundler may have left the thread's module out.
         this.#workerRetryAtMs = clock.monotonicMs() + WORKER_RETRY_MS
         logger.warn('Cannot use the worker thread; large schemas will delay other requests', {

@@ -50,7 +50,7 @@ export const putConfig: Handle = ({ shard, input, owner }) => {
     )
   const subject = input.scope
   return shard.change(owner, (state) => {
-    checkWritable(state, subject)
+    if (!input.flag('import')) checkWritable(state, subject)
     const before = state.configs.get(subject)
     const value = {
       compatibilityLevel: compatibility ?? before?.compatibilityLevel,
@@ -99,7 +99,8 @@ export const deleteMode: Handle = ({ shard, input: { scope: subject }, owner }) 
     result: { mode: ownMode(state, subject) },
   }))
 
-export const getHighestId: Handle = ({ shard }) => shard.query(({ highestId }) => ({ id: highestId }))
+export const getHighestId: Handle = ({ shard, input }) =>
+  shard.query(({ highestId }) => ({ id: highestId, ...(input.flag('import') && { predictsImports: true }) }))
 
 export const raiseHighestId: Handle = ({ shard, input, owner }) => {
   const id = input.number('id') ?? 0

@@ -7,19 +7,24 @@ import type { SchemaReference, SchemaType } from '../../schemas/core/schema-type
 import { checkObject, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { SchemaRegistryError } from './schema-registry-error.ts'
-import type { RegisteredSchema, SchemaDefinition, SchemaVersion } from './schema-types.ts'
+import type { RegisteredSchema, SchemaDefinition, SchemaSettings, SchemaVersion } from './schema-types.ts'
+
+export const HIGHEST_ID = '/millrace/highest-id'
 
 export interface SchemaBody {
   readonly schema: string
   readonly schemaType?: SchemaType
   readonly references?: readonly SchemaReference[] | null
+  readonly metadata?: unknown
+  readonly ruleSet?: unknown
+  readonly unchecked?: unknown
+  readonly messageIndexes?: unknown
 }
 
 export interface VersionBody extends SchemaBody {
   readonly subject: string
   readonly version: number
   readonly id: number
-  readonly ruleSet?: unknown
 }
 
 export function subjectPath(subject: string): string {
@@ -40,7 +45,7 @@ export function query(flags: Readonly<Record<string, boolean | undefined>>): str
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function toBody(definition: SchemaDefinition): SchemaBody {
   checkObject('a schema definition', definition)
-  const { type = 'AVRO', schema, references = [] } = definition
+  const { type = 'AVRO', schema, references = [], metadata, ruleSet } = definition
   const isDocument = type !== 'PROTOBUF' && (isObject(schema) || isList(schema))
   const text = schema instanceof Uint8Array ? decodeText(schema) : isDocument ? stringifyJson(schema) : schema
   if (typeof text !== 'string')
@@ -48,21 +53,46 @@ export function toBody(definition: SchemaDefinition): SchemaBody {
       'CLIENT_BAD_ARGUMENT',
       'Cannot use the schema: expected text, bytes in UTF-8 or UTF-16, or for Avro and JSON Schema an object',
     )
-  // Old registries know neither field.
+  // Old registries know none of the other fields.
   return {
     schema: cleanText(text),
     ...(oneOf('type', type, SCHEMA_TYPES) !== 'AVRO' && { schemaType: type }),
     ...(references.length > 0 && { references }),
+    ...(metadata !== undefined && { metadata }),
+    ...(ruleSet !== undefined && { ruleSet }),
   }
 }
 
-export function toSchema(id: number, { schema, schemaType, references }: SchemaBody): RegisteredSchema {
+export function toSchema(id: number, body: SchemaBody): RegisteredSchema {
+  const { schema, schemaType, references, metadata, ruleSet, unchecked, messageIndexes } = body
   return {
     id,
     type: schemaType ?? 'AVRO',
     schema,
     references: (references ?? []).map(({ name, subject, version }) => ({ name, subject, version })),
+    ...(hasContent(metadata) && { metadata }),
+    ...(hasContent(ruleSet) && { ruleSet }),
+    ...(isString(unchecked) && { unchecked }),
+    ...(messageIndexes === 'text' && { messageIndexes }),
   }
+}
+
+function hasContent(value: unknown): value is JsonObject {
+  const isEmpty = (item: unknown): boolean =>
+    item === null || (typeof item === 'object' && Object.keys(item).length === 0)
+  return isObject(value) && !Object.values(value).every(isEmpty)
+}
+
+export function toSettings(config: JsonObject | null, mode: JsonObject | null): SchemaSettings {
+  const found = {
+    compatibility: config?.['compatibilityLevel'],
+    compatibilityPolicy: config?.['compatibilityPolicy'],
+    normalize: config?.['normalize'],
+    mode: mode?.['mode'],
+  }
+  return Object.fromEntries(
+    Object.entries(found).filter(([, value]) => value !== undefined && value !== null),
+  )
 }
 
 export function toVersion(body: VersionBody): SchemaVersion {

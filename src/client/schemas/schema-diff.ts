@@ -30,7 +30,7 @@ function linesOf({ type, schema, references }: RegisteredSchema): string[] {
 
 function indent(text: string): string {
   try {
-    return stringifyJson(parseJson(text, SCHEMA_DEPTH_MAX), { isIndented: true })
+    return stringifyJson(parseJson(text, SCHEMA_DEPTH_MAX, { numbers: 'written' }), { isIndented: true })
   } catch (error) {
     if (error instanceof SchemaFault) return text // Another registry may accept more than JSON.
     throw error

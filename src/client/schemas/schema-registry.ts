@@ -2,6 +2,7 @@
 import { loadModule } from '../../base/module-loads.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
+import { contextOf } from '../../schemas/core/subject-contexts.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { RegistryRequests } from './registry-requests.ts'
 import {
@@ -16,9 +17,11 @@ import {
   subjectPath,
   toBody,
   toSchema,
+  toSettings,
   toVersion,
   versionPath,
 } from './rest-shapes.ts'
+import type { SchemaImport } from './schema-import.ts'
 import type { SchemaSerdes } from './schema-serdes.ts'
 import type {
   DecodedJson,
@@ -29,12 +32,15 @@ import type {
   SchemaDeserializerOptions,
   SchemaDiffLine,
   SchemaExport,
+  SchemaExportOptions,
+  SchemaImportOptions,
   SchemaReadOptions,
   SchemaRegistryOptions,
   SchemaSerde,
   SchemaSerdeOptions,
   SchemaSettings,
   SchemaVersion,
+  SubjectImport,
 } from './schema-types.ts'
 
 /**
@@ -159,11 +165,22 @@ export class SchemaRegistry {
     )
   }
 
-  /** Returns the schema with an ID. */
-  async getSchema(id: number, options: SchemaCallOptions = {}): Promise<RegisteredSchema> {
+  /** Returns the schema with an ID, in the context of `subject` if that names one. */
+  async getSchema(
+    id: number,
+    options: SchemaCallOptions & { readonly subject?: string | undefined } = {},
+  ): Promise<RegisteredSchema> {
+    const { subject = '' } = options
+    const scope = contextOf(subject) === '' ? '' : `?subject=${subjectPath(subject)}`
     return toSchema(
       id,
-      await this.#requests.send('GET', `/schemas/ids/${encodeURIComponent(id)}`, null, options, isSchemaBody),
+      await this.#requests.send(
+        'GET',
+        `/schemas/ids/${encodeURIComponent(id)}${scope}`,
+        null,
+        options,
+        isSchemaBody,
+      ),
     )
   }
 
@@ -205,15 +222,7 @@ export class SchemaRegistry {
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     const config = await orNull(this.#requests.send('GET', `/config${scope}`, null, options, isObject))
     const mode = await orNull(this.#requests.send('GET', `/mode${scope}`, null, options, isObject))
-    const found = {
-      compatibility: config?.['compatibilityLevel'],
-      compatibilityPolicy: config?.['compatibilityPolicy'],
-      normalize: config?.['normalize'],
-      mode: mode?.['mode'],
-    }
-    return Object.fromEntries(
-      Object.entries(found).filter(([, value]) => value !== undefined && value !== null),
-    )
+    return toSettings(config, mode)
   }
 
   /** Changes the given settings of a subject or, for null, of the registry. */
@@ -235,33 +244,32 @@ export class SchemaRegistry {
   }
 
   /** Reads the subjects that start with `prefix`, with soft-deleted versions, settings and the subjects that they reference. */
-  async export(
-    options: SchemaCallOptions & { readonly prefix?: string | undefined } = {},
-  ): Promise<SchemaExport> {
-    return (await loadModule(() => import('./schema-transfer.ts'))).exportSchemas(
-      this,
-      this.#requests,
-      options,
-    )
+  async export(options: SchemaExportOptions = {}): Promise<SchemaExport> {
+    return (await loadModule(() => import('./schema-export.ts'))).exportSchemas(this, this.#requests, options)
   }
 
   /**
-   * Writes an export to the cluster's own registry, with its IDs and version numbers. It checks for conflicts first, and can be
-   * repeated. It needs ALTER on the cluster.
+   * Writes an export to the cluster's own registry, with its IDs and version numbers. It writes nothing unless every version
+   * can be imported, and can be repeated. It needs ALTER on the cluster.
    *
-   * @param options - With `validateOnly`, it only checks for conflicts.
+   * @param options - With `validateOnly`, it only checks that.
    * @returns The number of versions that the registry lacked.
    */
   async import(
     contents: SchemaExport,
     options: SchemaCallOptions & { readonly validateOnly?: boolean | undefined } = {},
   ): Promise<number> {
-    return (await loadModule(() => import('./schema-transfer.ts'))).importSchemas(
-      this,
-      this.#requests,
-      contents,
-      options,
-    )
+    return (await this.#loadImport(contents, options)).all(options.validateOnly ?? false)
+  }
+
+  /** As `import`, but a version that cannot be imported stops only those that reference it. Returns a report on each subject. */
+  async importSubjects(contents: SchemaExport, options: SchemaImportOptions = {}): Promise<SubjectImport[]> {
+    return (await this.#loadImport(contents, options)).bySubject(options)
+  }
+
+  async #loadImport(contents: SchemaExport, options: SchemaCallOptions): Promise<SchemaImport> {
+    const { SchemaImport } = await loadModule(() => import('./schema-import.ts'))
+    return new SchemaImport(this, this.#requests, contents, options)
   }
 
   #loadSerdes(): Promise<SchemaSerdes> {

@@ -6,6 +6,7 @@ import type { FormatCodecs } from '../../schemas/core/format.ts'
 import { IMPORTS_MAX, VALUE_DEPTH_MAX } from '../../schemas/core/limits.ts'
 import { SchemaFault } from '../../schemas/core/schema-fault.ts'
 import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { ValueWriter } from '../../schemas/core/value-writer.ts'
 import type { ValueStyle } from '../../schemas/core/values.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
@@ -39,6 +40,8 @@ const SERDE_OPTIONS: Readonly<Record<keyof SchemaSerdeOptions, true>> = {
   schema: true,
   references: true,
   normalize: true,
+  metadata: true,
+  ruleSet: true,
   register: true,
   version: true,
   message: true,
@@ -52,7 +55,7 @@ export class SchemaSerdes {
   constructor(registry: SchemaRegistry, cluster: Cluster) {
     this.#registry = registry
     this.#cluster = cluster
-    this.#jsonDecoders = this.#decoders(null, JSON_STYLE)
+    this.#jsonDecoders = this.#decoders(null, JSON_STYLE, undefined)
   }
 
   async serde<T>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
@@ -68,7 +71,7 @@ export class SchemaSerdes {
   }
 
   async deserializer<T>(options: SchemaDeserializerOptions): Promise<SchemaDeserializer<T>> {
-    checkOptions('the options of a deserializer', options, { ...COMMON_OPTIONS, reader: true })
+    checkOptions('the options of a deserializer', options, { ...COMMON_OPTIONS, reader: true, subject: true })
     const style = styleOf(options)
     if (options.reader === undefined) return this.#deserializer<T>(null, style, options)
     const reader = await this.#sourceOf(toSchema(0, toBody(options.reader)), options)
@@ -87,8 +90,9 @@ export class SchemaSerdes {
 
   async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
     checkOptions('the options of a JSON encoder', options, SERDE_OPTIONS)
-    const { encode } = await this.#encoder(options, JSON_STYLE)
-    return (json) => encode(checked('parse the value', () => parseJson(json, VALUE_DEPTH_MAX)))
+    const { source, encode } = await this.#encoder(options, JSON_STYLE)
+    const numbers = source.type === 'JSON' ? 'written' : 'exact'
+    return (json) => encode(checked('parse the value', () => parseJson(json, VALUE_DEPTH_MAX, { numbers })))
   }
 
   async #encoder(
@@ -131,17 +135,18 @@ export class SchemaSerdes {
   #deserializer<T>(
     reader: SchemaSource | null,
     style: ValueStyle,
-    { timeoutMs }: SchemaCallOptions,
+    { timeoutMs, subject }: SchemaDeserializerOptions,
   ): SchemaDeserializer<T> {
-    const decoders = this.#decoders(reader, style)
+    const decoders = this.#decoders(reader, style, subject)
     return {
       deserialize: (bytes) => (bytes === null ? null : (decoders.decode(bytes) as T)),
       decode: (bytes) => decoders.fetchAndDecode(bytes, { timeoutMs }) as Promise<T>,
     }
   }
 
-  #decoders(reader: SchemaSource | null, style: ValueStyle): SchemaDecoders {
-    return new SchemaDecoders(this.#cluster, async (id, options) => {
+  #decoders(reader: SchemaSource | null, style: ValueStyle, subject: string | undefined): SchemaDecoders {
+    return new SchemaDecoders(this.#cluster, async (id, callOptions) => {
+      const options = { ...callOptions, subject }
       const writer = await this.#sourceOf(await this.#registry.getSchema(id, options), options)
       const attempt = `decode the value with schema ${id}`
       if (reader !== null && reader.type !== writer.type)
@@ -163,12 +168,12 @@ export class SchemaSerdes {
 
   /** Fetches what the schema references, directly or not. */
   async #sourceOf(
-    { type, schema, references }: Omit<RegisteredSchema, 'id'>,
-    { timeoutMs, signal }: SchemaCallOptions,
+    { type, schema, references, messageIndexes }: Omit<RegisteredSchema, 'id'>,
+    { timeoutMs, signal, subject: own = '' }: SchemaDeserializerOptions,
   ): Promise<SchemaSource> {
     const imports: { name: string; text: string }[] = []
     const seen = new Set<string>()
-    const visit = async (all: readonly SchemaReference[]): Promise<void> => {
+    const visit = async (all: readonly SchemaReference[], context: string): Promise<void> => {
       for (const { name, subject, version } of all) {
         if (seen.has(name)) continue
         if (seen.add(name).size > IMPORTS_MAX)
@@ -176,17 +181,18 @@ export class SchemaSerdes {
             'CLIENT_BAD_FORMAT',
             `Cannot use a schema with more than ${IMPORTS_MAX} references`,
           )
-        const imported = await this.#registry.getVersion(subject, version, {
+        const qualified = context === '' ? subject : inContext(subject, context)
+        const imported = await this.#registry.getVersion(qualified, version, {
           timeoutMs,
           signal,
           deleted: version !== -1,
         })
-        await visit(imported.references)
+        await visit(imported.references, contextOf(qualified))
         imports.push({ name, text: imported.schema })
       }
     }
-    await visit(references)
-    return { type, text: schema, imports }
+    await visit(references, contextOf(own))
+    return { type, text: schema, imports, messageIndexes }
   }
 }
 

@@ -6,6 +6,7 @@ import type {
   SchemaReference,
   SchemaType,
 } from '../../schemas/core/schema-types.ts'
+import type { ClientError } from '../client-error.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 
 /** Where a registry other than the cluster's own is, and how to log in to it. */
@@ -40,6 +41,10 @@ export interface SchemaDefinition {
   readonly references?: readonly SchemaReference[] | undefined
   /** Ignores the order of attributes, Protobuf fields and references. Default: as the subject is configured. */
   readonly normalize?: boolean | undefined
+  /** Confluent's metadata. Default: that of the subject's latest version; `{}` is none. */
+  readonly metadata?: Readonly<Record<string, unknown>> | undefined
+  /** Confluent's data rules, with the same default. They are stored and returned; neither brokers nor this client run them. */
+  readonly ruleSet?: Readonly<Record<string, unknown>> | undefined
 }
 
 /** A schema as a registry stores it. */
@@ -48,6 +53,12 @@ export interface RegisteredSchema {
   readonly type: SchemaType
   readonly schema: string
   readonly references: readonly SchemaReference[]
+  readonly metadata?: Readonly<Record<string, unknown>> | undefined
+  readonly ruleSet?: Readonly<Record<string, unknown>> | undefined
+  /** Why the registry could not parse this imported schema. It serves the text as it came. */
+  readonly unchecked?: string | undefined
+  /** Protobuf: with `text`, records number messages as the text shows them. Otherwise the entry types of maps count too. */
+  readonly messageIndexes?: 'text' | undefined
 }
 
 /** One version of a subject. */
@@ -75,8 +86,44 @@ export interface SchemaExport {
   /** New schemas get IDs above it. */
   readonly highestId: number
   readonly settings: SchemaSettings
-  readonly subjects: readonly { readonly subject: string; readonly settings: SchemaSettings }[]
+  /** The names of the source's settings that Millrace does not support. */
+  readonly omittedSettings?: readonly string[] | undefined
+  readonly subjects: readonly {
+    readonly subject: string
+    readonly settings: SchemaSettings
+    readonly omittedSettings?: readonly string[] | undefined
+  }[]
   readonly versions: readonly (SchemaVersion & { readonly isDeleted: boolean })[]
+}
+
+/** Options of `export`. */
+export interface SchemaExportOptions extends SchemaCallOptions {
+  readonly prefix?: string | undefined
+  /** Gets the registry's errors for single subjects, and the export continues without what they concern. Default: it fails. */
+  readonly onError?: ((subject: string, error: ClientError) => void) | undefined
+}
+
+/** Options of `importSubjects`. */
+export interface SchemaImportOptions extends SchemaCallOptions {
+  /** Reports what would happen, and writes nothing. */
+  readonly validateOnly?: boolean | undefined
+  /** Imports the subjects without a conflict. Default: nothing is written if any has one. */
+  readonly skipConflicts?: boolean | undefined
+}
+
+/** What an import did with one subject. */
+export interface SubjectImport {
+  /** Null: the settings of the registry, which are reported only with an error or a note. */
+  readonly subject: string | null
+  /** The versions that were written, and those that the registry had already. */
+  readonly imported: readonly number[]
+  readonly existing: readonly number[]
+  /** One of its IDs or versions belongs to another schema here. */
+  readonly hasConflict: boolean
+  /** For each version that was left out, and for its settings. */
+  readonly errors: readonly ClientError[]
+  /** Sentences on unchecked versions, rules, later deletions and omitted settings. */
+  readonly notes: readonly string[]
 }
 
 /** Options of `deserializer`. */
@@ -85,11 +132,13 @@ export interface SchemaDeserializerOptions extends SchemaCallOptions {
   readonly int64?: 'auto' | 'bigint' | undefined
   /** The schema into which values are resolved. Default: each value has the shape that its writer gave it. */
   readonly reader?: SchemaDefinition | undefined
+  /** Its context, as in `:.eu:orders-value`, is that of the records' IDs. Default: the default context. */
+  readonly subject?: string | undefined
 }
 
 /** Options of `serde`. Without `schema`, a registered version of the subject is used. */
 export interface SchemaSerdeOptions
-  extends Partial<SchemaDefinition>, Omit<SchemaDeserializerOptions, 'reader'> {
+  extends Partial<SchemaDefinition>, Omit<SchemaDeserializerOptions, 'reader' | 'subject'> {
   /** By convention `TOPIC-value` or `TOPIC-key`. */
   readonly subject: string
   /** If false, `schema` must be registered already. Default true. */

@@ -7,8 +7,9 @@ import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { checkWritable, getVersion, getVersions, liveVersions } from './registry-queries.ts'
 import type { VersionSelector } from './registry-queries.ts'
+import { keyOf } from './registry-state.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
-import type { SchemaRecord } from './schema-record.ts'
+import type { SchemaKey, SchemaRecord } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
 
 export function deleteSubject(
@@ -65,7 +66,7 @@ function remove(
   isPermanent: boolean,
 ): SchemaRecord[] {
   const doomed = new Set(versions)
-  const isUsed = (id: number, countsDeleted: boolean): boolean => {
+  const isUsed = (id: SchemaKey, countsDeleted: boolean): boolean => {
     for (const use of state.usesOf(id)) if (!doomed.has(use) && (countsDeleted || !use.isDeleted)) return true
     return false
   }
@@ -83,7 +84,7 @@ function remove(
     value: isPermanent ? null : { id, isDeleted: true, owner },
   }))
   if (isPermanent)
-    for (const id of new Set(versions.map((one) => one.id)))
+    for (const id of new Set(versions.map(keyOf)))
       if (!isUsed(id, true)) records.push({ kind: 'schema', id, value: null })
   return records
 }

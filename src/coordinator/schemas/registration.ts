@@ -5,37 +5,28 @@
  * Invariants (docs/development/faults.md SR1, SR2): a new ID is above every ID that was ever stored, and is written in one batch with
  * the new highest ID. A version is compatible with the versions that were live when it was written.
  */
-import { utf8Size } from '../../bytes/utf8.ts'
 import { SCHEMA_BYTES_MAX } from '../../schemas/core/limits.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
-import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/core/schema-types.ts'
-import type { CompareJob, JobResults, SchemaJob } from '../../schemas/schema-job.ts'
+import { contextOf } from '../../schemas/core/subject-contexts.ts'
+import type { CompareJob } from '../../schemas/schema-job.ts'
+import { findSame, isSame, parseCandidate } from './candidate.ts'
+import type { Candidate, RunJob, SchemaInput } from './candidate.ts'
 import {
   checkWritable,
   effectiveConfig,
   effectiveMode,
   getSchema,
-  getSource,
   liveVersions,
+  schemaOf,
+  sourceOf,
 } from './registry-queries.ts'
+import { keyOf } from './registry-state.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
-import type { StoredSchema } from './schema-record.ts'
+import { schemaKey } from './schema-record.ts'
+import type { SchemaRecord, StoredSchema } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
-
-/** @throws {RegistryError} `INVALID_SCHEMA`. */
-export type RunJob = <Job extends SchemaJob>(job: Job) => Promise<JobResults[Job['kind']]>
-
-export interface SchemaInput {
-  readonly subject: string
-  readonly type: SchemaType
-  readonly text: string
-  /** Version -1 is the latest. */
-  readonly references: readonly SchemaReference[]
-  /** Undefined: as the subject is configured. */
-  readonly normalizes: boolean | undefined
-}
 
 export interface Registration extends SchemaInput {
   readonly id: number | null
@@ -44,14 +35,13 @@ export interface Registration extends SchemaInput {
   readonly isImport: boolean
   /** For an import. */
   readonly isDeleted: boolean
+  readonly messageIndexes: 'text' | undefined
   readonly owner: string | undefined
+  /** The cause and remedy for an error, until feature level 4 is finalized. */
+  readonly missingUpgrade: string | null
 }
 
-export interface Candidate {
-  readonly schema: StoredSchema
-  readonly source: SchemaSource
-  readonly normalizes: boolean
-}
+export type Registered = Pick<SubjectVersion, 'id' | 'version'> & Pick<StoredSchema, 'unchecked'>
 
 /** The permanent deletion of a subject must fit one batch. */
 export const VERSIONS_MAX = 5000
@@ -62,24 +52,25 @@ export async function register(
   state: RegistryState,
   input: Registration,
   run: RunJob,
-): Promise<Decision<Pick<SubjectVersion, 'id' | 'version'>>> {
+): Promise<Decision<Registered>> {
   const { subject, owner } = input
+  const context = contextOf(subject)
   const isImport = input.isImport || effectiveMode(state, subject) === 'IMPORT'
-  const refuse = (cause: string): RegistryError =>
-    new RegistryError('NOT_PERMITTED', `Cannot register a schema under subject ${quote(subject)}: ${cause}`)
-  const candidate = await parseCandidate(
+  const refuse = (cause: string): RegistryError => refusal(subject, cause)
+  const given = await parseCandidate(
     state,
     isImport ? { ...input, normalizes: input.normalizes ?? false } : input,
     run,
-    !isImport,
+    isImport ? 'import' : 'new',
   )
-  const { schema } = candidate
-  const same = findSame(
-    state,
-    isImport ? state.versionsOf(subject) : liveVersions(state, subject),
-    candidate,
-  ).findLast(({ id, version }) => (input.id ?? id) === id && (input.version ?? version) === version)
-  if (same !== undefined) return { records: [], result: same }
+  const known = (isImport ? state.versionsOf(subject) : liveVersions(state, subject)).filter(
+    ({ id, version }) => (input.id ?? id) === id && (input.version ?? version) === version,
+  )
+  const same = findSame(state, known, given).at(-1)
+  if (same !== undefined)
+    return { records: [], result: { ...same, unchecked: schemaOf(state, same).unchecked } }
+  const completion = input.isImport ? complete(state, known, given, input) : null
+  if (completion !== null) return completion
   if (!input.isImport) checkWritable(state, subject)
   if (isImport !== (input.id !== null))
     throw refuse(
@@ -88,16 +79,22 @@ export async function register(
 
   const next = (state.versionsOf(subject).at(-1)?.version ?? 0) + 1
   const version = input.version ?? next
-  const id = input.id ?? state.findId(schema.hash) ?? state.highestId + 1
+  // A new version keeps the rules of the latest one unless it gives its own: dropping one, such as an encryption, must be deliberate.
+  const latest = isImport ? undefined : liveVersions(state, subject).at(-1)
+  const inherit = (field: 'metadata' | 'ruleSet'): string | null =>
+    (given[field] === undefined ? latest && schemaOf(state, latest)[field] : given[field]) ?? null
+  const candidate = { ...given, metadata: inherit('metadata'), ruleSet: inherit('ruleSet') }
+  const id = input.id ?? findId(state, context, candidate) ?? state.highestId + 1
+  const stored = state.schemas.get(schemaKey(context, id))
   if (!isImport && version !== next) throw refuse(`the next version is ${next}, not ${version}`)
   if (state.findVersion(subject, version) !== undefined)
     throw refuse(`version ${version} is another schema, or has another ID`)
-  if ((state.schemas.get(id)?.hash ?? schema.hash) !== schema.hash)
-    throw refuse(`ID ${id} belongs to another schema`)
+  if (stored !== undefined && !isSame(stored, candidate)) throw refuse(`ID ${id} belongs to another schema`)
   if (id > SCHEMA_ID_MAX || version > SCHEMA_ID_MAX) throw refuse(`IDs and versions end at ${SCHEMA_ID_MAX}`)
   if (state.versionsOf(subject).length >= VERSIONS_MAX)
     throw refuse(`it has ${VERSIONS_MAX} versions; delete some permanently`)
 
+  const schema = stored ?? toStored(candidate, input, isImport)
   const findings = isImport ? [] : await compare(candidate, planComparison(state, subject, null), run)
   if (findings.length > 0) {
     const level = effectiveConfig(state, subject).compatibilityLevel
@@ -107,59 +104,20 @@ export async function register(
     )
   }
   const records = state.reserve(id)
-  if (!state.schemas.has(id)) records.push({ kind: 'schema', id, value: { ...schema, owner } })
+  if (stored === undefined) records.push({ kind: 'schema', id: schemaKey(context, id), value: schema })
   records.push({
     kind: 'version',
     subject,
     version,
     value: { id, isDeleted: isImport && input.isDeleted, owner },
   })
-  return { records, result: { id, version } }
+  return { records, result: { id, version, unchecked: schema.unchecked } }
 }
 
-/** @param isNew - Also applies the checks that stored and imported schemas are exempt from, unless the subject has the schema already. */
-export async function parseCandidate(
-  state: RegistryState,
-  input: SchemaInput,
-  run: RunJob,
-  isNew: boolean,
-): Promise<Candidate> {
-  const { type, subject } = input
-  const normalizes = input.normalizes ?? effectiveConfig(state, subject).normalize === true
-  checkSize(input.text)
-  const given = input.references.map((reference) => resolveReference(state, type, reference, isNew))
-  const references = normalizes ? given.toSorted(byName) : given
-  const source = getSource(state, { type, text: input.text, references })
-  // By ID, because a permanent deletion frees a version number.
-  const identity = JSON.stringify(
-    given
-      .toSorted(byName)
-      .map((one) => [one.name, one.subject, one.version, state.findVersion(one.subject, one.version)?.id]),
-  )
-  const { objection, ...parsed } = await run({
-    kind: 'parse',
-    source,
-    references: identity,
-    normalizes,
-    isNew,
-  })
-  checkSize(parsed.text)
-  const candidate = { schema: { ...parsed, type, references }, source, normalizes }
-  if (objection !== null && findSame(state, liveVersions(state, subject), candidate).length === 0)
-    throw invalidSchema(objection)
-  return candidate
+export interface ComparisonPlan extends Omit<CompareJob, 'kind' | 'source'> {
+  /** The first of the versions that cannot be parsed. */
+  readonly uncheckedVersion: number | undefined
 }
-
-export function findSame(
-  state: RegistryState,
-  versions: readonly SubjectVersion[],
-  { schema, normalizes }: Candidate,
-): SubjectVersion[] {
-  const key = normalizes ? 'normalHash' : 'hash'
-  return versions.filter(({ id }) => getSchema(state, id)[key] === schema[key])
-}
-
-export type ComparisonPlan = Omit<CompareJob, 'kind' | 'source'>
 
 /** @param only - Null: the versions that the subject's level names. */
 export function planComparison(
@@ -181,7 +139,8 @@ export function planComparison(
           ? live.reverse()
           : live.slice(-1)
   return {
-    others: versions.map(({ id, version }) => ({ version, source: getSource(state, getSchema(state, id)) })),
+    others: versions.map((one) => ({ version: one.version, source: sourceOf(state, one) })),
+    uncheckedVersion: versions.find((one) => schemaOf(state, one).unchecked !== undefined)?.version,
     isBackward: !level.startsWith('FORWARD'),
     isForward: !level.startsWith('BACKWARD'),
     policy,
@@ -190,10 +149,14 @@ export function planComparison(
 
 /** @returns The findings for the newest version that has any. */
 export async function compare(
-  { source }: Candidate,
+  { source, unchecked }: Candidate,
   plan: ComparisonPlan,
   run: RunJob,
 ): Promise<readonly string[]> {
+  if (plan.others.length > 0 && (unchecked ?? plan.uncheckedVersion) !== undefined)
+    return [
+      `SCHEMA_UNCHECKED: ${unchecked === undefined ? `version ${plan.uncheckedVersion!}` : 'the new schema'} cannot be parsed, so it cannot be compared; use the compatibility level NONE for this version`,
+    ]
   for (let start = 0, end = 0; start < plan.others.length; start = end) {
     for (let size = 0; end < plan.others.length && size < JOB_CHARACTERS; end++) {
       const other = plan.others[end]!.source
@@ -205,33 +168,65 @@ export async function compare(
   return []
 }
 
-export function invalidSchema(cause: string): RegistryError {
-  return new RegistryError('INVALID_SCHEMA', `Cannot use the schema: ${cause}`)
+function findId(state: RegistryState, context: string, candidate: Candidate): number | undefined {
+  const { hash, former } = candidate.parsed
+  return [hash, former.hash]
+    .flatMap((one) => [...state.idsOf(context, one)])
+    .find((id) => isSame(getSchema(state, schemaKey(context, id)), candidate))
 }
 
-function resolveReference(
+/** Below feature level 4, a schema is stored so that brokers of level 3 find and read it. */
+function toStored(candidate: Candidate, input: Registration, isImport: boolean): StoredSchema {
+  const { parsed, references, unchecked } = candidate
+  const { type, owner, missingUpgrade } = input
+  const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
+  // An export says how its records are numbered.
+  const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
+  const hasChoice = parsed.hasTwoNumberings ?? (unchecked !== undefined && type === 'PROTOBUF')
+  const schema: StoredSchema = {
+    text: parsed.text,
+    hash,
+    normalHash,
+    type,
+    references,
+    owner,
+    // An imported text may have been rounded by its source, and clients still send the original.
+    isExact: missingUpgrade === null && !isImport ? true : undefined,
+    unchecked,
+    messageIndexes: numbersByText && hasChoice ? 'text' : undefined,
+    metadata: candidate.metadata ?? undefined,
+    ruleSet: candidate.ruleSet ?? undefined,
+  }
+  const novelty = noveltyOf(schema) ?? parsed.novelty
+  if (missingUpgrade !== null && novelty !== null)
+    throw refusal(input.subject, `it has ${novelty}, so ${missingUpgrade}`)
+  return schema
+}
+
+function noveltyOf({ unchecked, messageIndexes, metadata, ruleSet }: StoredSchema): string | null {
+  if (unchecked !== undefined) return `a text that cannot be parsed (${unchecked})`
+  if (messageIndexes !== undefined) return 'a message after a map field'
+  return (metadata ?? ruleSet) === undefined ? null : 'metadata or rules'
+}
+
+/** An import below feature level 4 left the metadata out. Repeated, it adds it. */
+function complete(
   state: RegistryState,
-  type: SchemaType,
-  { name, subject, version }: SchemaReference,
-  mustBeLive: boolean,
-): SchemaReference {
-  const found = version === -1 ? liveVersions(state, subject).at(-1) : state.findVersion(subject, version)
-  const place = `reference ${quote(name)} names version ${version} of subject ${quote(subject)}`
-  if (found === undefined || (found.isDeleted && mustBeLive))
-    throw invalidSchema(`${place}, which ${found === undefined ? 'does not exist' : 'is deleted'}`)
-  const actual = getSchema(state, found.id).type
-  if (actual !== type) throw invalidSchema(`${place}, which is ${actual}, not ${type}`)
-  return { name, subject, version: found.version }
+  known: readonly SubjectVersion[],
+  candidate: Candidate,
+  input: Registration,
+): Decision<Registered> | null {
+  const [bare] = findSame(state, known, { ...candidate, metadata: null, ruleSet: null })
+  if (bare === undefined || input.id === null || schemaOf(state, bare).isExact === true) return null
+  const { metadata, ruleSet } = toStored(candidate, input, true)
+  const value = { ...schemaOf(state, bare), metadata, ruleSet }
+  const records: SchemaRecord[] = [{ kind: 'schema', id: keyOf(bare), value }]
+  return { records, result: { ...bare, unchecked: value.unchecked } }
 }
 
-function checkSize(text: string): void {
-  const size = utf8Size(text)
-  if (size > SCHEMA_BYTES_MAX)
-    throw invalidSchema(
-      `it has ${size} bytes, and the limit is ${SCHEMA_BYTES_MAX}; split it with references`,
-    )
-}
-
-function byName(a: SchemaReference, b: SchemaReference): number {
-  return a.name < b.name ? -1 : 1
+function refusal(subject: string, cause: string): RegistryError {
+  return new RegistryError(
+    'NOT_PERMITTED',
+    `Cannot register a schema under subject ${quote(subject)}: ${cause}`,
+  )
 }

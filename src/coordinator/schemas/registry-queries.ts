@@ -8,10 +8,17 @@ import type {
   SchemaReference,
   SchemaSource,
 } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import { keyOf } from './registry-state.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
-import type { RegistryConfig, StoredSchema } from './schema-record.ts'
+import type { RegistryConfig, SchemaKey, StoredSchema } from './schema-record.ts'
 
 export type VersionSelector = number | 'latest'
+
+type SchemaText = Pick<StoredSchema, 'type' | 'text' | 'references'>
+
+/** A version that an import will have written by the time it writes the one that is being tried. */
+export type AssumedVersion = SchemaText & Pick<SubjectVersion, 'subject' | 'version' | 'id' | 'isDeleted'>
 
 export function liveVersions(state: RegistryState, subject: string): SubjectVersion[] {
   return state.versionsOf(subject).filter(({ isDeleted }) => !isDeleted)
@@ -40,35 +47,62 @@ export function getVersion(
   throw new RegistryError('VERSION_NOT_FOUND', `Cannot find version ${selector} of subject ${quote(subject)}`)
 }
 
-export function getSchema(state: RegistryState, id: number): StoredSchema {
-  const schema = state.schemas.get(id)
+export function getSchema(state: RegistryState, key: SchemaKey): StoredSchema {
+  const schema = state.schemas.get(key)
   if (schema !== undefined) return schema
-  throw new RegistryError('SCHEMA_NOT_FOUND', `Cannot find schema ${id}`)
+  throw new RegistryError('SCHEMA_NOT_FOUND', `Cannot find schema ${key}`)
+}
+
+export function schemaOf(state: RegistryState, version: SubjectVersion): StoredSchema {
+  return getSchema(state, keyOf(version))
+}
+
+export function sourceOf(state: RegistryState, version: SubjectVersion): SchemaSource {
+  return getSource(state, schemaOf(state, version), contextOf(version.subject))
+}
+
+/** What a reference names. Version -1 is the latest. */
+export function findTarget(
+  state: RegistryState,
+  subject: string,
+  version: number,
+  assumed: readonly AssumedVersion[] = [],
+): AssumedVersion | undefined {
+  const found = version === -1 ? liveVersions(state, subject).at(-1) : state.findVersion(subject, version)
+  if (found !== undefined) return { ...schemaOf(state, found), ...found }
+  return assumed.find((one) => one.subject === subject && one.version === version)
 }
 
 /** With the text of everything that the schema references. */
 export function getSource(
   state: RegistryState,
-  { type, text, references }: Pick<StoredSchema, 'type' | 'text' | 'references'>,
+  { type, text, references }: SchemaText,
+  context: string,
+  assumed: readonly AssumedVersion[] = [],
 ): SchemaSource {
   const imports = new Map<string, string>()
   const seen = new Set<string>()
   let size = 0
-  const visit = ({ name, subject, version }: SchemaReference): void => {
+  const visit = ({ name, subject, version }: SchemaReference, outer: string): void => {
     // A name that is used for several versions means the first one found.
     if (seen.has(name)) return
     seen.add(name)
-    const schema = getSchema(state, getVersion(state, subject, version, true).id)
+    const schema = findTarget(state, inContext(subject, outer), version, assumed)
+    if (schema === undefined)
+      throw new RegistryError(
+        'VERSION_NOT_FOUND',
+        `Cannot find version ${version} of subject ${quote(subject)}`,
+      )
     size += schema.text.length
     if (seen.size > IMPORTS_MAX || size > IMPORT_BYTES_MAX)
       throw new RegistryError(
         'INVALID_SCHEMA',
         `Cannot use reference ${quote(name)}: a schema may have ${IMPORTS_MAX} direct and indirect references, of ${IMPORT_BYTES_MAX} bytes in all`,
       )
-    schema.references.forEach(visit)
+    for (const inner of schema.references) visit(inner, contextOf(schema.subject))
     imports.set(name, schema.text)
   }
-  references.forEach(visit)
+  for (const reference of references) visit(reference, context)
   return { type, text, imports: Array.from(imports, ([name, imported]) => ({ name, text: imported })) }
 }
 
@@ -77,23 +111,33 @@ export function effectiveConfig(
   state: RegistryState,
   subject: string | null,
 ): RegistryConfig & { readonly compatibilityLevel: CompatibilityLevel } {
-  const [own, global] = [state.configs.get(subject), state.configs.get(null)]
+  const configs = scopesOf(subject).map((scope) => state.configs.get(scope))
+  const first = <Key extends keyof RegistryConfig>(key: Key): RegistryConfig[Key] =>
+    configs.find((config) => config?.[key] !== undefined)?.[key]
   return {
-    compatibilityLevel: own?.compatibilityLevel ?? global?.compatibilityLevel ?? 'BACKWARD',
-    compatibilityPolicy: own?.compatibilityPolicy ?? global?.compatibilityPolicy,
-    normalize: own?.normalize ?? global?.normalize,
+    compatibilityLevel: first('compatibilityLevel') ?? 'BACKWARD',
+    compatibilityPolicy: first('compatibilityPolicy'),
+    normalize: first('normalize'),
   }
 }
 
 export function effectiveMode(state: RegistryState, subject: string | null): RegistryMode {
   const global = state.modes.get(null)?.mode ?? 'READWRITE'
-  return global === 'READONLY_OVERRIDE' ? global : (state.modes.get(subject)?.mode ?? global)
+  return global === 'READONLY_OVERRIDE'
+    ? global
+    : (scopesOf(subject).flatMap((scope) => state.modes.get(scope) ?? [])[0]?.mode ?? global)
 }
 
 export function checkWritable(state: RegistryState, subject: string | null): void {
   const mode = effectiveMode(state, subject)
   if (mode === 'READONLY' || mode === 'READONLY_OVERRIDE')
     throw new RegistryError('NOT_PERMITTED', `Cannot change ${describeScope(subject)}: the mode is ${mode}`)
+}
+
+/** Where a subject's settings come from: itself, its context, and the registry. */
+function scopesOf(subject: string | null): (string | null)[] {
+  const context = contextOf(subject ?? '')
+  return [subject, ...(context === '' ? [] : [inContext('', context)]), null]
 }
 
 export function describeScope(subject: string | null): string {

@@ -6,8 +6,11 @@
  */
 import { assertNever } from '../../base/assert.ts'
 import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import { schemaKey, splitKey } from './schema-record.ts'
 import type {
   Owned,
+  SchemaKey,
   SchemaRecord,
   StoredConfig,
   StoredMode,
@@ -26,20 +29,27 @@ const ENTRY_BYTES = 400
 const RECOVERY_ID_STEP = 100_000
 const NONE: readonly never[] = []
 
+export function keyOf({ subject, id }: Pick<SubjectVersion, 'subject' | 'id'>): SchemaKey {
+  return schemaKey(contextOf(subject), id)
+}
+
 export class RegistryState {
-  readonly schemas = new Map<number, StoredSchema>()
+  readonly schemas = new Map<SchemaKey, StoredSchema>()
   readonly configs = new Map<string | null, StoredConfig>()
   readonly modes = new Map<string | null, StoredMode>()
   /** Estimated heap size. */
   sizeBytes = 0
+  /** Its parts; the empty name stands for unrestricted clients. */
+  readonly bytesByOwner = new Map<string, number>()
   /** Ascending by version; never empty. */
   readonly #subjects = new Map<string, readonly SubjectVersion[]>()
   #sortedSubjects: readonly string[] | null = null
+  #contexts: readonly string[] | null = null
+  /** By context and hash. */
   readonly #idsByHash = new MultiMap<string, number>()
-  readonly #usesById = new MultiMap<number, SubjectVersion>()
+  readonly #usesById = new MultiMap<SchemaKey, SubjectVersion>()
   /** The IDs of the schemas that reference a version, by `version subject`. */
-  readonly #referrers = new MultiMap<string, number>()
-  readonly #bytesByOwner = new Map<string, number>()
+  readonly #referrers = new MultiMap<string, SchemaKey>()
   readonly #countRecoveries: () => number
   #highest = { id: 0, recoveryCount: 0 }
 
@@ -66,6 +76,11 @@ export class RegistryState {
     return (this.#sortedSubjects ??= [...this.#subjects.keys()].sort())
   }
 
+  /** Without the default one. */
+  contexts(): readonly string[] {
+    return (this.#contexts ??= [...new Set(this.subjects().map(contextOf))].filter((one) => one !== ''))
+  }
+
   /** Ascending; with soft-deleted ones. */
   versionsOf(subject: string): readonly SubjectVersion[] {
     return this.#subjects.get(subject) ?? NONE
@@ -75,22 +90,21 @@ export class RegistryState {
     return this.versionsOf(subject).findLast((one) => one.version === version)
   }
 
-  /** An import can give one schema several IDs; this is any of them. */
-  findId(hash: string): number | undefined {
-    const [id] = this.#idsByHash.get(hash)
-    return id
+  /** An import can give one schema several IDs, and so can metadata and rules. */
+  idsOf(context: string, hash: string): Iterable<number> {
+    return this.#idsByHash.get(context + hash)
   }
 
-  usesOf(id: number): Iterable<SubjectVersion> {
-    return this.#usesById.get(id)
+  usesOf(key: SchemaKey): Iterable<SubjectVersion> {
+    return this.#usesById.get(key)
   }
 
-  referrersOf({ subject, version }: SubjectVersion): Iterable<number> {
+  referrersOf({ subject, version }: SubjectVersion): Iterable<SchemaKey> {
     return this.#referrers.get(`${version} ${subject}`)
   }
 
   bytesOf(owner: string): number {
-    return this.#bytesByOwner.get(owner) ?? 0
+    return this.bytesByOwner.get(owner) ?? 0
   }
 
   /** By how much the record would change `sizeBytes`. */
@@ -126,24 +140,26 @@ export class RegistryState {
     }
   }
 
-  #indexSchema(id: number, change: 'add' | 'remove'): void {
-    const schema = this.schemas.get(id)
+  #indexSchema(key: SchemaKey, change: 'add' | 'remove'): void {
+    const schema = this.schemas.get(key)
     if (schema === undefined) return
-    this.#idsByHash[change](schema.hash, id)
-    for (const { subject, version } of schema.references) this.#referrers[change](`${version} ${subject}`, id)
+    const { context, id } = splitKey(key)
+    this.#idsByHash[change](context + schema.hash, id)
+    for (const { subject, version } of schema.references)
+      this.#referrers[change](`${version} ${inContext(subject, context)}`, key)
   }
 
   #replayVersion(subject: string, version: number, value: StoredVersion | null): void {
     const before = this.findVersion(subject, version)
-    if (before !== undefined) this.#usesById.remove(before.id, before)
+    if (before !== undefined) this.#usesById.remove(keyOf(before), before)
     const others = this.versionsOf(subject).filter((one) => one !== before)
     const entry = value && { subject, version, id: value.id, isDeleted: value.isDeleted, owner: value.owner }
-    if (entry !== null) this.#usesById.add(entry.id, entry)
+    if (entry !== null) this.#usesById.add(keyOf(entry), entry)
     const versions =
       entry === null
         ? others
         : others.toSpliced(others.findLastIndex((one) => one.version < version) + 1, 0, entry)
-    if (this.#subjects.has(subject) !== versions.length > 0) this.#sortedSubjects = null
+    if (this.#subjects.has(subject) !== versions.length > 0) this.#sortedSubjects = this.#contexts = null
     store(this.#subjects, subject, versions.length > 0 ? versions : null)
   }
 
@@ -156,9 +172,9 @@ export class RegistryState {
 
   #charge(record: SchemaRecord, entry: SchemaRecord['value'] | undefined, sign: 1 | -1): void {
     const bytes = sign * sizeOf(record, entry)
-    const owner = (entry as Owned | null | undefined)?.owner
+    const owner = (entry as Owned | null | undefined)?.owner ?? ''
     this.sizeBytes += bytes
-    if (owner !== undefined) store(this.#bytesByOwner, owner, this.bytesOf(owner) + bytes || null)
+    store(this.bytesByOwner, owner, this.bytesOf(owner) + bytes || null)
   }
 }
 
@@ -166,9 +182,19 @@ export class RegistryState {
 function sizeOf(record: SchemaRecord, entry: SchemaRecord['value'] | undefined): number {
   if (entry === null || entry === undefined) return 0
   const texts = [
-    'subject' in record ? (record.subject ?? '') : '',
+    'subject' in record
+      ? (record.subject ?? '')
+      : 'id' in record && typeof record.id === 'string'
+        ? record.id.repeat(3)
+        : '',
     ...('text' in entry
-      ? [entry.text, ...entry.references.flatMap(({ name, subject }) => [name, subject, subject])]
+      ? [
+          entry.text,
+          entry.unchecked ?? '',
+          entry.metadata ?? '',
+          entry.ruleSet ?? '',
+          ...entry.references.flatMap(({ name, subject }) => [name, subject, subject]),
+        ]
       : []),
   ]
   const entryCount = 1 + ('text' in entry ? entry.references.length : 0)

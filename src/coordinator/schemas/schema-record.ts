@@ -2,7 +2,7 @@
  * The records of the registry's compacted topic. Keys and values are JSON in UTF-8, and a null value removes the entry.
  *
  *   key                               value
- *   ["schema", id]                    StoredSchema
+ *   ["schema", id]                    StoredSchema; in a context, the ID is a string such as ".eu:5"
  *   ["version", subject, version]     StoredVersion
  *   ["config", subject or null]       StoredConfig; a null subject stands for the whole registry
  *   ["mode", subject or null]         StoredMode
@@ -29,7 +29,30 @@ export interface Owned {
 
 export interface StoredSchema extends ParsedSchema, Owned {
   readonly type: SchemaType
+  /** A subject that names no context is in the schema's. */
   readonly references: readonly SchemaReference[]
+  /** The fields from here on need feature level 4. With this one, the hashes of `identifyFormerly` do not find the schema. */
+  readonly isExact?: true | undefined
+  /** Why its text could not be parsed when it was imported. */
+  readonly unchecked?: string | undefined
+  /** See `SchemaSource`. Present only where it makes a difference. */
+  readonly messageIndexes?: 'text' | undefined
+  /** Canonical JSON. Schemas that differ in these have the same hashes, and IDs of their own. */
+  readonly metadata?: string | undefined
+  readonly ruleSet?: string | undefined
+}
+
+/** An ID of the default context, or `context:ID`. */
+export type SchemaKey = number | string
+
+export function schemaKey(context: string, id: number): SchemaKey {
+  return context === '' ? id : `${context}:${id}`
+}
+
+export function splitKey(key: SchemaKey): { readonly context: string; readonly id: number } {
+  if (typeof key === 'number') return { context: '', id: key }
+  const [context = '', id] = key.split(':')
+  return { context, id: Number(id) }
 }
 
 export interface StoredVersion extends Owned {
@@ -51,7 +74,7 @@ export interface StoredMode extends Owned {
 }
 
 export type SchemaRecord =
-  | { readonly kind: 'schema'; readonly id: number; readonly value: StoredSchema | null }
+  | { readonly kind: 'schema'; readonly id: SchemaKey; readonly value: StoredSchema | null }
   | {
       readonly kind: 'version'
       readonly subject: string

@@ -15,6 +15,16 @@ import type { SchemaRecord } from './schema-record.ts'
 export interface Decision<Result> {
   readonly records: readonly SchemaRecord[]
   readonly result: Result
+  /** Makes it a trial: nothing is written, and the records must fit after this many further bytes. */
+  readonly assumedBytes?: number | undefined
+}
+
+/** The memory that the registry shares with the broker's other state. `owner` is undefined for unrestricted clients. */
+export interface StateBudget {
+  /** The limit that forbids the owner to add anything, after `assumedBytes`; or null. */
+  findLimit(owner: string | undefined, assumedBytes: number): string | null
+  /** Measures what the owner has stored. */
+  charge(owner: string | undefined): void
 }
 
 export interface SchemaShardOptions {
@@ -24,6 +34,7 @@ export interface SchemaShardOptions {
   readonly bytesMax: number
   /** How much a restricted user may take of what the others leave. */
   readonly userPercent: number
+  readonly budget?: () => StateBudget
   /** See `RegistryState`. */
   readonly countRecoveries: () => number
 }
@@ -37,6 +48,11 @@ export class SchemaShard implements Shard<SchemaRecord> {
   constructor(options: SchemaShardOptions) {
     this.#options = options
     this.#state = new RegistryState(options.countRecoveries)
+  }
+
+  /** See `RegistryState`. */
+  get bytesByOwner(): ReadonlyMap<string, number> {
+    return this.#state.bytesByOwner
   }
 
   /** @throws {RegistryError | CoordinatorFailure} */
@@ -58,9 +74,11 @@ export class SchemaShard implements Shard<SchemaRecord> {
   ): Promise<Result> {
     const { write, read } = this.#options
     const decided = this.#changes.run(async () => {
-      const { records, result } = await decide(this.#state)
-      this.#checkRoom(owner, records)
-      return { result, committed: records.length > 0 ? write(records) : read() }
+      const { records, result, assumedBytes } = await decide(this.#state)
+      this.#checkRoom(owner, records, assumedBytes ?? 0)
+      const writing = records.length > 0 && assumedBytes === undefined ? write(records) : read()
+      this.#options.budget?.().charge(owner)
+      return { result, committed: writing }
     })
     const { result, committed } = await decided.catch(async (error: unknown) => {
       await read()
@@ -82,19 +100,22 @@ export class SchemaShard implements Shard<SchemaRecord> {
     // A waiting request fails at its next read or write.
   }
 
-  #checkRoom(owner: string | undefined, records: readonly SchemaRecord[]): void {
+  #checkRoom(owner: string | undefined, records: readonly SchemaRecord[], assumedBytes: number): void {
     const state = this.#state
     const { bytesMax, userPercent } = this.#options
     const growth = records.reduce((sum, record) => sum + state.growthBy(record), 0)
-    const own = owner === undefined ? state.sizeBytes : state.bytesOf(owner)
+    if (growth <= 0) return
+    const held = owner === undefined ? state.sizeBytes : state.bytesOf(owner)
+    const own = held + assumedBytes
     const limit =
-      owner === undefined ? bytesMax : Math.floor(((bytesMax - state.sizeBytes + own) * userPercent) / 100)
-    if (growth <= 0 || own + growth <= limit) return
+      owner === undefined ? bytesMax : Math.floor(((bytesMax - state.sizeBytes + held) * userPercent) / 100)
+    const shared = this.#options.budget?.().findLimit(owner, assumedBytes) ?? null
+    if (shared === null && own + growth <= limit) return
     const bound =
       owner === undefined ? 'schema.registry.max.bytes' : "the user's share of schema.registry.max.bytes"
     throw new RegistryError(
       'NOT_PERMITTED',
-      `Cannot store ${growth} more bytes: ${own} are in use, and ${bound} is ${limit}. Delete versions permanently, or raise the setting`,
+      `Cannot store ${growth} more bytes: ${shared ?? `${own} are in use, and ${bound} is ${limit}`}. Delete versions permanently, or raise the setting`,
     )
   }
 }

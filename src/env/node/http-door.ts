@@ -48,9 +48,7 @@ export function openHttpDoor(
   const server = createServer(
     { maxHeaderSize: HEAD_BYTES_MAX, headersTimeout: handshakeMs, requestTimeout: handshakeMs },
     (request, response) =>
-      void exchange(request, response, setDeadline, (readBody) =>
-        respond(request, readBody, options, logger),
-      ),
+      void exchange(request, response, setDeadline, (parts) => respond(request, parts, options, logger)),
   )
   server.keepAliveTimeout = HTTP_IDLE_MS
   server.maxHeadersCount = HEADERS_MAX + 1 // Node drops those above without a word; one more shows that there are.
@@ -154,7 +152,7 @@ function hasTooManyHeaders(request: IncomingMessage): boolean {
 
 async function respond(
   request: IncomingMessage,
-  readBody: NonNullable<HttpRequest['readBody']>,
+  parts: Pick<HttpRequest, 'readBody' | 'whenSent'>,
   options: ListenOptions,
   logger: Logger,
 ): Promise<HttpResponse> {
@@ -162,7 +160,7 @@ async function respond(
   if (!options.protocols.includes('http') || options.http === undefined)
     return { status: 404, headers: {}, body: '' }
   try {
-    return await options.http({ ...toRequest(request, options), readBody })
+    return await options.http({ ...toRequest(request, options), ...parts })
   } catch (error) {
     logger.error('Cannot respond to an HTTP request: its handler failed', {
       event: 'http.handler_failed',

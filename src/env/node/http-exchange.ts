@@ -35,7 +35,7 @@ export async function exchange(
   request: IncomingMessage,
   response: ServerResponse,
   setDeadline: SetDeadline,
-  handle: (readBody: NonNullable<HttpRequest['readBody']>) => Promise<HttpResponse>,
+  handle: (parts: Required<Pick<HttpRequest, 'readBody' | 'whenSent'>>) => Promise<HttpResponse>,
 ): Promise<void> {
   const { socket } = request
   const previous = lastResponses.get(socket)
@@ -54,9 +54,12 @@ export async function exchange(
     headers,
     body,
     keepsAlive = false,
-  } = await handle((bytesMax) => {
-    setDeadline(socket, EXCHANGE_MS)
-    return readBody(request, bytesMax)
+  } = await handle({
+    readBody(bytesMax) {
+      setDeadline(socket, EXCHANGE_MS)
+      return readBody(request, bytesMax)
+    },
+    whenSent: whenSent(socket, response),
   })
   if (response.destroyed) return
   const hasBody =
@@ -73,6 +76,19 @@ export async function exchange(
   }
   if (response.shouldKeepAlive) setDeadline(socket, HTTP_IDLE_MS + IDLE_GRACE_MS)
   response.end(content)
+}
+
+/** A response that is queued behind another gets no `close` event from its socket. */
+function whenSent(socket: Socket, response: ServerResponse): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      socket.off('close', end)
+      resolve()
+    }
+    response.once('close', end)
+    socket.once('close', end)
+    if (socket.destroyed) end()
+  })
 }
 
 function readBody(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | null> {

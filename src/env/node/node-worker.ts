@@ -2,15 +2,19 @@
  * A worker thread that starts with its first job and exits when idle, which returns its memory: that of WebAssembly never
  * shrinks. It keeps the process alive only while a job runs.
  */
-import { parentPort, Worker } from 'node:worker_threads'
+import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { assert } from '../../base/assert.ts'
-import { WorkerLimitError } from '../worker.ts'
+import { WorkerLimitError, WorkerStarvedError } from '../worker.ts'
 import type { WorkerThread } from '../worker.ts'
+import { ownThreadId, threadCpuMs } from './thread-cpu.ts'
 
 const IDLE_MS = 30_000
+const CPU_CHECK_MS = 100
 
 export interface JobLimits {
-  /** A job that exceeds it is ended with its thread. Time in which the machine runs other processes counts too. */
+  /** A job that uses more CPU time is ended with its thread. */
+  readonly cpuMs: number
+  /** So is one that takes longer, for whatever reason. */
   readonly timeoutMs: number
   readonly heapMiB: number
 }
@@ -20,6 +24,8 @@ export class NodeWorker implements WorkerThread {
   readonly #locate: () => URL
   #worker: Worker | null = null
   #job: { readonly resolve: (result: unknown) => void; readonly reject: (error: Error) => void } | null = null
+  /** Shared with the thread, which writes its ID once it has loaded; -1 until then. */
+  #threadId: Int32Array = new Int32Array(1)
   #idleTimer: NodeJS.Timeout | undefined
 
   /** @param locate - Returns the thread's module, which calls `serveJobs`. */
@@ -33,20 +39,14 @@ export class NodeWorker implements WorkerThread {
     clearTimeout(this.#idleTimer)
     const worker = (this.#worker ??= this.#start())
     worker.ref()
-    const timeoutMs = this.#limits?.timeoutMs
-    const expire = (): void => {
-      this.#worker = null
-      void worker.terminate()
-      this.#job?.reject(new WorkerLimitError(`takes more than ${timeoutMs!} ms`))
-    }
-    const deadline = timeoutMs === undefined ? undefined : setTimeout(expire, timeoutMs)
+    const watchdog = this.#limits && this.#watch(worker, this.#limits)
     try {
       return await new Promise((resolve, reject) => {
         this.#job = { resolve, reject }
         worker.postMessage(job)
       })
     } finally {
-      clearTimeout(deadline)
+      clearInterval(watchdog)
       this.#job = null
       worker.unref()
       this.#idleTimer = setTimeout(() => {
@@ -56,10 +56,32 @@ export class NodeWorker implements WorkerThread {
     }
   }
 
+  #watch(worker: Worker, { cpuMs, timeoutMs }: JobLimits): NodeJS.Timeout {
+    const measure = (): number => {
+      const id = Atomics.load(this.#threadId, 0)
+      return id < 0 ? NaN : threadCpuMs(id)
+    }
+    const deadlineMs = performance.now() + timeoutMs
+    let startMs = measure()
+    return setInterval(() => {
+      if (Number.isNaN(startMs)) startMs = measure()
+      const isOverLimit = measure() - startMs > cpuMs
+      if (!isOverLimit && performance.now() < deadlineMs) return
+      this.#worker = null
+      void worker.terminate()
+      this.#job?.reject(
+        isOverLimit
+          ? new WorkerLimitError(`takes more than ${cpuMs} ms of CPU time`)
+          : new WorkerStarvedError(`The job has not finished after ${timeoutMs} ms`),
+      )
+    }, CPU_CHECK_MS)
+  }
+
   #start(): Worker {
+    this.#threadId = new Int32Array(new SharedArrayBuffer(4)).fill(-1)
     // Flags of the host, such as --input-type, do not apply to this module.
     const resourceLimits = this.#limits === undefined ? {} : { maxOldGenerationSizeMb: this.#limits.heapMiB }
-    const worker = new Worker(this.#locate(), { execArgv: [], resourceLimits })
+    const worker = new Worker(this.#locate(), { execArgv: [], resourceLimits, workerData: this.#threadId })
     const fail = (error: Error): void => {
       if (this.#worker !== worker) return
       this.#worker = null
@@ -80,6 +102,7 @@ export class NodeWorker implements WorkerThread {
 
 /** Handles jobs inside the worker thread. */
 export function serveJobs(handle: (job: unknown) => Promise<unknown>): void {
+  if (workerData instanceof Int32Array) Atomics.store(workerData, 0, ownThreadId())
   parentPort?.on('message', (job: unknown) => {
     handle(job).then(
       (result) => parentPort?.postMessage(result),

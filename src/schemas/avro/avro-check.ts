@@ -6,12 +6,13 @@
  */
 import avsc from 'avsc'
 import type { Schema } from 'avsc'
+import { stringifyJson } from '../core/exact-json.ts'
 import { SchemaFault, within } from '../core/schema-fault.ts'
-import { checkName, splitName } from './avro-schema.ts'
-import type { AvroNamed, AvroRecord, AvroSchema, AvroType } from './avro-schema.ts'
+import { checkName, splitName, typeName } from './avro-schema.ts'
+import type { AvroField, AvroNamed, AvroRecord, AvroSchema, AvroType } from './avro-schema.ts'
 import { encodeDefault } from './avro-encoder.ts'
 
-export function checkAvro({ root, declared }: AvroSchema): void {
+export function checkAvro({ root, declared }: AvroSchema, previous: AvroSchema | null): void {
   const originals: string[] = []
   const standIns = new Map<string, string>()
   const standIn = (name: string): string => {
@@ -59,14 +60,33 @@ export function checkAvro({ root, declared }: AvroSchema): void {
   }
   const finite = new Set<AvroRecord>()
   for (const type of declared) if (type.kind === 'record') checkFinite(type, new Set(), finite)
+  // Old versions of Java's Avro accepted any default, such as null for a string.
+  const inherited = new Set(invalidDefaults(previous?.declared ?? []).map(({ key }) => key))
+  const invalid = invalidDefaults(declared, inherited, 1)[0]
+  if (invalid !== undefined) throw invalid.fault
+}
+
+/** `key` is equal for the same default of the same field. */
+function invalidDefaults(
+  declared: readonly AvroNamed[],
+  exempt: ReadonlySet<string> = new Set(),
+  countMax = Infinity,
+): { readonly key: string; readonly fault: SchemaFault }[] {
+  const keyOf = (record: AvroNamed, { name, type, json }: AvroField): string =>
+    stringifyJson([record.name, name, typeName(type), json['default']], { sortsKeys: true })
+  const found: { key: string; fault: SchemaFault }[] = []
   for (const type of declared)
     for (const field of type.kind === 'record' ? type.fields : []) {
       try {
         if (field.json['default'] !== undefined) encodeDefault(field)
       } catch (error) {
-        throw within(`${type.name}.${field.name}.default`, error)
+        const fault = within(`${type.name}.${field.name}.default`, error)
+        if (!(fault instanceof SchemaFault)) throw error
+        const key = keyOf(type, field)
+        if (!exempt.has(key) && found.push({ key, fault }) === countMax) return found
       }
     }
+  return found
 }
 
 function skeletonOf(type: AvroNamed, standIn: (name: string) => string): unknown {

@@ -12,7 +12,7 @@ import { isPromotable, matchFields, namesMatch } from './avro-compatibility.ts'
 import { encodeDefault } from './avro-encoder.ts'
 import { typeName } from './avro-schema.ts'
 import type { AvroEnum, AvroRecord, AvroType, AvroUnion } from './avro-schema.ts'
-import { decimalScale, fromDecimal, isWrapped } from './avro-values.ts'
+import { decimalScale, fromDecimal, isWrapped, shapeOf } from './avro-values.ts'
 
 type Read = (input: ValueReader) => unknown
 
@@ -92,9 +92,15 @@ class Decoders {
     if (branch === undefined) return unreadable(writer, reader)
     const read = this.of(writer, branch)
     const name = typeName(branch)
-    return branch.kind !== 'null' && isWrapped(reader, this.#style)
-      ? (input) => ({ [name]: read(input) })
-      : read
+    if (branch.kind !== 'null' && isWrapped(reader, this.#style)) return (input) => ({ [name]: read(input) })
+    const shapes = reader.branches.map((one) => shapeOf(one, this.#style))
+    if (!this.#style.isJson || shapeOf(branch, this.#style) !== 'number' || !shapes.includes('string'))
+      return read
+    // "NaN" would be taken for a string.
+    return (input) => {
+      const value = read(input)
+      return typeof value === 'string' ? { [name]: value } : value
+    }
   }
 
   #record(writer: AvroRecord, reader: AvroRecord): Read {

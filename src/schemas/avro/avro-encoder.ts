@@ -1,5 +1,6 @@
 /** Writes Avro's binary encoding (Avro specification 1.12). Data plane: a schema becomes a tree of closures once. */
 import { getProperty, isList, isObject } from '../core/exact-json.ts'
+import { isNumber } from '../core/exact-number.ts'
 import type { Encode } from '../core/format.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
 import { ValueWriter } from '../core/value-writer.ts'
@@ -11,13 +12,14 @@ import {
   isReal,
   mismatch,
   toBytes,
+  toFloat,
   toInteger,
   toReal,
 } from '../core/values.ts'
 import type { ValueStyle } from '../core/values.ts'
 import { typeName } from './avro-schema.ts'
 import type { AvroField, AvroRecord, AvroType, AvroUnion } from './avro-schema.ts'
-import { decimalScale, isWrapped, shapeOf, toDecimal } from './avro-values.ts'
+import { decimalScale, FIT, fitOf, isWrapped, shapeOf, toDecimal } from './avro-values.ts'
 
 type Write = (writer: ValueWriter, value: unknown, depth: number) => void
 
@@ -63,7 +65,7 @@ class Encoders {
       case 'long':
         return (writer, value) => writer.zigzag(toInteger(value, INT64, 'a long'))
       case 'float':
-        return (writer, value) => writer.float(toReal(value, style))
+        return (writer, value) => writer.float((style === DEFAULTS ? toReal : toFloat)(value, style))
       case 'double':
         return (writer, value) => writer.double(toReal(value, style))
       case 'string':
@@ -153,11 +155,12 @@ class Encoders {
     return write
   }
 
-  /** A value is wrapped, or goes to the first branch that accepts it. */
+  /** A value is wrapped, or goes to the branch that keeps it best. A default goes to the first that accepts it, as in Java. */
   #union(type: AvroUnion): Write {
     const style = this.#style
     const branches = type.branches.map((branch, index) => ({
       index,
+      type: branch,
       name: typeName(branch),
       shape: shapeOf(branch, style),
       write: this.of(branch),
@@ -173,6 +176,24 @@ class Encoders {
     const hasStrings = branches.some(({ shape }) => shape === 'string')
     const expected = `one of ${branches.map(({ name }) => name).join(', ')}`
     const objectCount = branches.filter(({ shape }) => shape === 'object').length
+    const byShape = new Map<string, typeof branches>()
+    for (const branch of branches) {
+      const isDecimal =
+        style !== DEFAULTS && branch.shape === 'string' && decimalScale(branch.type, style) !== null
+      for (const shape of isDecimal ? ['string', 'number'] : [branch.shape])
+        if (byShape.get(shape)?.push(branch) === undefined) byShape.set(shape, [branch])
+    }
+    const candidatesFor = (shape: string, value: unknown): typeof branches => {
+      const all = byShape.get(shape) ?? []
+      if (all.length < 2 || style === DEFAULTS) return all
+      const fits = all.map((branch) => fitOf(branch.type, value, style))
+      const best = [FIT.EXACT, FIT.CONVERTED].flatMap((fit) => all.filter((_, index) => fits[index] === fit))
+      if (best.length > 0) return best
+      throw new SchemaFault(
+        '',
+        `no branch holds ${quote(value)} exactly; to have it rounded, wrap it, as in {"double": …} or {"float": …}`,
+      )
+    }
     return (writer, value, depth) => {
       const shape = !hasStrings && isReal(value, style) ? 'number' : shapeOfValue(value)
       if (style !== DEFAULTS && isObject(value)) {
@@ -190,8 +211,7 @@ class Encoders {
         throw new SchemaFault('', 'the default is too large')
       const start = writer.position
       let fault: SchemaFault | undefined
-      for (const branch of branches) {
-        if (branch.shape !== shape) continue
+      for (const branch of candidatesFor(shape, value)) {
         try {
           writer.zigzag(branch.index)
           branch.write(writer, value, depth)
@@ -208,7 +228,8 @@ class Encoders {
 }
 
 function shapeOfValue(value: unknown): string {
-  if (typeof value !== 'object') return typeof value === 'bigint' ? 'number' : typeof value
+  if (isNumber(value)) return 'number'
+  if (typeof value !== 'object') return typeof value
   return value === null ? 'null' : isList(value) ? 'array' : value instanceof Uint8Array ? 'bytes' : 'object'
 }
 

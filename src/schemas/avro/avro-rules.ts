@@ -1,5 +1,7 @@
 /** Avro for the registry. */
+import { parseJson } from '../core/exact-json.ts'
 import type { FormatRules } from '../core/format.ts'
+import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { checkAvro } from './avro-check.ts'
 import { compareAvro } from './avro-compatibility.ts'
 import { parseAvro } from './avro-schema.ts'
@@ -9,7 +11,16 @@ import { printAvro } from './avro-text.ts'
 export const avroRules: FormatRules<AvroSchema> = {
   parse: parseAvro,
   check: checkAvro,
-  print: printAvro,
+  print(schema, normalizes) {
+    const text = printAvro(schema, normalizes)
+    // A type is declared at its first use, which may be nested deeper than in the given text.
+    if (schema.hasForwardReference) parseJson(text, SCHEMA_DEPTH_MAX)
+    return text
+  },
   identify: printAvro,
+  identifyFormerly: (schema) => (normalizes) => printAvro(schema, normalizes, true),
+  traits: ({ hasSharedImport }) => ({
+    novelty: hasSharedImport ? 'a type that several references declare' : null,
+  }),
   compare: (reader, writer) => compareAvro(reader.root, writer.root),
 }

@@ -2,13 +2,14 @@
  * Resolves the names of an Avro schema into a graph of types (Avro specification 1.12, "Schema Declaration"). Unlike `avsc`,
  * it runs in a browser and compiles nothing. The registry leaves the remaining rules of validity to `avsc` (avro-check.ts).
  */
-import { isList, isObject, parseJson } from '../core/exact-json.ts'
+import { isList, isObject, parseJson, stringifyJson } from '../core/exact-json.ts'
 import type { JsonObject } from '../core/exact-json.ts'
 import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { inImport, quote, SchemaFault } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
 
 const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const
+const NAMED_KINDS: readonly unknown[] = ['record', 'error', 'enum', 'fixed']
 const NAME = /^[A-Za-z_]\w*$/
 
 interface Declared {
@@ -44,17 +45,46 @@ export interface AvroSchema {
   readonly imported: ReadonlySet<AvroNamed>
   /** Its own named types. */
   readonly declared: readonly AvroNamed[]
+  /** It uses a type before its declaration. */
+  readonly hasForwardReference: boolean
+  /** Several references declare one type. */
+  readonly hasSharedImport: boolean
+}
+
+interface Names {
+  readonly types: Map<string, AvroNamed>
+  /** The first declaration of each type in the text that is being parsed, with the namespace around it. */
+  readonly ahead: Map<string, { readonly json: JsonObject; readonly outer: string }>
+  /** Further declarations of a type, which must equal the first. */
+  readonly repeats: AvroNamed[]
+  hasForwardReference: boolean
 }
 
 export function parseAvro({ text, imports }: SchemaSource): AvroSchema {
-  const names = new Map<string, AvroNamed>()
-  const parse = (source: string): AvroType => parseType(parseJson(source, SCHEMA_DEPTH_MAX), '', '', names)
+  const types = new Map<string, AvroNamed>()
+  const parse = (source: string): Names & { readonly root: AvroType } => {
+    const json = parseJson(source, SCHEMA_DEPTH_MAX, { numbers: 'exact', allowsComments: true })
+    const names: Names = { types, ahead: new Map(), repeats: [], hasForwardReference: false }
+    findDeclarations(json, '', names.ahead)
+    const root = parseType(json, '', '', names)
+    const other = names.repeats.find((one) => signatureOf(one) !== signatureOf(types.get(one.name)!))
+    if (other !== undefined)
+      throw new SchemaFault('', `the type ${quote(other.name)} is defined twice, in different ways`)
+    return { ...names, root }
+  }
   // One schema may be referenced under the names of several of its types.
-  for (const [source, name] of new Map(imports.map((one) => [one.text, one.name])))
-    inImport(name, () => parse(source))
-  const imported = new Set(names.values())
-  const root = parse(text)
-  return { root, imported, declared: [...names.values()].slice(imported.size) }
+  const references = Array.from(new Map(imports.map((one) => [one.text, one.name])), ([source, name]) =>
+    inImport(name, () => parse(source)),
+  )
+  const imported = new Set(types.values())
+  const { root, hasForwardReference } = parse(text)
+  return {
+    root,
+    imported,
+    declared: [...types.values()].slice(imported.size),
+    hasForwardReference,
+    hasSharedImport: references.some(({ repeats }) => repeats.length > 0),
+  }
 }
 
 /** The name by which a union tells its branches apart. */
@@ -67,7 +97,7 @@ export function splitName(fullName: string): { readonly namespace: string; reado
   return { namespace: fullName.slice(0, Math.max(0, dot)), name: fullName.slice(dot + 1) }
 }
 
-function parseType(json: unknown, namespace: string, place: string, names: Map<string, AvroNamed>): AvroType {
+function parseType(json: unknown, namespace: string, place: string, names: Names): AvroType {
   const child = (inner: unknown): AvroType => parseType(inner, namespace, place, names)
   if (isList(json)) return { kind: 'union', branches: json.map(child), json: {} }
   const declaration = isObject(json) ? json : {}
@@ -82,34 +112,31 @@ function parseType(json: unknown, namespace: string, place: string, names: Map<s
       if (json[key] === undefined) throw new SchemaFault(place, `the ${type} has no "${key}"`)
       return { kind: type, items: child(json[key]), json }
     }
-    if (['record', 'error', 'enum', 'fixed'].includes(type)) return parseNamed(json, namespace, place, names)
+    if (NAMED_KINDS.includes(type)) return parseNamed(json, namespace, place, names)
   }
-  const named = names.get(qualify(type, namespace)) ?? names.get(type)
+  const named = names.types.get(qualify(type, namespace)) ?? names.types.get(type)
   if (named !== undefined) return named
-  throw new SchemaFault(
-    place,
-    `the type ${quote(type)} is not defined; declare it first, or add a reference to it`,
-  )
+  const later = names.ahead.get(qualify(type, namespace)) ?? names.ahead.get(type)
+  names.hasForwardReference = true
+  if (later !== undefined) return parseNamed(later.json, later.outer, place, names)
+  throw new SchemaFault(place, `the type ${quote(type)} is not defined; declare it, or add a reference to it`)
 }
 
-function parseNamed(
-  json: JsonObject,
-  outer: string,
-  place: string,
-  names: Map<string, AvroNamed>,
-): AvroNamed {
+function parseNamed(json: JsonObject, outer: string, place: string, names: Names): AvroNamed {
   const { type, name: given, namespace: own = outer, fields, symbols, size } = json
   if (typeof given !== 'string') throw new SchemaFault(place, `the ${String(type)} has no "name"`)
   if (own !== null && typeof own !== 'string') throw new SchemaFault(given, '"namespace" must be a string')
   const name = qualify(given, own ?? '')
   const { namespace } = splitName(name)
-  if (names.has(name)) throw new SchemaFault(place, `the type ${quote(name)} is defined twice`)
+  const first = names.types.get(name)
+  if (first?.json === json) return first
   if (PRIMITIVES.some((kind) => kind === name))
     throw new SchemaFault(place, `${quote(name)} is a primitive type`)
   const aliases = strings(json['aliases'] ?? [], name, 'aliases').map((alias) => qualify(alias, namespace))
   const declare = (declared: AvroNamed): AvroNamed => {
-    names.set(name, declared)
-    return declared
+    if (first === undefined) names.types.set(name, declared)
+    else names.repeats.push(declared)
+    return first ?? declared
   }
   if (type === 'enum')
     return declare({ kind: 'enum', name, aliases, json, symbols: strings(symbols, name, 'symbols') })
@@ -132,6 +159,42 @@ function parseNamed(
     })
   }
   return record
+}
+
+function findDeclarations(json: unknown, outer: string, found: Names['ahead']): void {
+  if (isList(json)) for (const branch of json) findDeclarations(branch, outer, found)
+  if (!isObject(json)) return
+  const { type, name: given, namespace = outer, fields } = json
+  if (type === 'array' || type === 'map')
+    findDeclarations(json[type === 'map' ? 'values' : 'items'], outer, found)
+  if (!NAMED_KINDS.includes(type) || typeof given !== 'string') return
+  const name = qualify(given, typeof namespace === 'string' ? namespace : '')
+  if (!found.has(name)) found.set(name, { json, outer })
+  for (const field of isList(fields) ? fields : [])
+    if (isObject(field)) findDeclarations(field['type'], splitName(name).namespace, found)
+}
+
+/** Equal for declarations that differ only in documentation and aliases. Named types within count by their names. */
+function signatureOf(declaration: AvroNamed): string {
+  const attributes = (json: JsonObject): unknown =>
+    Object.fromEntries(
+      Object.entries(json).filter(
+        ([key]) => !/^(type|name|namespace|doc|aliases|fields|items|values)$/.test(key),
+      ),
+    )
+  const use = (type: AvroType): unknown => {
+    if (type.kind === 'union') return type.branches.map(use)
+    return 'name' in type ? type.name : [type.kind, attributes(type.json), 'items' in type && use(type.items)]
+  }
+  const fields = declaration.kind === 'record' ? declaration.fields : []
+  return stringifyJson(
+    [
+      declaration.kind,
+      attributes(declaration.json),
+      fields.map(({ name, type, json }) => [name, use(type), attributes(json)]),
+    ],
+    { sortsKeys: true },
+  )
 }
 
 export function checkName(name: string, place: string): void {

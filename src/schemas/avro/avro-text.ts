@@ -4,8 +4,15 @@ import type { JsonObject } from '../core/exact-json.ts'
 import { splitName } from './avro-schema.ts'
 import type { AvroField, AvroNamed, AvroSchema, AvroType } from './avro-schema.ts'
 
-/** @param normalizes - Also sorts aliases and custom attributes. */
-export function printAvro({ root, imported }: AvroSchema, normalizes: boolean): string {
+/**
+ * @param normalizes - Also sorts aliases and custom attributes.
+ * @param roundsNumbers - To doubles.
+ */
+export function printAvro(
+  { root, imported }: AvroSchema,
+  normalizes: boolean,
+  roundsNumbers = false,
+): string {
   const printed = new Set<AvroNamed>(imported)
 
   /** The attributes of the specification in a fixed order, then the others. */
@@ -19,7 +26,7 @@ export function printAvro({ root, imported }: AvroSchema, normalizes: boolean): 
     return `{${members.join(',')}}`
   }
   function value(item: unknown): string | undefined {
-    return item === undefined ? undefined : stringifyJson(item, { sortsKeys: normalizes })
+    return item === undefined ? undefined : stringifyJson(item, { sortsKeys: normalizes, roundsNumbers })
   }
   function aliases(names: readonly string[]): string | undefined {
     return names.length === 0 ? undefined : value(normalizes ? names.toSorted() : names)

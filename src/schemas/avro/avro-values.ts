@@ -1,5 +1,6 @@
 /** How Avro's unions and decimals appear in JavaScript and JSON. */
-import { mismatch } from '../core/values.ts'
+import { isNumber, isSameNumber, parseDecimal } from '../core/exact-number.ts'
+import { INT32, INT64, isInteger, mismatch, shortestFloat } from '../core/values.ts'
 import type { ValueStyle } from '../core/values.ts'
 import type { AvroType, AvroUnion } from './avro-schema.ts'
 
@@ -16,6 +17,31 @@ export function shapeOf({ kind }: AvroType, style: ValueStyle): string {
   if (kind === 'bytes' || kind === 'fixed') return style.isJson ? 'string' : 'bytes'
   if (kind === 'record' || kind === 'map') return 'object'
   return kind === 'enum' ? 'string' : kind
+}
+
+/** How well a branch of a union keeps a value. Lower is better. */
+export const FIT = { EXACT: 0, CONVERTED: 1, LOSSY: 2 } as const
+
+/** `CONVERTED`: it reads back as the same value, but another branch may be closer. The branch may still refuse the value. */
+export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): number {
+  const { kind } = branch
+  if (kind === 'bytes' || kind === 'fixed') {
+    const scale = decimalScale(branch, style)
+    if (scale === null || typeof value !== 'string') return style.isJson ? FIT.CONVERTED : FIT.EXACT
+    const [, fraction] = /^-?(?:0|[1-9]\d*)(?:\.(\d+))?$/.exec(value) ?? [null, null]
+    return fraction !== null && (fraction ?? '').length === scale ? FIT.EXACT : FIT.CONVERTED
+  }
+  if (!isNumber(value)) return FIT.EXACT
+  if (kind === 'int' || kind === 'long')
+    return isInteger(value, kind === 'int' ? INT32 : INT64) ? FIT.EXACT : FIT.LOSSY
+  const double = Number(value)
+  if (typeof value !== 'number' && !isSameNumber(value, double)) return FIT.LOSSY
+  if (kind === 'double' || !Number.isFinite(double)) return FIT.EXACT
+  const float = Math.fround(double)
+  const isShownAsGiven = shortestFloat(float) === double
+  if (float === double && (isShownAsGiven || !style.isJson)) return FIT.EXACT
+  // A float that is only printed like a large integer is another integer for other readers.
+  return isShownAsGiven && !Number.isInteger(double) ? FIT.CONVERTED : FIT.LOSSY
 }
 
 /** The scale of a decimal, which JSON shows as a string of digits. Null for other types. */
@@ -48,12 +74,11 @@ export function fromDecimal(bytes: Uint8Array, scale: number): string {
 
 export function toDecimal(value: unknown, type: AvroType, scale: number): Uint8Array {
   const precision = Number(type.json['precision'])
-  const isScalar = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint'
-  const [, sign, whole, fraction = ''] = /^(-?)(\d+)(?:\.(\d+))?$/.exec(isScalar ? String(value) : '') ?? []
-  const digits = `${whole ?? ''}${fraction.padEnd(scale, '0')}`.replace(/^0+(?=\d)/, '')
-  if (whole === undefined || fraction.length > scale || digits.length > precision)
+  const decimal = typeof value === 'string' || isNumber(value) ? parseDecimal(String(value)) : null
+  const zeroCount = decimal === null || decimal.sign === 0 ? 0 : decimal.exponent + scale
+  if (decimal === null || zeroCount < 0 || decimal.digits.length + zeroCount > precision)
     throw mismatch(`a decimal of at most ${precision} digits, ${scale} of them after the point`, value)
-  const unscaled = BigInt(sign! + digits)
+  const unscaled = BigInt(decimal.sign) * BigInt(decimal.digits + '0'.repeat(zeroCount))
   let size = 1
   while (BigInt.asIntN(8 * size, unscaled) !== unscaled) size++
   if (type.kind === 'fixed') size = Math.max(size, Math.min(type.size, DECIMAL_DIGITS_MAX))

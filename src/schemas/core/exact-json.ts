@@ -1,16 +1,22 @@
-/** JSON that keeps 64-bit integers, bounds its depth and reports the line and column of an error. `JSON.parse` does none of these. */
+/** JSON that keeps the digits of numbers, bounds its depth and reports the line and column of an error. `JSON.parse` does none of these. */
+import { ExactNumber, isSameNumber } from './exact-number.ts'
 import { quote, SchemaFault } from './schema-fault.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
 
 const SPACE = /[ \t\r\n]*/y
+const COMMENT = /\/\/[^\r\n]*|\/\*[^]*?\*\//y
 const SCALAR = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
-/** Longer integers become doubles, because parsing a bigint takes quadratic time. */
+/** Longer integers are no bigints, because parsing a bigint takes quadratic time. */
 const EXACT_INTEGER = /^-?\d{16,80}$/
 
 export function isObject(value: unknown): value is JsonObject {
   return (
-    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
+    typeof value === 'object' &&
+    value !== null &&
+    !Array.isArray(value) &&
+    !(value instanceof Uint8Array) &&
+    !(value instanceof ExactNumber)
   )
 }
 
@@ -29,8 +35,22 @@ export function getProperty(object: JsonObject, key: string): unknown {
   return key in Object.prototype && !Object.hasOwn(object, key) ? undefined : object[key]
 }
 
+export interface JsonSyntax {
+  /**
+   * Which numbers become an `ExactNumber`: with `exact` those whose value a double would change, and with `written` also those that
+   * it would print otherwise, such as 1.50. Default: none.
+   */
+  readonly numbers?: 'exact' | 'written'
+  /** As in Java. */
+  readonly allowsComments?: boolean
+}
+
 /** Integers beyond 2^53 become bigints. @throws {SchemaFault} */
-export function parseJson(text: string, depthMax: number): unknown {
+export function parseJson(
+  text: string,
+  depthMax: number,
+  { numbers, allowsComments = false }: JsonSyntax = {},
+): unknown {
   let position = 0
 
   function fail(reason: string): never {
@@ -46,10 +66,13 @@ export function parseJson(text: string, depthMax: number): unknown {
     )
   }
   function peek(): string | undefined {
-    SPACE.lastIndex = position
-    SPACE.test(text)
-    position = SPACE.lastIndex
-    return text[position]
+    for (;;) {
+      SPACE.lastIndex = position
+      SPACE.test(text)
+      position = COMMENT.lastIndex = SPACE.lastIndex
+      if (!allowsComments || !COMMENT.test(text)) return text[position]
+      position = COMMENT.lastIndex
+    }
   }
   function take(character: string): boolean {
     if (peek() !== character) return false
@@ -72,9 +95,16 @@ export function parseJson(text: string, depthMax: number): unknown {
     SCALAR.lastIndex = position
     const [token] = SCALAR.exec(text) ?? expected('a value')
     const parsed: unknown = JSON.parse(token)
-    if (parsed === Infinity || parsed === -Infinity) fail('the number is too large')
+    if (numbers !== 'written' && (parsed === Infinity || parsed === -Infinity))
+      fail('the number is too large')
     position += token.length
-    return !Number.isSafeInteger(parsed) && EXACT_INTEGER.test(token) ? BigInt(token) : parsed
+    if (typeof parsed !== 'number') return parsed
+    if (!Number.isSafeInteger(parsed) && EXACT_INTEGER.test(token)) return BigInt(token)
+    const isKept =
+      numbers === undefined ||
+      String(parsed) === token ||
+      (numbers === 'exact' && isSameNumber(parsed, token))
+    return isKept ? parsed : new ExactNumber(token)
   }
   function value(depth: number): unknown {
     const first = peek()
@@ -107,11 +137,18 @@ export interface JsonLayout {
   readonly sortsKeys?: boolean
   /** Default: everything on one line. */
   readonly isIndented?: boolean
+  /** Prints the nearest double for an `ExactNumber`. */
+  readonly roundsNumbers?: boolean
+  /** Default: NaN and infinities become null. */
+  readonly refusesNonFinite?: boolean
 }
 
-/** As `JSON.stringify`, with bigints as their digits. */
+/** As `JSON.stringify`, with all digits of bigints and exact numbers. */
 export function stringifyJson(value: unknown, layout: JsonLayout = {}, margin = '\n'): string {
   if (typeof value === 'bigint') return String(value)
+  if (value instanceof ExactNumber) return layout.roundsNumbers === true ? String(Number(value)) : value.text
+  if (layout.refusesNonFinite === true && typeof value === 'number' && !Number.isFinite(value))
+    throw new SchemaFault('', `JSON has no number ${value}`)
   if (value === undefined) return 'null'
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   if ('toJSON' in value && typeof value.toJSON === 'function') return JSON.stringify(value)

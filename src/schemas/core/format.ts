@@ -6,14 +6,28 @@ import type { ValueStyle } from './values.ts'
 /** For the registry. `Parsed` is the format's own model. */
 export interface FormatRules<Parsed> {
   parse(source: SchemaSource): Parsed
-  /** The checks for a new schema. Imported and stored ones are exempt, because other registries accept more. */
-  check(schema: Parsed): void
+  /**
+   * The checks for a new schema. Imported and stored ones are exempt, because other registries accept more.
+   *
+   * @param previous - The subject's latest version. What the schema keeps of it is exempt too.
+   */
+  check(schema: Parsed, previous: Parsed | null): void
   /** The text to store. */
   print(schema: Parsed, normalizes: boolean): string
   /** Equal for schemas that share an ID. Its hash is stored, so a change here gives known schemas new IDs. */
   identify(schema: Parsed, normalizes: boolean): string
+  /** `identify` as it is below feature level 4, for the schemas that were stored then. Null if it is the same. */
+  identifyFormerly(schema: Parsed, source: SchemaSource): ((normalizes: boolean) => string) | null
+  traits(schema: Parsed): SchemaTraits
   /** Why `reader` cannot read all data of `writer`; empty if it can. */
   compare(reader: Parsed, writer: Parsed, policy: CompatibilityPolicy): Finding[]
+}
+
+export interface SchemaTraits {
+  /** What it uses that brokers of feature level 3 cannot parse. */
+  readonly novelty: string | null
+  /** See `SchemaSource.messageIndexes`. */
+  readonly hasTwoNumberings?: boolean
 }
 
 export interface Finding {

@@ -4,6 +4,8 @@ export const SCHEMA_BYTES_MAX = 1024 * 1024
 /** Direct and indirect references of one schema, and their total size. */
 export const IMPORTS_MAX = 200
 export const IMPORT_BYTES_MAX = 4 * SCHEMA_BYTES_MAX
+/** Characters of a schema's `metadata`, and of its `ruleSet`. */
+export const EXTRAS_LENGTH_MAX = 256 * 1024
 export const SUBJECT_LENGTH_MAX = 255
 /** Levels of arrays and objects in a schema's JSON. A nested Avro record takes three. */
 export const SCHEMA_DEPTH_MAX = 128

@@ -1,4 +1,5 @@
 /** The error of parsers and codecs. */
+import { ExactNumber } from './exact-number.ts'
 
 /** Messages quote names that the client chose. */
 const QUOTE_LENGTH_MAX = 120
@@ -36,6 +37,7 @@ export function inImport<T>(name: string, parse: () => T): T {
 /** A short description of any value. */
 export function quote(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(shorten(value))
+  if (value instanceof ExactNumber) return shorten(value.text)
   if (value === undefined) return 'nothing'
   if (value instanceof Uint8Array) return `${value.length} bytes`
   if (Array.isArray(value)) return 'an array'

@@ -38,6 +38,8 @@ export interface SchemaSource {
   readonly text: string
   /** Direct and indirect references, each after those that it uses. */
   readonly imports: readonly { readonly name: string; readonly text: string }[]
+  /** Protobuf: with `text`, records number messages as the text shows them. Default: the entry types of maps count too. */
+  readonly messageIndexes?: 'text' | undefined
 }
 
 /** IDs and versions are positive int32 values. */

@@ -1,4 +1,5 @@
 /** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
+import { ExactNumber, isNumber } from './exact-number.ts'
 import { VALUE_DEPTH_MAX } from './limits.ts'
 import { quote, SchemaFault } from './schema-fault.ts'
 
@@ -44,9 +45,7 @@ export function toInteger(value: unknown, range: IntegerRange, type: string): nu
 }
 
 export function isReal(value: unknown, style: ValueStyle): boolean {
-  return (
-    typeof value === 'number' || (style.isJson && (typeof value === 'bigint' || NON_FINITE.includes(value)))
-  )
+  return typeof value === 'number' || (style.isJson && (isNumber(value) || NON_FINITE.includes(value)))
 }
 
 export function toReal(value: unknown, style: ValueStyle): number {
@@ -54,20 +53,32 @@ export function toReal(value: unknown, style: ValueStyle): number {
   throw mismatch('a number', value)
 }
 
-/** In JSON, a 32-bit float gets the shortest decimal that converts back to it: 0.1, not 0.10000000149011612. */
-export function fromReal(value: number, style: ValueStyle, isFloat: boolean): number | string {
-  if (!style.isJson) return value
-  if (!Number.isFinite(value)) return String(value)
-  for (let digits = 1; isFloat && digits <= 9; digits++) {
+/** Rounds as the type does, but not to infinity. */
+export function toFloat(value: unknown, style: ValueStyle): number {
+  const number = toReal(value, style)
+  if (Number.isFinite(Math.fround(number)) || !Number.isFinite(number)) return number
+  throw mismatch('a number in the range of a float', value)
+}
+
+/** The shortest decimal that converts back to this 32-bit float: 0.1, not 0.10000000149011612. */
+export function shortestFloat(value: number): number {
+  for (let digits = 1; digits <= 9 && value !== 0; digits++) {
     const short = Number(value.toPrecision(digits))
     if (Math.fround(short) === value) return short
   }
   return value
 }
 
+export function fromReal(value: number, style: ValueStyle, isFloat: boolean): number | string | ExactNumber {
+  if (!style.isJson) return value
+  if (!Number.isFinite(value)) return String(value)
+  if (Object.is(value, -0)) return new ExactNumber('-0.0')
+  return isFloat ? shortestFloat(value) : value
+}
+
 export function toBytes(value: unknown, style: ValueStyle): Uint8Array {
   if (value instanceof Uint8Array) return value
-  const bytes = style.isJson && typeof value === 'string' ? fromBase64(value) : null
+  const bytes = style.isJson && typeof value === 'string' ? fromExactBase64(value) : null
   if (bytes === null) throw mismatch(style.isJson ? 'bytes in base64' : 'a Uint8Array', value)
   return bytes
 }
@@ -93,6 +104,14 @@ export function fromBase64(text: string): Uint8Array | null {
   } catch {
     return null
   }
+}
+
+/** `atob` skips white space and spare bits, so it would take many a sentence for base64. The URL alphabet and missing padding lose nothing. */
+function fromExactBase64(text: string): Uint8Array | null {
+  const standard = text.replaceAll('-', '+').replaceAll('_', '/')
+  const bytes = fromBase64(standard)
+  const padded = standard.padEnd(4 * Math.ceil(standard.length / 4), '=')
+  return bytes !== null && toBase64(bytes) === padded ? bytes : null
 }
 
 export function toLatin1(bytes: Uint8Array): string {

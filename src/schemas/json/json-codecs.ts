@@ -3,27 +3,37 @@ import { decodeUtf8Anew } from '../../bytes/utf8.ts'
 import { parseJson, stringifyJson } from '../core/exact-json.ts'
 import type { FormatCodecs } from '../core/format.ts'
 import { VALUE_DEPTH_MAX } from '../core/limits.ts'
-import { findViolation, parseDoubles, parseJsonSchema } from './json-schema.ts'
-import type { JsonSchema } from './json-schema.ts'
+import type { SchemaSource } from '../core/schema-types.ts'
+import { exactValidator } from './exact-validation.ts'
+import { parseJsonSchema } from './json-schema.ts'
 
 const utf8 = new TextEncoder()
+const AS_WRITTEN = { numbers: 'written' } as const
 
 export const jsonCodecs: FormatCodecs = {
   encoder(source) {
-    const schema = parseJsonSchema(source)
-    return (writer, value) => writer.raw(utf8.encode(validated(schema, stringifyJson(value))))
+    const validated = validatorOf(source)
+    return (writer, value) =>
+      writer.raw(utf8.encode(validated(stringifyJson(value, { refusesNonFinite: true }))))
   },
-  decoder(_writer, reader) {
-    const schema = reader === null ? null : parseJsonSchema(reader)
-    return (bytes, start) => {
-      const text = decodeUtf8Anew(bytes, start, bytes.length)
-      return parseJson(schema === null ? text : validated(schema, text), VALUE_DEPTH_MAX)
-    }
+  decoder(_writer, reader, { isJson }) {
+    const validated = reader === null ? (text: string) => text : validatorOf(reader)
+    return (bytes, start) =>
+      parseJson(
+        validated(decodeUtf8Anew(bytes, start, bytes.length)),
+        VALUE_DEPTH_MAX,
+        isJson ? AS_WRITTEN : {},
+      )
   },
 }
 
-function validated(schema: JsonSchema, text: string): string {
-  const violation = findViolation(schema, schema.root, parseDoubles(text))
-  if (violation !== null) throw violation
-  return text
+function validatorOf(source: SchemaSource): (text: string) => string {
+  const schema = parseJsonSchema(source)
+  if (schema.dynamicFault !== null) throw schema.dynamicFault
+  const findViolation = exactValidator(schema)
+  return (text) => {
+    const violation = findViolation(parseJson(text, VALUE_DEPTH_MAX, AS_WRITTEN))
+    if (violation !== null) throw violation
+    return text
+  }
 }

@@ -5,14 +5,19 @@ import { compareJsonSchemas } from './json-compatibility.ts'
 import { checkPatterns, parseJsonSchema } from './json-schema.ts'
 import type { JsonSchema } from './json-schema.ts'
 
-function print({ document }: JsonSchema, normalizes: boolean): string {
-  return stringifyJson(document, { sortsKeys: normalizes })
+function print({ document }: JsonSchema, normalizes: boolean, roundsNumbers = false): string {
+  return stringifyJson(document, { sortsKeys: normalizes, roundsNumbers })
 }
 
 export const jsonRules: FormatRules<JsonSchema> = {
   parse: parseJsonSchema,
-  check: checkPatterns,
+  check(schema, previous) {
+    if (schema.dynamicFault !== null) throw schema.dynamicFault
+    checkPatterns(schema, previous)
+  },
   print,
   identify: print,
+  identifyFormerly: (schema) => (normalizes) => print(schema, normalizes, true),
+  traits: ({ novelty }) => ({ novelty }),
   compare: compareJsonSchemas,
 }

@@ -2,14 +2,19 @@
  * Parses JSON Schema, drafts 4 to 2020-12, with `@cfworker/json-schema`, which generates no code. Older drafts are rewritten to
  * the keywords of 2020-12, so that validation and comparison know one dialect.
  *
- * Invariant: a `$ref` resolves within the schema and its registered references. Nothing is ever fetched.
+ * Invariant: a `$ref` resolves within the schema, its registered references and the drafts' meta-schemas. Nothing is ever fetched.
  */
 import { dereference, validate } from '@cfworker/json-schema'
 import type { Schema } from '@cfworker/json-schema'
 import { isList, isObject, parseJson } from '../core/exact-json.ts'
-import { SCHEMA_DEPTH_MAX, VALUE_DEPTH_MAX } from '../core/limits.ts'
+import type { JsonObject } from '../core/exact-json.ts'
+import { isNumber } from '../core/exact-number.ts'
+import type { JsonNumber } from '../core/exact-number.ts'
+import { SCHEMA_DEPTH_MAX } from '../core/limits.ts'
 import { inImport, quote, SchemaFault, shorten } from '../core/schema-fault.ts'
 import type { SchemaSource } from '../core/schema-types.ts'
+import { addDynamicAnchors, applyDynamicReferences } from './dynamic-references.ts'
+import { findMetaSchema } from './meta-schemas.ts'
 import { estimateSteps, findSlowness } from './slow-pattern.ts'
 
 export type JsonNode = Schema | boolean
@@ -22,6 +27,12 @@ export interface JsonSchema {
   readonly lookup: Record<string, JsonNode>
   /** The subschemas of the document and its references, each with its JSON pointer. */
   readonly places: ReadonlyMap<Schema, string>
+  /** Each subschema as written, with exact numbers. */
+  readonly written: ReadonlyMap<object, JsonObject>
+  /** Why a `$dynamicRef` cannot be applied. No value can then be validated. */
+  readonly dynamicFault: SchemaFault | null
+  /** See `SchemaTraits`. */
+  readonly novelty: string | null
 }
 
 const BASE = 'https://schemas.invalid/'
@@ -91,8 +102,12 @@ export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
   const lookup = Object.create(null) as Record<string, JsonNode>
   const places = new Map<Schema, string>()
   const documents = new Map<string, JsonNode>()
-  const load = (name: string, source: string): JsonNode => {
-    const node = parseDoubles(source, SCHEMA_DEPTH_MAX) as JsonNode
+  const written = new Map<object, JsonObject>()
+  const dynamicAnchors = new Set<string>()
+  let novelty: string | null = null
+  const parse = (source: string): unknown => parseJson(source, SCHEMA_DEPTH_MAX, { numbers: 'exact' })
+  const load = (name: string, json: unknown): JsonNode => {
+    const node = mapNumbers(json, Number, written) as JsonNode
     const nodes = new Map<Schema, string>()
     collect(node, `${name}#`, nodes)
     const own = Object.create(null) as Record<string, JsonNode>
@@ -102,6 +117,7 @@ export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
       throw new SchemaFault('', `an $id or $ref is invalid: ${shorten((error as Error).message)}`)
     }
     Object.assign(lookup, own)
+    for (const uri of addDynamicAnchors(nodes.keys(), lookup)) dynamicAnchors.add(uri)
     const isOld = typeof node === 'object' && /draft-0[3-7]/.test(node.$schema ?? '')
     for (const [schema, place] of nodes) {
       modernize(schema, place, isOld)
@@ -112,12 +128,23 @@ export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
   for (const { name, text: source } of imports)
     documents.set(
       name,
-      inImport(name, () => load(name, source)),
+      inImport(name, () => load(name, parse(source))),
     )
-  const root = load('', text)
+  const document = parse(text)
+  const root = load('', document)
+  const find = (schema: Schema): JsonNode | undefined => {
+    if (dynamicAnchors.has(schema.__absolute_ref__ ?? '')) novelty = 'a $ref to a $dynamicAnchor'
+    const found = resolve(schema, lookup, documents)
+    const [address = ''] = (schema.__absolute_ref__ ?? '').split('#')
+    const meta = found === undefined && !(address in lookup) ? findMetaSchema(address) : null
+    if (meta === null) return found
+    novelty = 'a $ref to a meta-schema'
+    load(address, parse(meta))
+    return resolve(schema, lookup, documents)
+  }
   for (const [schema, place] of places) {
     if (schema.$ref === undefined) continue
-    const target = resolve(schema, lookup, documents)
+    const target = find(schema)
     if (target === undefined)
       throw new SchemaFault(
         `${place}/$ref`,
@@ -131,24 +158,31 @@ export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
       for (const [node, at] of nodes) if (!places.has(node)) places.set(modernize(node, at, false), at)
     }
   }
-  const parsed = { document: parseJson(text, SCHEMA_DEPTH_MAX), root, lookup, places }
+  const dynamicFault = applyDynamicReferences(root, places, lookup, (one) => resolve(one, lookup, documents))
+  const parsed = { document, root, lookup, places, written, dynamicFault, novelty }
   const finite = new Set<Schema>()
   for (const schema of places.keys()) checkFinite(parsed, schema, new Set(), finite)
   return parsed
 }
 
-export function checkPatterns({ places }: JsonSchema): void {
-  for (const [{ pattern, patternProperties = {} }, place] of places) {
+export function checkPatterns({ places }: JsonSchema, previous: JsonSchema | null): void {
+  const patternsOf = ({ pattern, patternProperties = {} }: Schema): string[] => [
+    ...Object.keys(patternProperties),
+    ...(pattern === undefined ? [] : [pattern]),
+  ]
+  const inherited = new Set([...(previous?.places.keys() ?? [])].flatMap(patternsOf))
+  for (const [schema, place] of places) {
     // The patterns of references were checked when they were registered.
     if (!place.startsWith('#')) continue
-    for (const source of [...Object.keys(patternProperties), ...(pattern === undefined ? [] : [pattern])]) {
+    for (const source of patternsOf(schema)) {
+      if (inherited.has(source)) continue
       const slowness =
         source.length > PATTERN_LENGTH_MAX
           ? `has more than ${PATTERN_LENGTH_MAX} characters`
           : findSlowness(source)
       if (slowness !== null)
         throw new SchemaFault(
-          `${place}/${source === pattern ? 'pattern' : 'patternProperties'}`,
+          `${place}/${source === schema.pattern ? 'pattern' : 'patternProperties'}`,
           `the pattern ${quote(source)} ${slowness}`,
         )
     }
@@ -204,16 +238,27 @@ export function targetOf({ lookup }: JsonSchema, schema: Schema): JsonNode | und
   return schema.$ref === undefined ? undefined : lookup[schema.__absolute_ref__ ?? schema.$ref]
 }
 
-/** The validator knows no bigints, and tests for properties with `in`, so objects must inherit none. */
-export function parseDoubles(text: string, depthMax = VALUE_DEPTH_MAX): unknown {
-  const convert = (value: unknown): unknown => {
-    if (isList(value)) return value.map(convert)
-    if (!isObject(value)) return typeof value === 'bigint' ? Number(value) : value
-    const copy = Object.create(null) as Record<string, unknown>
-    for (const [key, item] of Object.entries(value)) copy[key] = convert(item)
-    return copy
-  }
-  return convert(parseJson(text, depthMax))
+/** The validator knows only doubles. */
+export function toDoubles(value: unknown): unknown {
+  return mapNumbers(value, Number)
+}
+
+/**
+ * A copy for the validator, which tests for properties with `in`, so objects must inherit none.
+ *
+ * @param originals - Gets the original of each object.
+ */
+export function mapNumbers(
+  value: unknown,
+  convert: (number: JsonNumber) => number,
+  originals?: Map<object, JsonObject>,
+): unknown {
+  if (isList(value)) return value.map((item) => mapNumbers(item, convert, originals))
+  if (!isObject(value)) return isNumber(value) ? convert(value) : value
+  const copy = Object.create(null) as Record<string, unknown>
+  for (const [key, item] of Object.entries(value)) copy[key] = mapNumbers(item, convert, originals)
+  originals?.set(copy, value)
+  return copy
 }
 
 /** The subschemas under these keywords, each with its path. */

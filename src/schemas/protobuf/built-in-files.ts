@@ -7,6 +7,11 @@ function message(name: string, ...fields: readonly string[]): string {
   return `message ${name} { ${fields.map((field, index) => `${field} = ${index + 1};`).join(' ')} }`
 }
 
+/** Fields of proto2, numbered from 1. */
+function optional(...fields: readonly string[]): string {
+  return fields.map((field, index) => `optional ${field} = ${index + 1};`).join(' ')
+}
+
 /** `symbols` are numbered from 0. */
 function enumeration(name: string, symbols: string): string {
   const values = symbols.split(' ').map((symbol, index) => `${symbol} = ${index};`)
@@ -158,10 +163,64 @@ const FILES: Readonly<Record<string, readonly string[]>> = {
   'confluent/type/decimal': [message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale')],
 }
 
+/** The features of editions that belong to one language: the number of the extension, and the fields of its message. */
+const FEATURES: Readonly<Record<string, readonly [name: string, number: number, ...body: string[]]>> = {
+  cpp: [
+    'Cpp',
+    1000,
+    enumeration('StringType', 'STRING_TYPE_UNKNOWN VIEW CORD STRING'),
+    enumeration('RepeatedType', 'REPEATED_TYPE_UNKNOWN LEGACY PROXY'),
+    optional(
+      'bool legacy_closed_enum',
+      'StringType string_type',
+      'bool enum_name_uses_string_view',
+      'RepeatedType repeated_type',
+    ),
+  ],
+  java: [
+    'Java',
+    1001,
+    enumeration('Utf8Validation', 'UTF8_VALIDATION_UNKNOWN DEFAULT VERIFY'),
+    `message NestInFileClassFeature { ${enumeration('NestInFileClass', 'NEST_IN_FILE_CLASS_UNKNOWN NO YES LEGACY')} }`,
+    optional(
+      'bool legacy_closed_enum',
+      'Utf8Validation utf8_validation',
+      'bool large_enum',
+      'bool use_old_outer_classname_default',
+      'NestInFileClassFeature.NestInFileClass nest_in_file_class',
+    ),
+  ],
+  go: [
+    'Go',
+    1002,
+    enumeration('APILevel', 'API_LEVEL_UNSPECIFIED API_OPEN API_HYBRID API_OPAQUE'),
+    enumeration(
+      'StripEnumPrefix',
+      'UNSPECIFIED KEEP GENERATE_BOTH STRIP'.replace(/\w+/g, 'STRIP_ENUM_PREFIX_$&'),
+    ),
+    `message OptimizeModeFeature { ${enumeration('OptimizeMode', 'OPTIMIZE_MODE_UNSPECIFIED SPEED CODE_SIZE')} }`,
+    optional(
+      'bool legacy_unmarshal_json_enum',
+      'APILevel api_level',
+      'StripEnumPrefix strip_enum_prefix',
+      'OptimizeModeFeature.OptimizeMode optimize_mode',
+    ),
+  ],
+  c_sharp: ['CSharp', 1004],
+}
+
+export function findFeaturesFile(path: string): string | null {
+  const language = /^google\/protobuf\/(\w+)_features\.proto$/.exec(path)?.[1] ?? ''
+  if (!Object.hasOwn(FEATURES, language)) return null
+  const [name, number, ...body] = FEATURES[language]!
+  return `syntax = "proto2"; package pb; ${imports('descriptor')} message ${name}Features { ${body.join(' ')} }
+    extend google.protobuf.FeatureSet { optional ${name}Features ${name.toLowerCase()} = ${number}; }`
+}
+
 export function findBuiltInFile(path: string): string | null {
   // Python's package has the directory confluent/types.
   const name = /^(.+\/.+)\.proto$/.exec(path.replace('confluent/types/', 'confluent/type/'))?.[1]
   const declarations = name === undefined ? undefined : FILES[name]
-  if (declarations === undefined) return null
+  if (declarations === undefined) return findFeaturesFile(path)
   return `syntax = "proto3"; package ${name!.split('/').slice(0, -1).join('.')}; ${declarations.join(' ')}`
 }

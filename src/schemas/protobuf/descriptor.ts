@@ -39,7 +39,9 @@ export interface EnumDescriptor extends Element, Reserving {
 
 export interface MessageDescriptor extends Element, Reserving {
   field: FieldDescriptor[]
-  /** In the order of declaration, with the entries of maps. A record names its message by these indexes. */
+  /** The entry type of a `map` field, which the text does not show. Not part of descriptor.proto. */
+  isImplicit?: boolean
+  /** In the order of declaration, with the entries of maps. */
   nested_type: MessageDescriptor[]
   enum_type: EnumDescriptor[]
   extension: FieldDescriptor[]

@@ -14,13 +14,37 @@ type Fields = Map<ProtoField, unknown>
 const UNKNOWN_GROUP: ProtoMessage = {
   name: '',
   isMapEntry: false,
+  isImplicit: false,
   fields: new Map(),
   names: new Map(),
   nested: [],
 }
 
+export interface ReadStyle extends ValueStyle {
+  /** Leaves out the absent scalars of proto3, instead of giving them their zero. */
+  readonly omitsZeros?: boolean
+}
+
+/** Whether `type` declares every field up to the end of `input`, with its wire type. Nested messages are not examined. */
+export function isMessageOf(input: ValueReader, type: ProtoMessage): boolean {
+  try {
+    while (input.position < input.end) {
+      const tag = Number(input.varint())
+      const [field, wireType] = [type.fields.get(Math.floor(tag / 8)), tag % 8]
+      if (field === undefined) return false
+      if (wireType !== wireTypeOf(field.type) && !(field.isRepeated && wireType === WIRE.SIZED)) return false
+      if (wireType === WIRE.GROUP_START) return true
+      skip(input, wireType)
+    }
+    return true
+  } catch (error) {
+    if (error instanceof SchemaFault) return false
+    throw error
+  }
+}
+
 /** Reads to the end of `input`. */
-export function readMessage(input: ValueReader, type: ProtoMessage, style: ValueStyle): unknown {
+export function readMessage(input: ValueReader, type: ProtoMessage, style: ReadStyle): unknown {
   return toObject(input, type, readFields(input, type, style, new Map(), null), style)
 }
 
@@ -143,7 +167,7 @@ function skip(input: ValueReader, wireType: number): void {
   else throw new SchemaFault('', `wire type ${wireType} is not allowed here`)
 }
 
-function toObject(input: ValueReader, type: ProtoMessage, fields: Fields, style: ValueStyle): unknown {
+function toObject(input: ValueReader, type: ProtoMessage, fields: Fields, style: ReadStyle): unknown {
   const object: Record<string, unknown> = {}
   // An empty message takes two bytes, however many zeros it stands for.
   input.count(type.fields.size / 16)
@@ -159,7 +183,7 @@ function toObject(input: ValueReader, type: ProtoMessage, fields: Fields, style:
       const isMap = 'message' in field.type && field.type.message.isMapEntry
       object[field.name] = isMap ? toMap(items as { key: unknown; value: unknown }[]) : items
     } else if (value !== undefined) object[field.name] = convert(value)
-    else if (!field.hasPresence || type.isMapEntry)
+    else if ((!field.hasPresence && style.omitsZeros !== true) || type.isMapEntry)
       object[field.name] = 'message' in field.type ? convert(new Map()) : zeroOf(field.type, style)
   }
   return style.isJson && type.name === TIMESTAMP ? fromTimestamp(object) : object

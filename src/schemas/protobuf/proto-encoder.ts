@@ -1,11 +1,29 @@
 /** Writes a plain object in Protobuf's binary encoding. Data plane. */
 import { isList, isObject } from '../core/exact-json.ts'
+import { parseDecimal } from '../core/exact-number.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
-import type { ValueWriter } from '../core/value-writer.ts'
-import { deeper, INT32, INT64, mismatch, toBytes, toInteger, toReal, UINT32, UINT64 } from '../core/values.ts'
+import { ValueWriter } from '../core/value-writer.ts'
+import {
+  deeper,
+  INT32,
+  INT64,
+  mismatch,
+  toBytes,
+  toFloat,
+  toInteger,
+  toReal,
+  UINT32,
+  UINT64,
+} from '../core/values.ts'
 import type { ValueStyle } from '../core/values.ts'
 import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
 import { TIMESTAMP, toTimestamp, WIRE, wireTypeOf } from './proto-values.ts'
+import { fromWellKnown, holdsNull } from './well-known-json.ts'
+
+export interface WriteStyle extends ValueStyle {
+  /** The messages that an `Any` may name in JSON. */
+  readonly messages?: ReadonlyMap<string, ProtoMessage>
+}
 
 const RANGES = {
   int32: INT32,
@@ -24,10 +42,11 @@ export function writeMessage(
   writer: ValueWriter,
   type: ProtoMessage,
   given: unknown,
-  style: ValueStyle,
+  style: WriteStyle,
   depth = 0,
 ): void {
-  const value = type.name === TIMESTAMP && typeof given === 'string' ? toTimestamp(given) : given
+  let value = type.name === TIMESTAMP && typeof given === 'string' ? toTimestamp(given) : given
+  if (style.isJson) value = fromWellKnown(type, value, (name, inner) => pack(name, inner, style, depth))
   if (!isObject(value) || value instanceof Date) throw mismatch(`an object for ${type.name}`, value)
   const present = new Map<ProtoField, unknown>()
   for (const [key, item] of Object.entries(value)) {
@@ -35,7 +54,9 @@ export function writeMessage(
     const field = type.names.get(key)
     if (field === undefined) throw new SchemaFault('', `${type.name} has no field ${quote(key)}`)
     if (present.has(field)) throw new SchemaFault(field.name, 'the field is given under both of its names')
-    if (item !== null) present.set(field, item)
+    if (item !== null || (style.isJson && !field.isRepeated && holdsNull(field.type)))
+      present.set(field, item)
+    else if (type.isMapEntry && style.isJson) throw mismatch('a value for the key', item)
   }
   const oneofs: string[] = []
   for (const field of type.fields.values()) {
@@ -54,11 +75,19 @@ export function writeMessage(
   }
 }
 
+function pack(name: string, value: unknown, style: WriteStyle, depth: number): Uint8Array | null {
+  const type = style.messages?.get(name)
+  if (type === undefined) return null
+  const writer = new ValueWriter()
+  writeMessage(writer, type, value, style, deeper(depth))
+  return writer.toBytes()
+}
+
 function writeRepeated(
   writer: ValueWriter,
   field: ProtoField,
   value: unknown,
-  style: ValueStyle,
+  style: WriteStyle,
   depth: number,
 ): void {
   const entry = 'message' in field.type && field.type.message.isMapEntry ? field.type.message : null
@@ -90,7 +119,7 @@ function writeField(
   writer: ValueWriter,
   field: ProtoField,
   value: unknown,
-  style: ValueStyle,
+  style: WriteStyle,
   depth: number,
 ): void {
   const start = writer.position
@@ -105,7 +134,7 @@ function writeValue(
   writer: ValueWriter,
   type: FieldType,
   value: unknown,
-  style: ValueStyle,
+  style: WriteStyle,
   depth: number,
 ): void {
   switch (type.kind) {
@@ -118,7 +147,12 @@ function writeValue(
     }
     case 'enum':
       writer.varint(
-        type.enumeration.numbers.get(value) ?? toInteger(value, INT32, `a value of ${type.enumeration.name}`),
+        type.enumeration.numbers.get(value) ??
+          toInteger(
+            value === null && holdsNull(type) ? 0 : value,
+            INT32,
+            `a value of ${type.enumeration.name}`,
+          ),
       )
       break
     case 'bool':
@@ -136,11 +170,14 @@ function writeValue(
       break
     }
     case 'float':
-      writer.float(toReal(value, style))
+    case 'double': {
+      // Protobuf's JSON mapping allows any number as a string.
+      const isQuoted = style.isJson && typeof value === 'string' && parseDecimal(value) !== null
+      const number = isQuoted && Number.isFinite(Number(value)) ? Number(value) : value
+      if (type.kind === 'float') writer.float(toFloat(number, style))
+      else writer.double(toReal(number, style))
       break
-    case 'double':
-      writer.double(toReal(value, style))
-      break
+    }
     default: {
       // Protobuf's JSON mapping has 64-bit integers as strings, and the keys of maps are strings too.
       const digits = typeof value === 'string' && /^-?\d{1,20}$/.test(value) ? BigInt(value) : value

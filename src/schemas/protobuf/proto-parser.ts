@@ -27,10 +27,11 @@ interface Details {
   readonly defaults: Map<string, string>
 }
 
-export function parseProto(text: string): FileDescriptor {
+/** @param isFormer - Rounds the integers of options to doubles. */
+export function parseProto(text: string, isFormer = false): FileDescriptor {
   let parsed: protobuf.IParserResult
   try {
-    parsed = protobuf.parse(text, { keepCase: true })
+    parsed = protobuf.parse(isFormer ? text : quoteLongIntegers(text), { keepCase: true })
   } catch (error) {
     const [, reason = '', line] = /^(.*?)(?: \((line \d+)\))?$/s.exec((error as Error).message) ?? []
     throw new SchemaFault(
@@ -58,6 +59,18 @@ export function parseProto(text: string): FileDescriptor {
     ...(details.syntax !== 'proto2' && { syntax: isEdition ? 'editions' : details.syntax }),
     ...(isEdition && { edition: `EDITION_${details.syntax}` }),
   }
+}
+
+/** `protobufjs` reads the integers of options as doubles. As strings they keep their digits, and linking knows their type. */
+function quoteLongIntegers(text: string): string {
+  if (!/\d{16}|0x[\da-f]{14}/i.test(text)) return text
+  return text.replace(
+    /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|\/\/.*|\/\*[^]*?(?:\*\/|$)|\bdefault\s*=\s*[-\w.]+|(-?)([\w.]+)/g,
+    (token, sign: string | undefined, word: string | undefined) =>
+      /^([1-9]\d{15,19}|0x[\da-f]{14,16})$/i.test(word ?? '') && !Number.isSafeInteger(Number(word))
+        ? `"${sign!}${BigInt(word!)}"`
+        : token,
+  )
 }
 
 /** google/protobuf/descriptor.proto, as `protobufjs` ships it. */
@@ -109,6 +122,7 @@ function toMessage(type: Type, path: string, details: Details): MessageDescripto
     if (field instanceof protobuf.MapField) {
       const entry = emptyMessage(`${jsonName(`_${field.name}`)}Entry`)
       entry.options = { map_entry: true }
+      entry.isImplicit = true
       entry.field = [field.keyType, field.type].map((name, index) => ({
         name: index === 0 ? 'key' : 'value',
         number: index + 1,

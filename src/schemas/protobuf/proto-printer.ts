@@ -4,7 +4,7 @@
  * Invariant: messages keep their indexes, because records name their message by them. The entries of maps count as nested messages.
  */
 import { isList, isObject } from '../core/exact-json.ts'
-import { toLatin1 } from '../core/values.ts'
+import { fromLatin1, shortestFloat, toLatin1 } from '../core/values.ts'
 import { candidates, FIELD_NUMBER_MAX, jsonName } from './descriptor.ts'
 import type {
   EnumDescriptor,
@@ -16,10 +16,14 @@ import type {
 } from './descriptor.ts'
 import type { ProtoField, ProtoMessage, ProtoTypes } from './proto-types.ts'
 
-/** @param normalizes - Sorts imports by path and fields by number. */
+/**
+ * @param normalizes - Sorts imports by path and fields by number.
+ * @param isFormer - Prints the values of options as they were written, not as their types hold them.
+ */
 export function printProto(
   { file, descriptorTypes }: { readonly file: FileDescriptor; readonly descriptorTypes: ProtoTypes },
   normalizes: boolean,
+  isFormer = false,
 ): string {
   const scope = file.package ?? ''
 
@@ -35,15 +39,23 @@ export function printProto(
         : isList(value)
           ? value
           : [value]
-      // The decoder fills in the zeros of proto3, which the text need not have.
-      const given = items.filter(
-        (item) =>
-          field?.hasPresence !== false || field.isRepeated || !(item === '' || item === 0 || item === false),
-      )
+      // A descriptor lacks the zeros of proto3.
+      const isZero = (item: unknown): boolean =>
+        item === '' ||
+        item === 0 ||
+        item === false ||
+        (!isFormer &&
+          (item instanceof Uint8Array
+            ? item.length === 0
+            : field?.type.kind === 'enum' && field.type.enumeration.numbers.get(item) === 0))
+      const given = items
+        .map((item) => (isFormer || field === undefined ? item : optionValue(item, field)))
+        .filter((item) => field?.hasPresence !== false || field.isRepeated || !isZero(item))
       const name = field?.name ?? key
       const printed = given.flatMap((item) => {
-        const isFeatures = name === 'features' && isObject(item)
-        if (isFeatures) return assignments(item, inner, separator).map((line) => `features.${line}`)
+        const isFeatures = name === 'features' || (!isFormer && type?.name === 'google.protobuf.FeatureSet')
+        if (isFeatures && isObject(item))
+          return assignments(item, inner, separator).map((line) => `${name}.${line}`)
         const text = isObject(item) ? `{ ${assignments(item, inner, ': ').join(' ')} }` : literal(item, field)
         return (separator === ': ' ? name.replace(/^\((.*)\)$/, '[$1]') : name) + separator + text
       })
@@ -60,7 +72,9 @@ export function printProto(
 
   function field(one: FieldDescriptor, parent: MessageDescriptor | null): string[] {
     const inline = parent && inlineType(one, parent)
-    const { label, number, name, json_name: alias, default_value: fallback } = one
+    const { label, number, name, json_name: alias, default_value: given } = one
+    const isFloat = !isFormer && one.type === 'TYPE_FLOAT' && Number.isFinite(Number(given))
+    const fallback = isFloat ? literal(shortestFloat(Math.fround(Number(given)))) : given
     const isBare = one.oneof_index !== undefined || (label === 'LABEL_OPTIONAL' && file.syntax !== undefined)
     const prefix =
       one.proto3_optional === true
@@ -175,12 +189,29 @@ export function printProto(
   return sections.flatMap((lines) => (lines.length === 0 ? [] : `${lines.join('\n')}\n`)).join('\n')
 }
 
+/** The value that a descriptor holds for what the text gives an option. */
+export function optionValue(value: unknown, { type }: ProtoField): unknown {
+  if (type.kind === 'enum') {
+    const number = type.enumeration.numbers.get(value) ?? value
+    return (typeof number === 'number' ? type.enumeration.symbols.get(number) : undefined) ?? value
+  }
+  if (type.kind === 'bytes' && typeof value === 'string')
+    return /[\u0100-\uffff]/.test(value) ? new TextEncoder().encode(value) : fromLatin1(value)
+  const isLong = typeof value === 'string' && /^-?\d{16,20}$/.test(value) && type.kind !== 'string'
+  if (type.kind !== 'float' && type.kind !== 'double') return isLong ? BigInt(value) : value
+  const number = isLong ? Number(value) : value
+  return type.kind === 'float' && typeof number === 'number' ? shortestFloat(Math.fround(number)) : number
+}
+
 /** The name of a custom option may be relative to the file's package. */
 export function findOption(type: ProtoMessage, key: string, scope: string): ProtoField | undefined {
   const custom = /^[([](.*)[)\]]$/.exec(key)?.[1]
   if (custom === undefined) return type.names.get(key)
   return candidates(custom, scope).flatMap((name) => type.names.get(`(${name})`) ?? [])[0]
 }
+
+/** A search for each of a message's map fields would take quadratic time. */
+const nestedByName = new WeakMap<MessageDescriptor, ReadonlyMap<string, MessageDescriptor>>()
 
 /** The map entry or group that the field's own declaration defines. */
 function inlineType(field: FieldDescriptor, parent: MessageDescriptor): MessageDescriptor | null {
@@ -189,7 +220,10 @@ function inlineType(field: FieldDescriptor, parent: MessageDescriptor): MessageD
     (field.label !== 'LABEL_REPEATED' || field.type_name?.endsWith('Entry') !== true)
   )
     return null
-  const type = parent.nested_type.find(({ name }) => field.type_name?.endsWith(`.${parent.name}.${name}`))
+  const byName = nestedByName.get(parent) ?? new Map(parent.nested_type.map((one) => [one.name, one]))
+  nestedByName.set(parent, byName)
+  const own = field.type_name?.split('.').at(-1) ?? ''
+  const type = field.type_name?.endsWith(`.${parent.name}.${own}`) === true ? byName.get(own) : undefined
   return type !== undefined && (field.type === 'TYPE_GROUP' || type.options?.['map_entry'] === true)
     ? type
     : null

@@ -1,6 +1,7 @@
 /** Protobuf for the registry. Text keeps its comments, but they do not count for its identity: a descriptor has none. */
 import type { FormatRules } from '../core/format.ts'
 import { SchemaFault } from '../core/schema-fault.ts'
+import { hasTwoNumberings } from './message-indexes.ts'
 import { compareProto } from './proto-compatibility.ts'
 import { printProto } from './proto-printer.ts'
 import { parseProtoSchema } from './proto-schema.ts'
@@ -14,5 +15,15 @@ export const protoRules: FormatRules<ProtoSchema> = {
   },
   print: (schema, normalizes) => (normalizes ? printProto(schema, true) : schema.text),
   identify: printProto,
+  identifyFormerly(schema, source) {
+    // Only custom options and defaults were read otherwise.
+    if (!/[(]|default/.test(schema.text)) return null
+    const former = parseProtoSchema(source, true)
+    return (normalizes) => printProto(former, normalizes, true)
+  },
+  traits: ({ importsFeatures, messages }) => ({
+    novelty: importsFeatures ? 'a built-in file of features' : null,
+    hasTwoNumberings: hasTwoNumberings(messages),
+  }),
   compare: compareProto,
 }

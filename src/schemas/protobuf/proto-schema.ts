@@ -5,12 +5,12 @@ import type { SchemaSource } from '../core/schema-types.ts'
 import { ValueReader } from '../core/value-reader.ts'
 import { ValueWriter } from '../core/value-writer.ts'
 import { fromBase64, toBase64 } from '../core/values.ts'
-import { DESCRIPTOR_FILE, findBuiltInFile } from './built-in-files.ts'
+import { DESCRIPTOR_FILE, findBuiltInFile, findFeaturesFile } from './built-in-files.ts'
 import type { FileDescriptor } from './descriptor.ts'
 import { readMessage } from './proto-decoder.ts'
 import { writeMessage } from './proto-encoder.ts'
 import { descriptorFile, parseProto } from './proto-parser.ts'
-import { findOption, printProto } from './proto-printer.ts'
+import { findOption, optionValue, printProto } from './proto-printer.ts'
 import { ProtoTypes } from './proto-types.ts'
 import type { ProtoMessage } from './proto-types.ts'
 
@@ -20,6 +20,10 @@ export interface ProtoSchema {
   readonly file: FileDescriptor
   /** The top-level messages of the file. */
   readonly messages: readonly ProtoMessage[]
+  /** Those of the file and its imports. */
+  readonly types: ProtoTypes
+  /** A built-in file of features is among its imports. */
+  readonly importsFeatures: boolean
   /** The types of descriptor.proto, with the custom options of the file and its imports. */
   readonly descriptorTypes: ProtoTypes
 }
@@ -29,13 +33,14 @@ const FILE_TYPE = 'google.protobuf.FileDescriptorProto'
 
 let plainTypes: ProtoTypes | undefined
 
-export function parseProtoSchema(source: SchemaSource): ProtoSchema {
+/** @param isFormer - Reads options as below feature level 4; see `FormatRules.identifyFormerly`. */
+export function parseProtoSchema(source: SchemaSource, isFormer = false): ProtoSchema {
   const bytes = descriptorBytes(source.text)
-  if (bytes === null) return { text: source.text, ...link(parseProto(source.text), source) }
+  if (bytes === null) return { text: source.text, ...link(parseProto(source.text, isFormer), source) }
   // Custom options can be decoded only after the imports are known. Parsing the printed text applies the parser's checks.
   const { descriptorTypes } = link(decodeFile(bytes, builtInTypes()), source)
-  const text = printProto(link(decodeFile(bytes, descriptorTypes), source), false)
-  return { text, ...link(parseProto(text), source) }
+  const text = printProto(link(decodeFile(bytes, descriptorTypes, isFormer), source), false, isFormer)
+  return { text, ...link(parseProto(text, isFormer), source) }
 }
 
 /** Options that no imported file defines are left out. */
@@ -51,9 +56,10 @@ function descriptorBytes(text: string): Uint8Array | null {
   return /^[\w+/]+=*$/.test(text.trim()) ? fromBase64(text) : null
 }
 
-function decodeFile(bytes: Uint8Array, types: ProtoTypes): FileDescriptor {
+function decodeFile(bytes: Uint8Array, types: ProtoTypes, isFormer = false): FileDescriptor {
   try {
-    const file = readMessage(new ValueReader(bytes), types.messages.get(FILE_TYPE)!, PLAIN) as FileDescriptor
+    const style = { ...PLAIN, omitsZeros: !isFormer }
+    const file = readMessage(new ValueReader(bytes), types.messages.get(FILE_TYPE)!, style) as FileDescriptor
     if (file.syntax === 'proto2' || file.syntax === '') delete file.syntax
     if (file.package === '') delete file.package
     return file
@@ -100,6 +106,8 @@ function link(file: FileDescriptor, { imports }: SchemaSource): Omit<ProtoSchema
   return {
     file,
     messages: types.add(file),
+    types,
+    importsFeatures: [...states.keys()].some((path) => !texts.has(path) && findFeaturesFile(path) !== null),
     descriptorTypes: states.has(DESCRIPTOR_FILE) ? types : builtInTypes(),
   }
 }
@@ -116,7 +124,7 @@ function withKnownOptions(value: unknown, type: ProtoMessage, scope: string): un
     const field = findOption(type, key, scope)
     if (field === undefined) return []
     const items = (isList(item) ? item : [item]).map((one) =>
-      'message' in field.type ? withKnownOptions(one, field.type.message, scope) : one,
+      'message' in field.type ? withKnownOptions(one, field.type.message, scope) : optionValue(one, field),
     )
     const isMap = 'message' in field.type && field.type.message.isMapEntry
     const map = (): unknown =>

@@ -22,6 +22,8 @@ export interface ProtoMessage {
   /** With its package. */
   readonly name: string
   readonly isMapEntry: boolean
+  /** See `MessageDescriptor`. */
+  readonly isImplicit: boolean
   /** By number. They include extensions, whose names are in parentheses. */
   readonly fields: Map<number, ProtoField>
   /** By name and by JSON name. */
@@ -78,6 +80,7 @@ export class ProtoTypes {
     const message = {
       name,
       isMapEntry: descriptor.options?.['map_entry'] === true,
+      isImplicit: descriptor.isImplicit === true,
       fields: new Map(),
       names: new Map(),
       nested,

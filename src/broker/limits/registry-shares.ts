@@ -1,0 +1,48 @@
+/** Charges the schema registry's state, request bodies and responses to the budgets that all other APIs use. */
+import type { RegistryBudgets, Release } from '../schemas/registry-budgets.ts'
+import { NEW_PARTS_FRACTION } from './ledger.ts'
+import type { Ledger, StateKind } from './ledger.ts'
+import type { SharedBudget } from './shared-budget.ts'
+import type { UnsentResponses } from './unsent-responses.ts'
+
+export interface RegistryShareParts {
+  readonly state: Ledger
+  /** Keyed by user; the empty name stands for unrestricted clients. */
+  readonly kind: StateKind<string>
+  readonly requests: SharedBudget
+  readonly responses: SharedBudget
+  readonly unsent: UnsentResponses
+}
+
+export function registryShares({
+  state,
+  kind,
+  requests,
+  responses,
+  unsent,
+}: RegistryShareParts): RegistryBudgets {
+  const take = (budget: SharedBudget, user: string, bytes: number): Release => {
+    budget.add(user, bytes)
+    return () => budget.add(user, -bytes)
+  }
+  return {
+    state: {
+      findLimit(owner, assumedBytes) {
+        const user = owner ?? null
+        const limit = state.findLimit(user, kind, owner ?? '', true)
+        if (limit !== null || assumedBytes === 0) return limit
+        const budget = state.measure()
+        return budget.usedBy(user) + assumedBytes < budget.shareOf(user) * NEW_PARTS_FRACTION
+          ? null
+          : `the import would exceed memory.state.max.bytes (${budget.limitBytes})`
+      },
+      charge: (owner) => state.charge(owner ?? null, kind, owner ?? ''),
+    },
+    // A user's only request passes, so that a small share cannot refuse one for good.
+    takeForRequest: (user, bytes) =>
+      requests.usedBy(user) > 0 && requests.usedBy(user) + bytes > Math.max(requests.shareOf(user), 2 * bytes)
+        ? null
+        : take(requests, user, bytes),
+    takeForResponse: (user, bytes) => (unsent.isFull(user) ? null : take(responses, user, bytes)),
+  }
+}

@@ -1,0 +1,121 @@
+/** Reads the contents of a registry, for migrations and backups. */
+import { isObject } from '../../schemas/core/exact-json.ts'
+import {
+  COMPATIBILITY_LEVELS,
+  COMPATIBILITY_POLICIES,
+  REGISTRY_MODES,
+} from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import { ClientError } from '../client-error.ts'
+import type { RegistryRequests } from './registry-requests.ts'
+import {
+  hasId,
+  HIGHEST_ID,
+  isString,
+  isVersionBody,
+  listOf,
+  orNull,
+  subjectPath,
+  toSettings,
+  toVersion,
+  versionPath,
+} from './rest-shapes.ts'
+import type { SchemaRegistry } from './schema-registry.ts'
+import { SchemaRegistryError } from './schema-registry-error.ts'
+import type { SchemaCallOptions, SchemaExport, SchemaExportOptions, SchemaSettings } from './schema-types.ts'
+
+type Subject = SchemaExport['subjects'][number]
+
+const KNOWN_VALUES: Readonly<Record<keyof SchemaSettings, readonly unknown[]>> = {
+  compatibility: COMPATIBILITY_LEVELS,
+  compatibilityPolicy: COMPATIBILITY_POLICIES,
+  normalize: [true, false],
+  mode: REGISTRY_MODES,
+}
+const UNSUPPORTED_CONFIGS = /^(alias|compatibilityGroup|(default|override)(Metadata|RuleSet))$/
+
+export async function exportSchemas(
+  registry: SchemaRegistry,
+  requests: RegistryRequests,
+  { prefix = '', onError, ...options }: SchemaExportOptions,
+): Promise<SchemaExport> {
+  const withDeleted = { ...options, deleted: true }
+  /** Other registries lack some routes and parameters, and refuse them in various ways. */
+  const ifSupported = <T>(call: Promise<T>): Promise<T | null> =>
+    call.catch((error: unknown) => {
+      if (error instanceof SchemaRegistryError && !error.retriable) return null
+      throw error
+    })
+  /** What is deleted meanwhile is left out. */
+  const read = <T>(subject: string, call: () => Promise<T>): Promise<T | null> =>
+    orNull(Promise.resolve().then(call)).catch((error: unknown) => {
+      const isOfSubject =
+        error instanceof SchemaRegistryError ||
+        (error instanceof ClientError &&
+          ['CLIENT_PROTOCOL_VIOLATED', 'CLIENT_BAD_ARGUMENT'].includes(error.code))
+      if (onError === undefined || !isOfSubject) throw error
+      onError(subject, error)
+      return null
+    })
+  const listed = await registry.listSubjects(withDeleted)
+  const inContexts = await ifSupported(
+    requests.send('GET', '/subjects?deleted=true&subjectPrefix=%3A*%3A', null, options, listOf(isString)),
+  )
+  const highest = await ifSupported(requests.send('GET', HIGHEST_ID, null, options, hasId))
+  const names = new Set(
+    [...listed, ...(inContexts ?? [])]
+      .map((name) => inContext(name, ''))
+      .filter((name) => name.startsWith(prefix)),
+  )
+  const subjects: Subject[] = []
+  const versions: SchemaExport['versions'][number][] = []
+  // The loop also reaches the referenced subjects that it adds.
+  for (const subject of names) {
+    const numbers = await read(subject, async () => ({
+      all: await registry.listVersions(subject, withDeleted),
+      live: new Set(await orNull(registry.listVersions(subject, options))),
+    }))
+    for (const number of numbers?.all ?? []) {
+      const body = await read(subject, () =>
+        requests.send('GET', `${versionPath(subject, number)}?deleted=true`, null, options, isVersionBody),
+      )
+      if (body === null) continue
+      // Confluent's registry numbers messages by their text.
+      const isByText = highest === null && body.schemaType === 'PROTOBUF'
+      const version = toVersion({ ...body, subject, ...(isByText && { messageIndexes: 'text' }) })
+      versions.push({ ...version, isDeleted: !numbers!.live.has(number) })
+      for (const reference of version.references) names.add(inContext(reference.subject, contextOf(subject)))
+    }
+    const settings = await read(subject, () => readSettings(requests, subject, options))
+    subjects.push({ subject, settings: {}, ...settings })
+  }
+  for (const context of new Set([...names].map(contextOf))) {
+    const subject = inContext('', context)
+    const own = context === '' ? null : await read(subject, () => readSettings(requests, subject, options))
+    if (own !== null && (Object.keys(own.settings).length > 0 || own.omittedSettings !== undefined))
+      subjects.push({ subject, ...own })
+  }
+  return {
+    highestId: versions.reduce((max, { id }) => Math.max(max, id), highest?.id ?? 0),
+    ...(prefix === '' ? await readSettings(requests, null, options) : { settings: {} }),
+    subjects,
+    versions,
+  }
+}
+
+async function readSettings(
+  requests: RegistryRequests,
+  subject: string | null,
+  options: SchemaCallOptions,
+): Promise<Omit<Subject, 'subject'>> {
+  const scope = subject === null ? '' : `/${subjectPath(subject)}`
+  const config = await orNull(requests.send('GET', `/config${scope}`, null, options, isObject))
+  const mode = await orNull(requests.send('GET', `/mode${scope}`, null, options, isObject))
+  const all = Object.entries(toSettings(config, mode)) as [keyof SchemaSettings, unknown][]
+  const known = all.filter(([key, value]) => KNOWN_VALUES[key].includes(value))
+  const omittedSettings = [
+    ...all.filter((entry) => !known.includes(entry)).map(([key]) => key),
+    ...Object.keys(config ?? {}).filter((key) => UNSUPPORTED_CONFIGS.test(key) && config![key] !== null),
+  ]
+  return { settings: Object.fromEntries(known), ...(omittedSettings.length > 0 && { omittedSettings }) }
+}

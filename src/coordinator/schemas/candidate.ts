@@ -1,0 +1,160 @@
+/** Parses the schema of a request with its references, and finds the stored ones that equal it. */
+import { utf8Size } from '../../bytes/utf8.ts'
+import { SCHEMA_BYTES_MAX } from '../../schemas/core/limits.ts'
+import { REGISTRY_ERRORS, RegistryError } from '../../schemas/core/registry-error.ts'
+import { quote } from '../../schemas/core/schema-fault.ts'
+import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import type { JobResults, ParseJob, SchemaJob } from '../../schemas/schema-job.ts'
+import {
+  effectiveConfig,
+  findTarget,
+  getSource,
+  liveVersions,
+  schemaOf,
+  sourceOf,
+} from './registry-queries.ts'
+import type { AssumedVersion } from './registry-queries.ts'
+import type { RegistryState, SubjectVersion } from './registry-state.ts'
+import type { StoredSchema } from './schema-record.ts'
+
+/** @throws {RegistryError} `INVALID_SCHEMA`. */
+export type RunJob = <Job extends SchemaJob>(job: Job) => Promise<JobResults[Job['kind']]>
+
+export interface SchemaInput {
+  readonly subject: string
+  readonly type: SchemaType
+  readonly text: string
+  /** Version -1 is the latest. */
+  readonly references: readonly SchemaReference[]
+  /** Undefined: as the subject is configured. */
+  readonly normalizes: boolean | undefined
+  /** Canonical JSON. Null: given as empty. Undefined: not given, which matches any. */
+  readonly metadata?: string | null | undefined
+  readonly ruleSet?: string | null | undefined
+  /** For the trial of an import. */
+  readonly assumed?: readonly AssumedVersion[] | undefined
+}
+
+export interface Candidate extends Pick<SchemaInput, 'metadata' | 'ruleSet'> {
+  readonly parsed: JobResults['parse']
+  readonly references: readonly SchemaReference[]
+  readonly source: SchemaSource
+  readonly normalizes: boolean
+  /** Why it cannot be parsed. It is then identified by its text. */
+  readonly unchecked: string | undefined
+}
+
+const INVALID = 'Cannot use the schema: '
+
+/**
+ * @param purpose - A `new` schema gets the checks that stored and imported ones are exempt from, unless the subject has it already.
+ *   One that cannot be parsed is accepted for an `import`, and otherwise only if the subject has it.
+ */
+export async function parseCandidate(
+  state: RegistryState,
+  input: SchemaInput,
+  run: RunJob,
+  purpose: 'new' | 'lookup' | 'import',
+): Promise<Candidate> {
+  const { type, subject, text, metadata, ruleSet, assumed } = input
+  const isNew = purpose === 'new'
+  const normalizes = input.normalizes ?? effectiveConfig(state, subject).normalize === true
+  checkSize(text)
+  const targets = input.references.map((reference) => resolveReference(state, input, reference, isNew))
+  const sorted = targets.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  const references = (normalizes ? sorted : targets).map(({ name, subject, version }) => ({
+    name,
+    subject,
+    version,
+  }))
+  const source = getSource(state, { type, text, references }, contextOf(subject), assumed)
+  // By ID, because a permanent deletion frees a version number.
+  const identity = JSON.stringify(
+    sorted.map((one) => [one.name, inContext(one.subject, contextOf(subject)), one.version, one.id]),
+  )
+  const job: ParseJob = { kind: 'parse', source, references: identity, normalizes, isNew }
+  const candidate = { ...(await parseOrDigest(job, run)), references, source, normalizes, metadata, ruleSet }
+  checkSize(candidate.parsed.text)
+  const { unchecked, parsed } = candidate
+  if (purpose === 'import' || (unchecked ?? parsed.objection) === null) return candidate
+  const live = liveVersions(state, subject)
+  const known = isNew ? live : state.versionsOf(subject)
+  if (findSame(state, known, { ...candidate, metadata: undefined, ruleSet: undefined }).length > 0)
+    return candidate
+  if (unchecked !== undefined) throw invalidSchema(unchecked)
+  const latest = live.at(-1)
+  const previous = latest && schemaOf(state, latest)
+  const { objection } =
+    latest !== undefined && previous?.type === type && previous.unchecked === undefined
+      ? await run({ ...job, previous: sourceOf(state, latest) })
+      : parsed
+  if (objection !== null) throw invalidSchema(objection)
+  return candidate
+}
+
+export function findSame(
+  state: RegistryState,
+  versions: readonly SubjectVersion[],
+  candidate: Candidate,
+): SubjectVersion[] {
+  const key = candidate.normalizes ? 'normalHash' : 'hash'
+  const same = versions.filter((one) => isSame(schemaOf(state, one), candidate, key))
+  const exact = same.filter((one) => schemaOf(state, one)[key] === candidate.parsed[key])
+  return exact.length > 0 ? exact : same
+}
+
+export function isSame(
+  stored: StoredSchema,
+  candidate: Candidate,
+  key: 'hash' | 'normalHash' = 'hash',
+): boolean {
+  const { parsed } = candidate
+  return (
+    (stored[key] === parsed[key] || (stored.isExact !== true && stored[key] === parsed.former[key])) &&
+    (['metadata', 'ruleSet'] as const).every(
+      (field) => candidate[field] === undefined || candidate[field] === (stored[field] ?? null),
+    )
+  )
+}
+
+export function invalidSchema(cause: string): RegistryError {
+  return new RegistryError('INVALID_SCHEMA', INVALID + cause)
+}
+
+async function parseOrDigest(job: ParseJob, run: RunJob): Promise<Pick<Candidate, 'parsed' | 'unchecked'>> {
+  try {
+    return { parsed: await run(job), unchecked: undefined }
+  } catch (error) {
+    if (!(error instanceof RegistryError) || error.errorCode !== REGISTRY_ERRORS.INVALID_SCHEMA) throw error
+    const digest = await run({
+      kind: 'digest',
+      source: { ...job.source, imports: [] },
+      references: job.references,
+    })
+    const parsed = { ...digest, former: digest, objection: null, novelty: null }
+    return { parsed, unchecked: error.message.slice(INVALID.length) }
+  }
+}
+
+function resolveReference(
+  state: RegistryState,
+  input: SchemaInput,
+  { name, subject, version }: SchemaReference,
+  mustBeLive: boolean,
+): SchemaReference & { readonly id: number } {
+  const found = findTarget(state, inContext(subject, contextOf(input.subject)), version, input.assumed)
+  const place = `reference ${quote(name)} names version ${version} of subject ${quote(subject)}`
+  if (found === undefined || (found.isDeleted && mustBeLive))
+    throw invalidSchema(`${place}, which ${found === undefined ? 'does not exist' : 'is deleted'}`)
+  if (found.type !== input.type) throw invalidSchema(`${place}, which is ${found.type}, not ${input.type}`)
+  return { name, subject, version: found.version, id: found.id }
+}
+
+function checkSize(text: string): void {
+  const size = utf8Size(text)
+  if (size > SCHEMA_BYTES_MAX)
+    throw invalidSchema(
+      `it has ${size} bytes, and the limit is ${SCHEMA_BYTES_MAX}; split it with references`,
+    )
+}

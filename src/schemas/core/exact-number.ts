@@ -1,0 +1,67 @@
+/** Decimal numbers with all their digits. */
+
+/** A JSON number that a double would change. */
+export class ExactNumber {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+
+  toString(): string {
+    return this.text
+  }
+}
+
+export type JsonNumber = number | bigint | ExactNumber
+
+/** `sign` × `digits` × 10^`exponent`. `digits` has no zero at either end, and is empty for 0. */
+export interface Decimal {
+  readonly sign: number
+  readonly digits: string
+  readonly exponent: number
+}
+
+/** Converting between digits and bigints takes quadratic time. */
+const DIVISION_DIGITS_MAX = 2000
+
+export function isNumber(value: unknown): value is JsonNumber {
+  return typeof value === 'number' || typeof value === 'bigint' || value instanceof ExactNumber
+}
+
+/** Null unless the text is digits, with an optional sign, fraction and exponent. */
+export function parseDecimal(text: string): Decimal | null {
+  const [, minus, whole, fraction = '', power = '0'] =
+    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(text) ?? []
+  if (whole === undefined) return null
+  const all = whole + fraction
+  let end = all.length
+  while (all[end - 1] === '0') end--
+  if (end === 0) return { sign: 0, digits: '', exponent: 0 }
+  return {
+    sign: minus === '' ? 1 : -1,
+    digits: all.slice(all.search(/[1-9]/), end),
+    exponent: Number(power) + whole.length - end,
+  }
+}
+
+export function compareDecimals(a: Decimal, b: Decimal): number {
+  if (a.sign !== b.sign) return a.sign - b.sign
+  const magnitude = a.digits.length + a.exponent - (b.digits.length + b.exponent)
+  return a.sign * (magnitude || (a.digits === b.digits ? 0 : a.digits < b.digits ? -1 : 1))
+}
+
+/** Whether both print as the same finite number. */
+export function isSameNumber(a: JsonNumber | string, b: JsonNumber | string): boolean {
+  const [left, right] = [parseDecimal(String(a)), parseDecimal(String(b))]
+  return left !== null && right !== null && compareDecimals(left, right) === 0
+}
+
+/** Null if the numbers are too long to divide. */
+export function isMultiple(value: Decimal, divisor: Decimal): boolean | null {
+  if (value.sign === 0) return true
+  const shift = value.exponent - divisor.exponent
+  if (shift < 0 || divisor.sign === 0) return false
+  if (Math.max(value.digits.length + shift, divisor.digits.length) > DIVISION_DIGITS_MAX) return null
+  return BigInt(value.digits + '0'.repeat(shift)) % BigInt(divisor.digits) === 0n
+}

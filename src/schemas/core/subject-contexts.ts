@@ -1,0 +1,19 @@
+/** Contexts, as Confluent names them: the subject `:.eu:orders-value` is in the context `.eu`, which has IDs of its own. */
+
+const QUALIFIED = /^:(\.[^:]*):(.*)$/s
+
+/** Empty for the default context, which is also written `:.:`. */
+export function contextOf(subject: string): string {
+  const context = QUALIFIED.exec(subject)?.[1] ?? '.'
+  return context === '.' ? '' : context
+}
+
+export function withoutContext(subject: string): string {
+  return QUALIFIED.exec(subject)?.[2] ?? subject
+}
+
+/** The name under which a subject is stored. One that names no context is in `context`. */
+export function inContext(subject: string, context: string): string {
+  const own = QUALIFIED.test(subject) ? contextOf(subject) : context
+  return own === '' ? withoutContext(subject) : `:${own}:${withoutContext(subject)}`
+}

@@ -1,0 +1,108 @@
+/**
+ * Validates numbers by all their digits with a validator that knows only doubles. Each number of the value and of the schema is
+ * replaced by its rank among them, plus a half unless it is an integer, which keeps every comparison's result.
+ */
+import type { Schema } from '@cfworker/json-schema'
+import { isList, isObject } from '../core/exact-json.ts'
+import { compareDecimals, isMultiple, isNumber, isSameNumber, parseDecimal } from '../core/exact-number.ts'
+import type { Decimal, JsonNumber } from '../core/exact-number.ts'
+import { quote, SchemaFault } from '../core/schema-fault.ts'
+import { findViolation, mapNumbers, toDoubles } from './json-schema.ts'
+import type { JsonSchema } from './json-schema.ts'
+
+const COMPARED = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'const', 'enum']
+
+/** A subschema with numbers, and those keywords as they were written. */
+interface Constraint {
+  readonly node: Schema
+  readonly compared: Record<string, unknown>
+  readonly divisor: JsonNumber | undefined
+}
+
+/** @returns A function that gives the first reason why a parsed JSON value is invalid, or null. */
+export function exactValidator(schema: JsonSchema): (value: unknown) => SchemaFault | null {
+  const constraints = constraintsOf(schema)
+  const own = constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
+  const isOwnExact = own.every(fitsDouble)
+  return (value) => {
+    const rounded = (): SchemaFault | null => findViolation(schema, schema.root, toDoubles(value))
+    const numbers = numbersIn(value)
+    if (isOwnExact && numbers.every(fitsDouble)) return rounded()
+    const violation = findByRank(schema, constraints, value, numbers, rankOf([...own, ...numbers]))
+    if (violation === null) return null
+    // Its message would quote ranks.
+    const similar = rounded()
+    return similar?.place === violation.place
+      ? similar
+      : new SchemaFault(violation.place, 'the schema does not allow it, if all digits of its numbers count')
+  }
+}
+
+function findByRank(
+  schema: JsonSchema,
+  constraints: readonly Constraint[],
+  value: unknown,
+  numbers: readonly JsonNumber[],
+  rank: (number: JsonNumber) => number,
+): SchemaFault | null {
+  const saved = constraints.map(({ node }) => ({ ...node }))
+  try {
+    for (const { node, compared, divisor } of constraints) {
+      Object.assign(node, mapNumbers(compared, rank))
+      if (divisor === undefined) continue
+      const others = numbers.filter((number) => {
+        const divides = isMultiple(decimalOf(number), decimalOf(divisor))
+        if (divides === null)
+          throw new SchemaFault('', `${quote(number)} has too many digits for "multipleOf"`)
+        return !divides
+      })
+      const allOf = [...(node.allOf ?? []), { not: { enum: others.map(rank) } }]
+      Object.assign(node, { multipleOf: undefined, allOf })
+    }
+    return findViolation(schema, schema.root, mapNumbers(value, rank))
+  } finally {
+    for (const [index, { node }] of constraints.entries())
+      Object.assign(node, { allOf: undefined }, saved[index])
+  }
+}
+
+function constraintsOf({ places, written }: JsonSchema): Constraint[] {
+  return [...places.keys()].flatMap((node) => {
+    const original = written.get(node) ?? {}
+    const entries = COMPARED.filter((keyword) => node[keyword] !== undefined).map((keyword) => {
+      // In draft 4, an exclusive bound is a flag on the other one.
+      const isFlag = keyword.startsWith('exclusive') && original[keyword] === true
+      return [keyword, original[isFlag ? keyword.slice('exclusive'.length).toLowerCase() : keyword]] as const
+    })
+    const compared = Object.fromEntries(entries.filter(([, item]) => numbersIn(item).length > 0))
+    const divisor = node.multipleOf === undefined ? undefined : (original['multipleOf'] as JsonNumber)
+    return divisor === undefined && Object.keys(compared).length === 0 ? [] : [{ node, compared, divisor }]
+  })
+}
+
+function rankOf(numbers: readonly JsonNumber[]): (number: JsonNumber) => number {
+  const sorted = [...new Set(numbers.map(String))]
+    .map((text) => ({ text, decimal: parseDecimal(text)! }))
+    .sort((a, b) => compareDecimals(a.decimal, b.decimal))
+  const ranks = new Map<string, number>()
+  let rank = 0
+  for (const [index, { text, decimal }] of sorted.entries()) {
+    if (index > 0 && compareDecimals(sorted[index - 1]!.decimal, decimal) !== 0) rank++
+    ranks.set(text, decimal.exponent < 0 ? rank + 0.5 : rank)
+  }
+  return (number) => ranks.get(String(number))!
+}
+
+function numbersIn(value: unknown, found: JsonNumber[] = []): JsonNumber[] {
+  if (isNumber(value)) found.push(value)
+  else if (isList(value) || isObject(value)) for (const item of Object.values(value)) numbersIn(item, found)
+  return found
+}
+
+function fitsDouble(number: JsonNumber): boolean {
+  return typeof number === 'number' || isSameNumber(number, Number(number))
+}
+
+function decimalOf(number: JsonNumber): Decimal {
+  return parseDecimal(String(number))!
+}

@@ -1,0 +1,275 @@
+/** Imports from a foreign registry, exact values through the command, and the schemas that the last release stored. */
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { Client, silentLogger } from '../../src/index.ts'
+import { runSchemaJob } from '../../src/schemas/run-schema-job.ts'
+import { startBroker } from '../../src/testing.ts'
+import { exactCase, isKept, scalarOf } from '../schemas/exact-values.ts'
+import { proto3, record, sourceOf } from '../schemas/support.ts'
+import { BrokerProcess, MAIN } from '../support/broker-process.ts'
+import { buildPreviousRelease } from '../support/previous-release.ts'
+import { runCommand } from '../support/run-command.ts'
+import { seedFromEnv } from '../support/seed.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+
+const NESTED = proto3(
+  'message A { map<string, string> m = 1; message B { string b = 1; } message C { string c = 1; } }',
+)
+const PATTERN = '{"type": "string", "pattern": "(?i)^[a-z]{2}$"}'
+const RULES = { domainRules: [{ name: 'positive', kind: 'CONDITION', type: 'CEL', expr: 'message.id > 0' }] }
+const avro = (...fields) => JSON.stringify(record('R', ...fields))
+const LEGACY = { name: 'note', type: 'string', default: null }
+const uses = (subject, name = 'R') => [{ name, subject, version: 1 }]
+
+async function open(settings = {}) {
+  const broker = await startBroker({ settings })
+  const client = broker.client({ logger: silentLogger })
+  onTestFinished(() => client.close().then(() => broker.close()))
+  const run = (line, ...others) => runCommand([...line.split(' '), '-b', broker.bootstrap], ...others)
+  const get = async (path) => (await fetch(`http://${broker.bootstrap}${path}`)).json()
+  return { client, schemas: client.schemas(), run, get }
+}
+
+/** Serves `subjects`, whose values are their versions, as Confluent's registry does. */
+async function foreignRegistry(subjects, configs = {}) {
+  const server = createServer((request, response) => {
+    const url = new URL(request.url, 'http://localhost')
+    const [, route, name, , version] = url.pathname.split('/').map(decodeURIComponent)
+    const listed = Object.keys(subjects).filter(
+      (one) => url.searchParams.get('subjectPrefix') === ':*:' || !one.startsWith(':'),
+    )
+    let body = route === 'config' ? configs[name ?? ''] : undefined
+    if (route === 'subjects' && name === undefined) body = listed
+    else if (route === 'subjects' && version === undefined)
+      body = subjects[name]?.map((_, index) => index + 1)
+    else if (route === 'subjects')
+      body = { subject: name, version: Number(version), ...subjects[name][version - 1] }
+    response.writeHead(body === undefined ? 404 : 200).end(JSON.stringify(body ?? { error_code: 40401 }))
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  onTestFinished(() => void server.close().closeAllConnections())
+  return `http://127.0.0.1:${server.address().port}`
+}
+
+it('imports every subject that it can, as its dry run predicts, and catches up', async () => {
+  const subjects = {
+    pattern: [{ id: 1, schemaType: 'JSON', schema: PATTERN }],
+    'uses-pattern': [{ id: 2, schemaType: 'JSON', schema: '{"$ref":"p"}', references: uses('pattern', 'p') }],
+    dangling: [{ id: 3, schema: '["null","R"]', references: uses('nowhere') }],
+    'uses-dangling': [{ id: 4, schema: '"R"', references: uses('dangling') }],
+    custom: [{ id: 5, schemaType: 'XML', schema: '<a/>' }],
+    legacy: [{ id: 6, schema: avro(LEGACY), metadata: { properties: { owner: 'a' } }, ruleSet: RULES }],
+    nested: [{ id: 7, schemaType: 'PROTOBUF', schema: NESTED }],
+    ':.eu:legacy': [{ id: 6, schema: avro({ name: 'eu', type: 'int' }) }],
+    ':.eu:outer': [{ id: 1, schema: '["null","R"]', references: uses('legacy') }],
+  }
+  const configs = { ':.eu:': { compatibilityLevel: 'FULL' }, legacy: { compatibilityGroup: 'major' } }
+  const url = await foreignRegistry(subjects, configs)
+  const { schemas, run, get } = await open()
+  const dry = await run(`schema import ${url} --dry-run -o json`)
+  expect(await schemas.listSubjects()).toEqual([])
+  const real = await run(`schema import ${url} -o json`)
+  expect(real).toEqual(dry)
+  const reports = Object.fromEntries(JSON.parse(real.out).map((one) => [one.subject, one]))
+  expect([real.code, Object.keys(reports).filter((name) => reports[name].errors.length > 0)]).toEqual([
+    2,
+    ['dangling', 'uses-dangling', 'custom'],
+  ])
+  expect(reports['uses-pattern'].notes).toEqual([expect.stringContaining('unchecked')])
+  expect(reports.legacy.notes.join()).toMatch(/stored but not run.*compatibilityGroup/)
+
+  expect(await schemas.getSchema(1)).toMatchObject({
+    schema: PATTERN,
+    unchecked: expect.stringContaining('pattern'),
+  })
+  expect(await schemas.register('pattern', { type: 'JSON', schema: JSON.parse(PATTERN) })).toBe(1)
+  await expect(schemas.register('other', { type: 'JSON', schema: PATTERN })).rejects.toMatchObject({
+    errorCode: 42201,
+  })
+  expect(await schemas.check('pattern', { type: 'JSON', schema: {} })).toEqual([
+    expect.stringContaining('SCHEMA_UNCHECKED'),
+  ])
+  expect((await schemas.toJson(Uint8Array.of(0, 0, 0, 0, 7, 4, 0, 2, 10, 0))).json).toBe('{"c":""}')
+
+  expect(await get('/contexts')).toEqual(['.', '.eu'])
+  for (const path of [
+    '/schemas/ids/6?subject=:.eu:',
+    '/contexts/.eu/schemas/ids/6',
+    '/contexts/eu/subjects/legacy/versions/1',
+  ])
+    expect((await get(path)).schema).toContain('"eu"')
+  expect((await get('/schemas/ids/1?subject=outer')).references).toEqual(uses('legacy'))
+  expect(await get('/config/:.eu:outer?defaultToGlobal=true')).toEqual({ compatibilityLevel: 'FULL' })
+  const outer = await schemas.serde({ subject: ':.eu:outer' })
+  expect(await outer.decode(outer.serialize({ eu: 3 }))).toEqual({ eu: 3 })
+  await expect(schemas.delete(':.eu:legacy')).rejects.toMatchObject({ errorCode: 42206 })
+
+  // A producer that sends no rules finds the version, and the next version keeps both its default and its rules.
+  expect(await schemas.register('legacy', { schema: avro(LEGACY) })).toBe(6)
+  const next = avro(LEGACY, { name: 'n', type: 'int', default: 0 })
+  expect(await schemas.getSchema(await schemas.register('legacy', { schema: next }))).toMatchObject({
+    id: 8,
+    ruleSet: RULES,
+  })
+  expect(
+    await schemas.getSchema(await schemas.register('legacy', { schema: next, ruleSet: {} })),
+  ).not.toHaveProperty('ruleSet')
+  await expect(
+    schemas.register('legacy', { schema: avro(LEGACY, { ...LEGACY, name: 'n' }) }),
+  ).rejects.toThrow('R.n.default')
+
+  subjects.nowhere = [{ id: 20, schema: avro() }]
+  subjects.legacy.push({ id: 21, schema: '"int"' })
+  delete subjects.custom
+  expect(await run(`schema import ${url}`)).toMatchObject({
+    code: 2,
+    out: '',
+    err: expect.stringContaining('--skip-conflicts'),
+  })
+  expect(await run(`schema import ${url} --skip-conflicts`)).toMatchObject({
+    code: 2,
+    out: expect.stringContaining('Imported 3 versions'),
+  })
+
+  const directory = join(temporaryDirectory('schema-backup'), 'backup')
+  const restored = await open()
+  await run(`backup ${directory}`)
+  expect(JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8')).version).toBe(3)
+  expect(await restored.run(`restore ${directory}`)).toMatchObject({ code: 0 })
+  expect(await restored.schemas.export()).toEqual(await schemas.export())
+}, 60_000)
+
+it.each(['schema.registry.max.bytes', 'memory.state.max.bytes'])(
+  'predicts which subjects exceed %s',
+  async (setting) => {
+    const subjects = Array.from({ length: 8 }, (_, index) => [
+      `s${index}`,
+      [{ id: index + 1, schema: JSON.stringify({ ...record('R'), doc: `${index}`.repeat(100_000) }) }],
+    ])
+    const url = await foreignRegistry(Object.fromEntries(subjects))
+    const { run } = await open({ [setting]: '1000000' })
+    const imported = async (flags) =>
+      JSON.parse((await run(`schema import ${url} -o json${flags}`)).out).map((one) => one.imported.length)
+    const predicted = await imported(' --dry-run')
+    expect([await imported(''), predicted[0], predicted.at(-1)]).toEqual([predicted, 1, 0])
+  },
+  60_000,
+)
+
+it('consumes what the command produced, or refuses to produce it', async () => {
+  const { client, schemas, run } = await open()
+  const first = seedFromEnv('exact values through the command')
+  let count = 0
+  for (let seed = first; seed < first + 16; seed++) {
+    const one = exactCase(seed, undefined, 6)
+    await client.admin().createTopics([{ name: `t${seed}`, partitions: 1 }])
+    await schemas.register(`t${seed}-value`, { type: one.type, schema: one.schema })
+    const accepted = []
+    for (const value of one.values)
+      if ((await run(`produce t${seed} --encode`, `{"v":${value}}\n`)).code === 0) accepted.push(value)
+    const lines = (await run(`consume t${seed} -e --decode`)).out.split('\n').slice(0, -1)
+    expect(
+      lines.map((line, index) => isKept(one, accepted[index], scalarOf(line)) || line),
+      one.schema,
+    ).toEqual(accepted.map(() => true))
+    count += lines.length
+  }
+  expect(count).toBeGreaterThan(10)
+}, 120_000)
+
+it('keeps the schemas of the last release, and stores nothing that it cannot read before level 4', async () => {
+  const previous = process.env.PREVIOUS_RELEASE_MAIN ?? (await buildPreviousRelease(3))
+  const directory = temporaryDirectory('schema-upgrade')
+  const withRelease = async (main, work) => {
+    const broker = await BrokerProcess.forTest({ directory, main })
+    const client = new Client({ bootstrap: broker.bootstrap, logger: silentLogger })
+    await work(client.schemas(), broker).finally(() => client.close())
+    await broker.kill()
+  }
+  const definitions = async (name) => {
+    const options =
+      proto3(`import "google/protobuf/descriptor.proto"; enum L { NONE = 0; } message P { string s = 1; L l = 2; float f = 3; }
+      extend google.protobuf.MessageOptions { P p = 50001; } message ${name} { option (p) = { s: "a" f: 0.1 }; }`)
+    const described = await runSchemaJob({
+      kind: 'serialize',
+      source: sourceOf('PROTOBUF', options.replace(name, `${name}2`)),
+    })
+    return [
+      { type: 'PROTOBUF', schema: NESTED.replace('A', name) },
+      { type: 'PROTOBUF', schema: options },
+      { type: 'PROTOBUF', schema: described.result },
+      { type: 'JSON', schema: `{"title":"${name}","maximum":0.1234567890123456789,"minimum":0.0}` },
+      { type: 'JSON', schema: { title: name, $dynamicAnchor: 'a', items: { $dynamicRef: '#a' } } },
+      {
+        schema: `{"type":"record","name":"${name}","fields":[{"name":"a","type":"double","default":1.0000000000000000001}]}`,
+      },
+    ].map((definition, index) => ({ subject: `${name}${index}`, ...definition }))
+  }
+  const stored = []
+  const store = async (schemas, name) => {
+    for (const one of await definitions(name))
+      stored.push({ ...one, id: await schemas.register(one.subject, one) })
+  }
+  const expectFound = async (schemas) => {
+    for (const { id, ...one } of stored) {
+      const copy = await schemas.register(`copy-${one.subject}`, one)
+      expect(
+        [(await schemas.lookUp(one.subject, one)).id, (await schemas.serde(one)).id, copy],
+        one.subject,
+      ).toEqual([id, id, id])
+    }
+  }
+  const novelties = [
+    { subject: ':.eu:a', schema: '"int"' },
+    { subject: 'b', schema: '"int"', metadata: { properties: { a: 'b' } } },
+    { subject: 'c', type: 'JSON', schema: { $ref: 'http://json-schema.org/draft-07/schema#' } },
+    {
+      subject: 'd',
+      type: 'PROTOBUF',
+      schema: 'edition = "2023"; import "google/protobuf/go_features.proto"; message A {}',
+    },
+  ]
+  const unchecked = {
+    highestId: 0,
+    settings: {},
+    subjects: [],
+    versions: [
+      { subject: 'e', version: 1, id: 900, type: 'JSON', schema: PATTERN, references: [], isDeleted: false },
+    ],
+  }
+
+  await withRelease(previous, (schemas) => store(schemas, 'Old'))
+  await withRelease(MAIN, async (schemas) => {
+    await store(schemas, 'Mixed')
+    await expectFound(schemas)
+    for (const one of novelties)
+      await expect(schemas.register(one.subject, one)).rejects.toThrow('cluster upgrade')
+    await expect(schemas.import(unchecked)).rejects.toThrow('cluster upgrade')
+  })
+  await withRelease(previous, expectFound)
+  await withRelease(MAIN, async (schemas, broker) => {
+    expect(await runCommand(['cluster', 'upgrade', '--yes', '-b', broker.bootstrap])).toMatchObject({
+      code: 0,
+    })
+    for (const one of novelties) await schemas.register(one.subject, one)
+    expect(await schemas.import(unchecked)).toBe(1)
+    await store(schemas, 'New')
+    await expectFound(schemas)
+    const idOf = (subject) => stored.find((one) => one.subject === subject).id
+    const read = async (subject) =>
+      (await schemas.toJson(Uint8Array.of(0, 0, 0, idOf(subject) >> 8, idOf(subject), 4, 0, 2))).json
+    expect([await read('Old0'), await read('Mixed0'), await read('New0')]).toEqual([
+      '{"b":""}',
+      '{"b":""}',
+      '{"c":""}',
+    ])
+    const { result } = await runSchemaJob({
+      kind: 'serialize',
+      source: sourceOf('PROTOBUF', stored[1].schema),
+    })
+    expect((await schemas.lookUp('Old1', { type: 'PROTOBUF', schema: result })).id).toBe(idOf('Old1'))
+  })
+}, 300_000)
