@@ -211,7 +211,7 @@ export const LAYERS: readonly Layer[] = [
     level: 11,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
-    mayImport: ['browser.ts', 'health'],
+    mayImport: ['browser.ts', 'health', 'schemas'],
   },
   {
     level: null,

@@ -1,8 +1,9 @@
-/** The cluster's problems, each with its remedy and links to the partitions that it affects. */
+/** The cluster's problems and notes, each with its remedy and links to the partitions that it affects. */
 import { Alert } from '@mantine/core'
-import { TriangleAlert } from 'lucide-react'
+import { Info, TriangleAlert } from 'lucide-react'
 import { useState } from 'react'
 import type { ReactNode } from 'react'
+import type { Health } from '../../health/assess-health.ts'
 import { statusOf } from '../../health/finding.ts'
 import type { Finding } from '../../health/finding.ts'
 import { hrefOf } from '../route.ts'
@@ -20,13 +21,34 @@ export function FindingsAlert({ findings }: { readonly findings: readonly Findin
       py="sm"
       className="wrapping"
     >
-      {findings.map(({ name, message, advice, partitions }, index) => (
-        <div key={`${name} ${index}`} className="finding" data-name={name}>
-          {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
-          {partitions.length > 0 && <Partitions names={partitions} />}
+      {findings.map((finding, index) => (
+        <div key={`${finding.name} ${index}`} className="finding" data-name={finding.name}>
+          <Remark {...finding} />
         </div>
       ))}
     </Alert>
+  )
+}
+
+export function NotesAlert({ notes }: Pick<Health, 'notes'>): ReactNode {
+  if (notes.length === 0) return null
+  return (
+    <Alert role="note" color="gray" icon={<Info size={18} />} py="sm" className="wrapping">
+      {notes.map((note, index) => (
+        <div key={index} className="health-note">
+          <Remark {...note} />
+        </div>
+      ))}
+    </Alert>
+  )
+}
+
+function Remark({ message, advice, partitions }: Health['notes'][number]): ReactNode {
+  return (
+    <>
+      {visible(message)}. <span className="dimmed">{visible(advice)}.</span>
+      {partitions.length > 0 && <Partitions names={partitions} />}
+    </>
   )
 }
 

@@ -13,7 +13,7 @@ import { QuorumPanel } from './quorum-panel.tsx'
 import { ReplicaMap } from './replica-map.tsx'
 import { useFindings } from './use-findings.ts'
 import { statusOf } from '../../health/finding.ts'
-import { FindingsAlert } from './findings-alert.tsx'
+import { FindingsAlert, NotesAlert } from './findings-alert.tsx'
 
 const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral' } as const
 
@@ -50,13 +50,17 @@ interface Props {
 function Overview({ cluster, topics }: Props): ReactNode {
   const usage = useUsage('', topics).data
   const partitions = partitionRows(topics, usage)
-  const findings = useFindings(cluster, topics)
+  const { findings, notes } = useFindings(cluster, topics)
   const disks = [...(useDisks()?.values() ?? [])]
   const status = useCluster().isError ? 'Unknown' : STATUS_LABELS[statusOf(findings)]
   const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
   const problemCount = partitions.filter(hasProblem).length
   const internalCount = topics.filter(({ isInternal }) => isInternal).length
-  const summary = findings.length === 0 ? 'No problems found' : counted(findings.length, 'problem')
+  const summary =
+    [
+      ...(findings.length === 0 ? [] : [counted(findings.length, 'problem')]),
+      ...(notes.length === 0 ? [] : [counted(notes.length, 'note')]),
+    ].join(', ') || 'No problems found'
   return (
     <>
       <div className="stats">
@@ -86,6 +90,7 @@ function Overview({ cluster, topics }: Props): ReactNode {
         <RestorePoint />
       </div>
       {status !== 'Unknown' && <FindingsAlert findings={findings} />}
+      {status !== 'Unknown' && <NotesAlert notes={notes} />}
       <div className="columns">
         <TimeChart title="Records written per second" samples={usage?.recordRates ?? []} />
         <TimeChart title="Bytes written per second" samples={usage?.byteRates ?? []} isBytes />

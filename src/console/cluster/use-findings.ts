@@ -1,10 +1,11 @@
 /** Polls the facts that the health rules need. A fact that the user may not see produces no finding. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
-import type { ClusterDescription, TopicDescription } from '../../browser.ts'
+import type { Admin, ClusterDescription, TopicDescription } from '../../browser.ts'
 import { assessHealth } from '../../health/assess-health.ts'
-import type { Finding } from '../../health/finding.ts'
+import type { Health } from '../../health/assess-health.ts'
 import { findStuckTransactions, STATE_TOPIC } from '../../health/stuck-transactions.ts'
 import { isDenied } from '../errors.ts'
+import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { isUnderReplicated } from './partitions.ts'
 import { useLogDirs, useQuorum } from './queries.ts'
@@ -12,11 +13,13 @@ import { useLogDirs, useQuorum } from './queries.ts'
 const QUEUE_POLL_MS = 10_000
 /** This check describes the producers of every partition. */
 const TRANSACTION_POLL_MS = 60_000
+/** This one reads a config of every replicated topic. */
+const CONFIG_POLL_MS = 60_000
 
 export function useFindings(
   cluster: ClusterDescription,
   topics: readonly TopicDescription[],
-): readonly Finding[] {
+): Pick<Health, 'findings' | 'notes'> {
   const { admin } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
@@ -24,11 +27,16 @@ export function useFindings(
     queryKey: ['min-insync-replicas', names],
     enabled: names.length > 0,
     placeholderData: keepPreviousData,
-    queryFn: async () => {
-      const resources = names.map((name) => ({ type: 'topic' as const, name }))
-      const described = await admin.describeConfigs(resources, { ...READ, keys: ['min.insync.replicas'] })
-      return new Map(described.map(({ name, configs }) => [name, Number(configs[0]?.value ?? 1)]))
-    },
+    queryFn: () => readMinimums(admin, names),
+  })
+  const replicated = topics
+    .filter(({ partitions }) => partitions.some(({ replicas }) => replicas.length > 1))
+    .map(({ name }) => name)
+  const allMinimums = useQuery({
+    queryKey: ['all-min-insync-replicas', replicated],
+    refetchInterval: CONFIG_POLL_MS,
+    placeholderData: keepPreviousData,
+    queryFn: () => readMinimums(admin, replicated),
   })
   const reassignments = useQuery({
     queryKey: ['health-reassignments'],
@@ -52,7 +60,7 @@ export function useFindings(
     queryFn: () => findStuckTransactions(admin, topics, Date.now(), READ),
   })
   const hasNoController = cluster.controllerId === null || (quorum.isError && !isDenied(quorum.error))
-  return assessHealth({
+  const facts = {
     cluster,
     topics,
     quorum: hasNoController ? null : quorum.data,
@@ -62,5 +70,21 @@ export function useFindings(
     ...(useLogDirs() ?? { logDirs: [] }),
     queues: queues.data,
     stuckTransactions: stuckTransactions.data,
-  }).findings
+  }
+  // A minimum that is not known must raise neither a finding, as a high one would, nor a note, as a low one would.
+  const forNotes = new Map(replicated.map((name) => [name, allMinimums.data?.get(name) ?? Infinity]))
+  return {
+    findings: assessHealth(facts).findings,
+    notes: assessHealth({ ...facts, minInsyncReplicas: forNotes }).notes,
+  }
+}
+
+async function readMinimums(admin: Admin, names: readonly string[]): Promise<Map<string, number>> {
+  const described = await describeEach(names, (some) =>
+    admin.describeConfigs(
+      some.map((name) => ({ type: 'topic' as const, name })),
+      { ...READ, keys: ['min.insync.replicas'] },
+    ),
+  )
+  return new Map(described.map(({ name, configs }) => [name, Number(configs[0]?.value ?? 1)]))
 }

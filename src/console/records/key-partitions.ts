@@ -7,6 +7,7 @@ import { keyPartitioner } from '../../browser.ts'
 import type { Assignment, Client } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { peek } from './peek.ts'
+import { decodeKey } from './search.ts'
 
 export interface KeyPartitions {
   readonly partitioner: string
@@ -28,7 +29,7 @@ const SAMPLED_RECORDS_MAX = 200
 /** With fewer, two partitions could fit by chance, or hide that partitions were added. */
 const DISTINCT_KEYS_MIN = 16
 
-/** Null if the partitioner is not known. */
+/** Null if the partitioner is not known, or if keys have a schema: their bytes then depend on the version that wrote them. */
 export async function findKeyPartitions(
   client: Client,
   { topic, partitions }: { readonly topic: string; readonly partitions: readonly number[] },
@@ -55,11 +56,14 @@ export async function findKeyPartitions(
   }))
   let fitting = Object.entries(PARTITIONERS)
   const distinct = new Set<string>()
+  /** One key for each schema ID that the sample seems to have. */
+  const prefixed = new Map<string, Uint8Array>()
   const sample = (positions: readonly Assignment[]): Promise<void> =>
     peek(client, positions, { isolation: 'read_uncommitted', signal }, ({ partition, records }) => {
       for (const { key } of records.slice(0, SAMPLED_RECORDS_MAX)) {
         if (key === null || key.length === 0) continue
         fitting = fitting.filter(([, partitionOf]) => partitionOf(key, partitions.length) === partition)
+        if (key[0] === 0) prefixed.set(key.subarray(0, 5).join(), key)
         distinct.add(key.subarray(0, 256).join())
       }
       return null
@@ -68,6 +72,7 @@ export async function findKeyPartitions(
   await sample(newest)
   const [found] = fitting
   if (found === undefined || distinct.size < DISTINCT_KEYS_MIN) return null
+  for (const key of prefixed.values()) if ((await decodeKey(client, key, signal)) !== null) return null
   const holding = new Set(keys.map((key) => found[1](key, partitions.length)))
   return { partitioner: found[0], partitions: partitions.filter((partition) => holding.has(partition)) }
 }

@@ -58,14 +58,25 @@ export function hexDump(bytes: Uint8Array): string {
 }
 
 /** JSON is checked, and then sent as typed. */
-export function encodePayload(name: string, text: string, encoding: Encoding): Uint8Array {
+export function encodePayload(
+  name: string,
+  text: string,
+  encoding: Encoding,
+  attempt = 'send the record',
+): Uint8Array {
   if (encoding === 'json' && !isJson(text))
-    throw new Error(`Cannot send the record: its ${name} is not valid JSON`)
+    throw new Error(`Cannot ${attempt}: its ${name} is not valid JSON`)
   if (encoding !== 'hex') return new TextEncoder().encode(text)
   const digits = text.replace(/\s/g, '')
   if (digits.length % 2 === 1 || /[^\da-f]/i.test(digits))
-    throw new Error(`Cannot send the record: its ${name} must be pairs of hexadecimal digits`)
+    throw new Error(`Cannot ${attempt}: its ${name} must be pairs of hexadecimal digits`)
   return Uint8Array.from(digits.match(/../g) ?? [], (pair) => parseInt(pair, 16))
+}
+
+/** Text that `encodePayload` turns into the same bytes. A text field would change carriage returns. */
+export function toEditable(bytes: Uint8Array): { readonly text: string; readonly encoding: Encoding } {
+  const encoding = bytes.includes(0x0d) ? 'hex' : detectEncoding(bytes)
+  return { text: encoding === 'hex' ? toHex(bytes) : toText(bytes), encoding }
 }
 
 /** One line of the format that `millrace produce --input ndjson` reads. */

@@ -1,36 +1,71 @@
 /** Writes one record. */
 import { Checkbox, Group, NativeSelect, Textarea, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import type { ReactNode } from 'react'
-import type { TopicDescription } from '../../browser.ts'
-import { useSession } from '../session/session.ts'
+import type { SchemaRegistry, SchemaVersion, TopicDescription } from '../../browser.ts'
+import { codeOf, isDenied } from '../errors.ts'
+import { FORMAT_NAMES } from '../schemas/format-names.ts'
+import { READ, useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
 import { parseInteger } from '../ui/input.ts'
 import { PairsInput } from '../ui/pairs-input.tsx'
 import type { Pair } from '../ui/pairs-input.tsx'
+import { ErrorAlert } from '../ui/states.tsx'
 import { PartitionInput } from './partition-input.tsx'
 import { encodePayload, ENCODINGS } from './payload.ts'
 import type { Encoding } from './payload.ts'
 
+type Format = Encoding | 'schema'
+
 const SEND_TIMEOUT_MS = 30_000
+/** The registry's code for a cluster whose feature level is too low. */
+const NOT_PERMITTED = 42205
 
 export function ProduceForm({ topic }: { readonly topic: TopicDescription }): ReactNode {
   const { client } = useSession()
   const [key, setKey] = useInputState('')
-  const [keyEncoding, setKeyEncoding] = useInputState<Encoding>('text')
+  const [chosenKeyFormat, setKeyFormat] = useInputState<Format | ''>('')
   const [value, setValue] = useInputState('')
-  const [valueEncoding, setValueEncoding] = useInputState<Encoding>('text')
+  const [chosenValueFormat, setValueFormat] = useInputState<Format | ''>('')
+  const [message, setMessage] = useInputState('')
   const [isTombstone, setTombstone] = useInputState(false)
   const [partition, setPartition] = useInputState('')
   const [headers, setHeaders] = useState<readonly Pair[]>([])
+  const schemas = useQuery({
+    queryKey: ['topic-schemas', topic.name],
+    gcTime: 0,
+    retry: false,
+    refetchInterval: false,
+    queryFn: async () => ({
+      key: await findLatest(client.schemas(), `${topic.name}-key`),
+      value: await findLatest(client.schemas(), `${topic.name}-value`),
+    }),
+  })
+  const { key: keySchema = null, value: valueSchema = null } = schemas.data ?? {}
+  const keyFormat = chosenKeyFormat || (keySchema === null ? 'text' : 'schema')
+  const valueFormat = chosenValueFormat || (valueSchema === null ? 'text' : 'schema')
+  const hasMessages = valueFormat === 'schema' && valueSchema?.type === 'PROTOBUF'
+
+  const encode = async (name: 'key' | 'value', text: string, format: Format): Promise<Uint8Array> => {
+    if (format !== 'schema') return encodePayload(name, text, format)
+    const { subject, version } = schemas.data![name]!
+    const options = {
+      ...READ,
+      subject,
+      version,
+      message: name === 'value' && hasMessages && message !== '' ? message : undefined,
+    }
+    return (await client.schemas().jsonEncoder(options))(text)
+  }
 
   const run = async (): Promise<string> => {
     const record = {
       topic: topic.name,
       partition: partition === '' ? undefined : parseInteger('the partition', partition),
-      key: key === '' ? null : encodePayload('key', key, keyEncoding),
-      value: isTombstone ? null : encodePayload('value', value, valueEncoding),
+      key: key === '' ? null : await encode('key', key, keyFormat),
+      value: isTombstone ? null : await encode('value', value, valueFormat),
       headers,
     }
     const producer = client.producer({
@@ -47,9 +82,15 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
   }
 
   return (
-    <ActionForm submit="Produce" run={run}>
+    <ActionForm submit="Produce" run={run} isDisabled={schemas.isPending}>
+      {schemas.error !== null && (
+        <ErrorAlert
+          error={new Error(`Cannot tell whether the topic has schemas. ${schemas.error.message}`)}
+        />
+      )}
       <TextInput
         label="Key"
+        description={describe(keySchema, keyFormat)}
         placeholder="No key"
         data-autofocus
         autoComplete="off"
@@ -59,6 +100,7 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
       />
       <Textarea
         label="Value"
+        description={describe(valueSchema, valueFormat)}
         rows={8}
         resize="vertical"
         spellCheck={false}
@@ -68,12 +110,17 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
         onChange={setValue}
       />
       <Group grow>
-        <NativeSelect label="Key format" data={ENCODINGS} value={keyEncoding} onChange={setKeyEncoding} />
+        <NativeSelect
+          label="Key format"
+          data={formatsFor(keySchema)}
+          value={keyFormat}
+          onChange={setKeyFormat}
+        />
         <NativeSelect
           label="Value format"
-          data={ENCODINGS}
-          value={valueEncoding}
-          onChange={setValueEncoding}
+          data={formatsFor(valueSchema)}
+          value={valueFormat}
+          onChange={setValueFormat}
         />
         <PartitionInput
           label="Partition"
@@ -83,8 +130,37 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
           onChange={setPartition}
         />
       </Group>
+      {hasMessages && (
+        <TextInput
+          label="Message"
+          placeholder="The first of the file"
+          value={message}
+          onChange={setMessage}
+        />
+      )}
       <Checkbox label="Send a tombstone (null value)" checked={isTombstone} onChange={setTombstone} />
       <PairsInput noun="Header" pairs={headers} onChange={setHeaders} />
     </ActionForm>
   )
+}
+
+/** Null also if the cluster has no registry, or the user may not see the subject. */
+function findLatest(registry: SchemaRegistry, subject: string): Promise<SchemaVersion | null> {
+  return registry.getVersion(subject, 'latest', READ).catch((error: unknown) => {
+    const isAbsent = ['RESOURCE_NOT_FOUND', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error) ?? '')
+    if (isAbsent || isDenied(error) || (error as { errorCode?: number }).errorCode === NOT_PERMITTED)
+      return null
+    throw error
+  })
+}
+
+function formatsFor(schema: SchemaVersion | null): typeof ENCODINGS {
+  return schema === null ? ENCODINGS : [{ value: 'schema', label: FORMAT_NAMES[schema.type] }, ...ENCODINGS]
+}
+
+function describe(schema: SchemaVersion | null, format: Format): string | undefined {
+  if (schema === null) return undefined
+  return format === 'schema'
+    ? `JSON, which is encoded with version ${schema.version} of ${schema.subject}`
+    : `Sent without a schema: consumers that expect ${schema.subject} cannot read it`
 }

@@ -1,6 +1,9 @@
 /** What a search looks for, and whether a record matches. */
 import type { Client, ConsumerRecord } from '../../browser.ts'
-import { codeOf } from '../errors.ts'
+import { isList, isObject, parseJson } from '../../schemas/core/exact-json.ts'
+import { isNumber, isSameNumber, parseDecimal } from '../../schemas/core/exact-number.ts'
+import { VALUE_DEPTH_MAX } from '../../schemas/core/limits.ts'
+import { codeOf, isDenied } from '../errors.ts'
 import { READ } from '../session/session.ts'
 import { encodingsOf } from './keys.ts'
 import type { KeyFormat } from './keys.ts'
@@ -9,7 +12,8 @@ import { toText } from './payload.ts'
 export type Search =
   /** A substring of the key, the value or a header, ignoring case. */
   | { readonly kind: 'text'; readonly text: string }
-  | { readonly kind: 'key'; readonly keys: readonly Uint8Array[] }
+  /** `json` is compared with the keys that have a schema. */
+  | { readonly kind: 'key'; readonly keys: readonly Uint8Array[]; readonly json?: string | undefined }
   /** `name` is that of a header, or the path of a JSON field. An empty `text` accepts any value. */
   | { readonly kind: 'header' | 'field'; readonly name: string; readonly text: string }
 
@@ -26,10 +30,12 @@ const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 export function searchOf(kind: string, name: string, text: string, keyFormat: KeyFormat): Search | null {
   if (kind === 'header' || kind === 'field') return name === '' ? null : { kind, name, text }
   if (text === '') return null
-  return kind === 'key' ? { kind, keys: encodingsOf(text, keyFormat) } : { kind: 'text', text }
+  return kind === 'key'
+    ? { kind, keys: encodingsOf(text, keyFormat), json: keyFormat === 'auto' ? text : undefined }
+    : { kind: 'text', text }
 }
 
-/** The matcher for one batch. A search for a field sees values that have a schema as JSON. */
+/** The matcher for one batch. A search for a key or a field sees what has a schema as JSON. */
 export async function batchMatcherOf(
   client: Client,
   search: Search | null,
@@ -37,6 +43,15 @@ export async function batchMatcherOf(
   signal: AbortSignal,
 ): Promise<(record: ConsumerRecord) => boolean> {
   const matches = matcherOf(search)
+  if (search?.kind === 'key' && search.json !== undefined) {
+    const wanted = [search.json, JSON.stringify(search.json)].map(parseExactly)
+    const found = new Set<ConsumerRecord>()
+    for (const record of records) {
+      const json = await decodeKey(client, record.key, signal)
+      if (json !== null && wanted.some((one) => isSameJson(parseExactly(json), one))) found.add(record)
+    }
+    return (record) => found.has(record) || matches(record)
+  }
   if (search?.kind !== 'field') return matches
   const decoded = new Map<ConsumerRecord, ConsumerRecord>()
   for (const record of records) {
@@ -50,6 +65,22 @@ export async function batchMatcherOf(
     }
   }
   return (record) => matches(decoded.get(record) ?? record)
+}
+
+/** A key as the page shows it, if it has a schema that the user can read. */
+export async function decodeKey(
+  client: Client,
+  key: Uint8Array | null,
+  signal: AbortSignal,
+): Promise<string | null> {
+  if (key?.[0] !== 0) return null
+  try {
+    return (await client.schemas().toJson(key, { ...READ, signal }))?.json ?? null
+  } catch (error) {
+    // An integer key can look like a schema ID. Only an unreachable registry could hide a match.
+    if (isDenied(error) || ['CLIENT_BAD_FORMAT', 'INVALID_REQUEST'].includes(codeOf(error) ?? '')) return null
+    throw error
+  }
 }
 
 export function matcherOf(search: Search | null): (record: ConsumerRecord) => boolean {
@@ -90,6 +121,23 @@ function isEqual(bytes: Uint8Array | null, wanted: Uint8Array): boolean {
   return bytes?.length === wanted.length && wanted.every((byte, index) => bytes[index] === byte)
 }
 
+/** Undefined if it is not JSON. */
+function parseExactly(json: string): unknown {
+  try {
+    return parseJson(json, VALUE_DEPTH_MAX, { numbers: 'written' })
+  } catch {
+    return undefined // Such as a string without its quotes.
+  }
+}
+
+function isSameJson(a: unknown, b: unknown): boolean {
+  if (isNumber(a) && isNumber(b)) return isSameNumber(a, b)
+  if (!(isObject(a) && isObject(b)) && !(isList(a) && isList(b))) return a === b
+  const others = new Map(Object.entries(b))
+  const entries = Object.entries(a)
+  return entries.length === others.size && entries.every(([key, item]) => isSameJson(item, others.get(key)))
+}
+
 function hasField(json: string, path: string, text: string): boolean {
   const found = valuesAt(parse(json), path)
   if (text === '') return found.length > 0
@@ -97,10 +145,12 @@ function hasField(json: string, path: string, text: string): boolean {
     if (typeof value !== 'number')
       return (typeof value !== 'object' || value === null) && String(value) === text
     if (text.trim() === '' || value !== Number(text)) return false
-    if (Math.abs(value) <= Number.MAX_SAFE_INTEGER) return true
-    // Neighbouring 64-bit IDs round to the same number, so their digits decide.
+    // Neighbouring 64-bit IDs and long decimals round to the same number, so their digits decide.
     const quoted = json.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : `"${token}"`))
-    return valuesAt(parse(quoted), path).flat().includes(text)
+    const digits = parseDecimal(text) === null ? value : text
+    return valuesAt(parse(quoted), path)
+      .flat()
+      .some((token) => typeof token === 'string' && isSameNumber(token, digits))
   })
 }
 

@@ -8,6 +8,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { FORMAT_NAMES } from './format-names.ts'
+import { RegisterAction } from './register-action.tsx'
 
 /** Each row in view makes a request. */
 const ROW_REFRESH_MS = 15_000
@@ -16,7 +17,12 @@ const COLUMNS: readonly Column<string>[] = [
   { ...nameColumn<string>('Subject', (subject) => subject, 'schemas'), width: 'minmax(200px, 4fr)' },
   {
     title: 'Format',
-    cell: (subject) => <Latest subject={subject} show={({ type }) => FORMAT_NAMES[type]} />,
+    cell: (subject) => (
+      <Latest
+        subject={subject}
+        show={({ type, unchecked }) => FORMAT_NAMES[type] + (unchecked === undefined ? '' : ', unchecked')}
+      />
+    ),
   },
   {
     title: 'Latest version',
@@ -31,7 +37,15 @@ export function SchemasPage(): ReactNode {
   const query = useQuery({ queryKey: ['subjects'], queryFn: () => client.schemas().listSubjects(READ) })
   const matches = useFilter()
   return (
-    <Page title="Schemas" actions={<FilterInput label="Filter subjects" />}>
+    <Page
+      title="Schemas"
+      actions={
+        <>
+          <FilterInput label="Filter subjects" />
+          <RegisterAction subject={null} />
+        </>
+      }
+    >
       <div className="panel">
         <Loaded query={query}>
           {(subjects) => (

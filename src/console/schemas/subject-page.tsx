@@ -1,14 +1,16 @@
 /** One subject: a version's text, with its differences from another version. The text only ever becomes text nodes. */
-import { Group, NativeSelect } from '@mantine/core'
+import { Alert, Group, NativeSelect } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import type { SchemaDiffLine } from '../../browser.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { setParameters, useParameter } from '../route.ts'
 import { READ, useSession } from '../session/session.ts'
 import { visible } from '../ui/format.ts'
 import { Loaded, Page, Panel } from '../ui/states.tsx'
 import { Name, Stat } from '../ui/text.tsx'
 import { FORMAT_NAMES } from './format-names.ts'
+import { RegisterAction } from './register-action.tsx'
 import './schemas.css'
 
 /** Laying out more would stall the page. */
@@ -30,7 +32,11 @@ export function SubjectPage({ subject }: { readonly subject: string }): ReactNod
     }),
   })
   return (
-    <Page title={subject} parent={{ path: 'schemas', label: 'Schemas' }}>
+    <Page
+      title={subject}
+      parent={{ path: 'schemas', label: 'Schemas' }}
+      actions={<RegisterAction subject={subject} />}
+    >
       <Loaded query={query}>
         {({ versions, settings }) => (
           <Version subject={subject} versions={versions} level={settings.compatibility ?? ''} />
@@ -111,6 +117,11 @@ function Version({ subject, versions, level }: VersionProps): ReactNode {
           {level.replace('_TRANSITIVE', '')}
         </Stat>
       </div>
+      {schema?.unchecked !== undefined && (
+        <Alert color="yellow" title="Imported unchecked" className="wrapping">
+          {visible(schema.unchecked)}
+        </Alert>
+      )}
       <Panel title="Schema" aside={selects}>
         <Loaded query={query}>{({ lines }) => <Lines lines={lines} />}</Loaded>
       </Panel>
@@ -119,7 +130,10 @@ function Version({ subject, versions, level }: VersionProps): ReactNode {
           <div className="payload">
             {schema.references.map((reference) => (
               <Group key={reference.name} gap="xs" wrap="nowrap">
-                <Name text={reference.subject} to={['schemas', reference.subject]} />
+                <Name
+                  text={reference.subject}
+                  to={['schemas', inContext(reference.subject, contextOf(subject))]}
+                />
                 <span className="dimmed">version {reference.version}, as</span>
                 <Name text={reference.name} />
               </Group>
@@ -127,7 +141,22 @@ function Version({ subject, versions, level }: VersionProps): ReactNode {
           </div>
         </Panel>
       )}
+      <Extra title="Metadata" value={schema?.metadata} />
+      <Extra title="Rules (stored, not run)" value={schema?.ruleSet} />
     </>
+  )
+}
+
+function Extra({ title, value }: { readonly title: string; readonly value: object | undefined }): ReactNode {
+  if (value === undefined) return null
+  return (
+    <Panel title={title}>
+      <Lines
+        lines={JSON.stringify(value, null, 2)
+          .split('\n')
+          .map((text) => ({ change: 'none', text }))}
+      />
+    </Panel>
   )
 }
 

@@ -2,6 +2,7 @@
 import {
   ArrowLeftRight,
   Braces,
+  Database,
   Gauge,
   Grid3x3,
   KeyRound,
@@ -21,6 +22,7 @@ import { OverviewPage } from '../cluster/overview-page.tsx'
 import { ReplicationPage } from '../cluster/replication-page.tsx'
 import { GroupPage } from '../groups/group-page.tsx'
 import { GroupsPage } from '../groups/groups-page.tsx'
+import { KeysPage } from '../keys/keys-page.tsx'
 import { LocksPage } from '../locks/locks-page.tsx'
 import { QueuePage } from '../queues/queue-page.tsx'
 import { QueuesPage } from '../queues/queues-page.tsx'
@@ -83,6 +85,7 @@ export const SECTIONS: readonly Section[] = [
     key: 'x',
     page: () => <TransactionsPage />,
   },
+  { path: 'keys', label: 'Keys', icon: Database, key: 'k', page: () => <KeysPage /> },
   { path: 'locks', label: 'Locks', icon: LockKeyhole, key: 'l', page: () => <LocksPage /> },
   { path: 'users', label: 'Users', icon: KeyRound, key: 'u', page: () => <UsersPage /> },
   { path: 'acls', label: 'ACLs', icon: ShieldCheck, key: 'a', page: () => <AclsPage /> },

@@ -15,6 +15,7 @@ import {
   openAction,
   program,
   rows,
+  screenshot,
   stat,
   STEADY_SETTINGS,
   submit,
@@ -45,6 +46,47 @@ skipUnless(program)('the console on an open cluster', () => {
   afterAll(async () => {
     await client?.close()
     await cluster?.kill()
+  })
+
+  it("shows health's notes on the overview", async () => {
+    await admin.createTopics([{ name: 'single', partitions: 1, replicationFactor: 1 }])
+    const page = await open('')
+    await page.getByRole('note').getByRole('link', { name: 'single-0' }).waitFor()
+    expect(await page.getByRole('group', { name: 'Health' }).textContent()).toMatch(/Healthy.*\d notes?$/)
+    await screenshot(page, 'notes')
+    await admin.deleteTopics(['single'])
+    await page.getByRole('link', { name: 'single-0' }).waitFor({ state: 'detached' })
+  })
+
+  it('creates, edits and deletes a key, and overwrites no change that it has not shown', async () => {
+    const keys = client.keys()
+    const lease = await keys.lease()
+    await keys.put('config/leased', MARKUP, { lease })
+    const page = await open('keys?prefix=config/')
+    const create = await openAction(page, 'Create key')
+    await create.getByLabel('Key').fill('config/limit')
+    await create.getByLabel('Value').fill('{"max":1}')
+    await submit(create, 'Save')
+    const shown = async () =>
+      (await rows(page, 'Keys')).map(([key, value, , , leaseId]) => [key, value, leaseId])
+    await eventually(shown).toEqual([
+      ['config/leased', MARKUP, String(lease.id)],
+      ['config/limit', '{"max":1}', '–'],
+    ])
+    await screenshot(page, 'keys')
+    const stale = await openAction(page, 'Edit config/limit')
+    await stale.getByLabel('Value').fill('{"max":2}')
+    await keys.put('config/limit', '{"max":3}')
+    await button(stale, 'Save').click()
+    await stale.getByText('has changed since').waitFor()
+    await page.reload()
+    const edit = await openAction(page, 'Edit config/limit')
+    await edit.getByLabel('Value').fill('{"max":4}')
+    await submit(edit, 'Save')
+    await eventually(async () => (await shown())[1][1]).toBe('{"max":4}')
+    await submit(await openAction(page, 'Delete config/limit'), 'Delete')
+    expect(await keys.get('config/limit')).toBeNull()
+    await lease.revoke()
   })
 
   it('creates, configures, extends and deletes a topic', async () => {

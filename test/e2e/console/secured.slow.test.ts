@@ -192,6 +192,26 @@ skipUnless(program)('the console on a secured cluster', () => {
     await button(page, 'Sign in').waitFor()
   })
 
+  it('warns when the first ACL on a subject takes access from others', async () => {
+    await client
+      .admin()
+      .createAcls([
+        { principal: 'User:reader', operation: 'READ', resourceType: 'TOPIC', resourceName: 'ledger' },
+      ])
+    await untilApplied()
+    const page = await open('acls')
+    await signIn(page, security.username, security.password)
+    const acl = await openAction(page, 'Create ACL')
+    await acl.getByLabel('Principal').fill('User:writer')
+    await acl.getByLabel('Resource name').fill('@subjects/ledger-value')
+    await acl.getByLabel('WRITE').check()
+    const warning = acl.getByText('This takes access from User:reader')
+    await warning.waitFor()
+    await screenshot(page, 'subject-acl')
+    await acl.getByLabel('Principal').fill('User:reader')
+    await warning.waitFor({ state: 'detached' })
+  })
+
   it('signs in with a token, and offers no change when it is read-only', async () => {
     const page = await open('topics/public/settings', READ_ONLY_NODE)
     await page.getByLabel('Method').selectOption('OAUTHBEARER')
