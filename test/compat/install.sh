@@ -35,6 +35,7 @@ debian() {
 
 install_debian() {
   command -v kcat >/dev/null || debian kcat || missing kcat 'apt-get could not install it'
+  command -v protoc >/dev/null || debian protobuf-compiler libprotobuf-dev || missing protoc 'apt-get could not install it'
   /usr/bin/python3 -c 'import confluent_kafka' 2>/dev/null || debian python3-confluent-kafka ||
     missing 'librdkafka of Debian' 'apt-get could not install python3-confluent-kafka'
 }

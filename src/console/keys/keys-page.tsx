@@ -92,7 +92,7 @@ export function KeysPage(): ReactNode {
 
 function RowActions({ entry }: { readonly entry: Entry }): ReactNode {
   return (
-    <Group gap={4} wrap="nowrap">
+    <Group gap={4} wrap="nowrap" justify="flex-end" w="100%">
       {/* A put would detach the key from its lease, and so make it permanent. */}
       {entry.leaseId === null && (
         <Action needs={NEEDS} label={`Edit ${entry.key}`} icon={Pencil} look="icon" isWide>

@@ -57,7 +57,12 @@ export function ProduceForm({ topic }: { readonly topic: TopicDescription }): Re
       version,
       message: name === 'value' && hasMessages && message !== '' ? message : undefined,
     }
-    return (await client.schemas().jsonEncoder(options))(text)
+    const encodeJson = await client.schemas().jsonEncoder(options)
+    try {
+      return encodeJson(text)
+    } catch (cause) {
+      throw new Error((cause as Error).message.replace('the value', `the ${name}`), { cause })
+    }
   }
 
   const run = async (): Promise<string> => {

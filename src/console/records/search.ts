@@ -78,7 +78,11 @@ export async function decodeKey(
     return (await client.schemas().toJson(key, { ...READ, signal }))?.json ?? null
   } catch (error) {
     // An integer key can look like a schema ID. Only an unreachable registry could hide a match.
-    if (isDenied(error) || ['CLIENT_BAD_FORMAT', 'INVALID_REQUEST'].includes(codeOf(error) ?? '')) return null
+    if (
+      isDenied(error) ||
+      ['CLIENT_BAD_FORMAT', 'INVALID_REQUEST', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error) ?? '')
+    )
+      return null
     throw error
   }
 }

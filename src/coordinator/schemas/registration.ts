@@ -89,7 +89,11 @@ export async function register(
   if (!isImport && version !== next) throw refuse(`the next version is ${next}, not ${version}`)
   if (state.findVersion(subject, version) !== undefined)
     throw refuse(`version ${version} is another schema, or has another ID`)
-  if (stored !== undefined && !isSame(stored, candidate)) throw refuse(`ID ${id} belongs to another schema`)
+  // The import of another version may be about to complete it.
+  const bare =
+    input.isImport && stored?.isExact !== true ? { ...candidate, metadata: null, ruleSet: null } : candidate
+  if (stored !== undefined && !isSame(stored, candidate) && !isSame(stored, bare))
+    throw refuse(`ID ${id} belongs to another schema`)
   if (id > SCHEMA_ID_MAX || version > SCHEMA_ID_MAX) throw refuse(`IDs and versions end at ${SCHEMA_ID_MAX}`)
   if (state.versionsOf(subject).length >= VERSIONS_MAX)
     throw refuse(`it has ${VERSIONS_MAX} versions; delete some permanently`)
