@@ -155,7 +155,7 @@ skipUnless(program)('schemas in the console', () => {
     const id = { name: 'id', type: 'long' }
     const page = await open(`http://${broker.bootstrap}/#/schemas`)
     const first = await openAction(page, 'Register schema')
-    await first.getByLabel('Subject').fill('orders-value')
+    await first.getByRole('textbox', { name: 'Subject' }).fill('orders-value')
     await first.getByLabel('Schema', { exact: true }).fill('{')
     await first.getByText('invalid JSON').waitFor()
     await first.getByLabel('Schema', { exact: true }).fill(JSON.stringify(record('Order', id)))
