@@ -4,6 +4,7 @@ import type { PlantedBug } from '../planted-bug.ts'
 const histories = {
   test: { file: 'test/sim/scenarios/coordination.slow.test.ts', name: 'accepts the histories' },
 }
+const groups = (name: string) => ({ test: { file: 'test/sim/scenarios/group-coordination.test.ts', name } })
 const keys = (name: string) => ({ test: { file: 'test/client/keys/keys.test.ts', name } })
 
 export const KEY_BUGS: readonly PlantedBug[] = [
@@ -16,6 +17,26 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     breaks: ['G9', 'K1'],
     scenarios: ['CG-3'],
     catcher: histories,
+  },
+  {
+    id: 'read-confirmed-by-lease',
+    file: 'src/replication/leader-state.ts',
+    find: 'Math.min(byIsr, this.#syncedCheck)',
+    replace: 'byIsr',
+    what: 'below min.insync.replicas, a coordinator trusts its lease although its metadata is old',
+    breaks: ['G9'],
+    scenarios: ['CG-3'],
+    catcher: groups('when its heartbeats resume before its metadata'),
+  },
+  {
+    id: 'inherited-commits-hidden',
+    file: 'src/replication/leader-state.ts',
+    find: 'if (highWatermark >= this.epochStartOffset) return highWatermark',
+    replace: 'if (highWatermark >= 0) return highWatermark',
+    what: 'a read-only coordinator leaves out records that its predecessor acknowledged',
+    breaks: ['G9'],
+    scenarios: ['CG-3'],
+    catcher: groups('return every acknowledged offset below min.insync.replicas'),
   },
   {
     id: 'leadership-confirmed-by-old-fetch',
