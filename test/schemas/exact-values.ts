@@ -30,7 +30,7 @@ function scalar(random) {
   ])()
 }
 
-/** `rounds` is the floating-point type that the field declares as its only numeric one, if any. */
+/** `rounds` is the floating-point type that the field declares as its only numeric one, if any. In JavaScript, a decimal is bytes. */
 export function exactCase(seed, type = ['AVRO', 'AVRO', 'PROTOBUF', 'JSON'][seed % 4], valueCount = 12) {
   const random = new Choices(seed)
   random.below(2)
@@ -48,7 +48,13 @@ export function exactCase(seed, type = ['AVRO', 'AVRO', 'PROTOBUF', 'JSON'][seed
   const branches = [...new Map(picked.map((one) => [one.name ?? one.type ?? one, one])).values()]
   const numeric = branches.filter((one) => /^(int|long|float|double)$/.test(one) || one.logicalType)
   const field = { name: 'v', type: branches.length === 1 ? branches[0] : branches }
-  return { type, values, rounds: rounding(numeric), schema: JSON.stringify(record('R', field)) }
+  return {
+    type,
+    values,
+    rounds: rounding(numeric),
+    roundsInJavaScript: rounding(numeric.filter((one) => !one.logicalType)),
+    schema: JSON.stringify(record('R', field)),
+  }
 }
 
 /** The same for equal numbers; null for other text. */

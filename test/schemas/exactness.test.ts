@@ -50,7 +50,7 @@ it('decodes what was encoded from JavaScript values, or refuses to encode it', (
       const json = stringifyJson(decode(one.type, one.schema, bytes))
       // JavaScript has no type for a float, so 0.1 reads as the double that is closest to that float.
       const isFloat = typeof v === 'number' && !Number.isInteger(v) && json.includes('"float"')
-      const rounds = isFloat ? 'float' : one.rounds
+      const rounds = isFloat ? 'float' : (one.roundsInJavaScript ?? one.rounds)
       expect(
         isKept({ rounds }, stringifyJson(v), scalarOf(json)),
         `${v} became ${json} in ${one.schema}`,

@@ -69,12 +69,14 @@ it('serves a user between the slow checks of another, through a broker that does
     return response.status
   }
   const lookUp = () => send('other', '/subjects/names', { schema: '"string"' })
-  const fields = Array.from({ length: 4000 }, (_, index) => `map<string, string> a${index} = ${index + 1};`)
+  const fields = Array.from({ length: 2000 }, (_, index) => `map<string, string> a${index} = ${index + 1};`)
   const slow = { schemaType: 'PROTOBUF', schema: proto3(`message Wide { ${fields.join('\n')} }`) }
   await lookUp()
   let doneCount = 0
   const checks = Array.from({ length: 8 }, () =>
-    send('tenant', '/compatibility/subjects/wide/versions', slow).then(() => doneCount++),
+    send('tenant', '/compatibility/subjects/wide/versions', slow).then(
+      (status) => status === 200 && doneCount++,
+    ),
   )
   await Promise.race(checks)
   expect([await lookUp(), doneCount < 6]).toEqual([200, true])

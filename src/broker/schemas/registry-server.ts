@@ -187,7 +187,15 @@ export class RegistryServer {
     turns: SerialQueue | null,
     work: () => Promise<RegistryReply>,
   ): Promise<RegistryReply> {
-    return turns !== null && request.isSlow ? turns.run(work) : work()
+    if (turns === null || !request.isSlow) return work()
+    const mustWait = turns.depth > 0
+    return turns.run(() => {
+      if (!mustWait || this.#ports.clock.monotonicMs() < request.deadlineMs) return work()
+      throw new RegistryError(
+        'THROTTLED',
+        "Cannot process the request in time: the user's earlier ones are still in progress. Retry later",
+      )
+    })
   }
 
   /** Only a read can have a large response, so a refusal loses nothing. @throws {RegistryError} `THROTTLED`. */
