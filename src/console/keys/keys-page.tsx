@@ -122,7 +122,7 @@ function KeyForm({ entry }: { readonly entry: Entry | null }): ReactNode {
         label="Key"
         required
         data-autofocus
-        disabled={entry !== null}
+        readOnly={entry !== null}
         classNames={{ input: 'mono' }}
         value={key}
         onChange={setKey}

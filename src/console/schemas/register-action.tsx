@@ -102,7 +102,7 @@ function RegisterForm({ initial }: { readonly initial: Draft }): ReactNode {
           label="Subject"
           placeholder="TOPIC-value"
           required
-          disabled={initial.subject !== ''}
+          readOnly={initial.subject !== ''}
           value={subject}
           onChange={setSubject}
         />
