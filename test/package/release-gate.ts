@@ -28,6 +28,11 @@ const EXCEPTIONS = [
     reason: 'A user can store keys up to 90 % of its share, instead of 80 %.',
   },
   {
+    file: 'test/client/keys/keys.test.ts',
+    title: /is released when its client closes/,
+    reason: 'A closing client no longer releases a lock whose work is still running.',
+  },
+  {
     file: 'test/client/keys/conditional-append.test.ts',
     title: /while the key store is unreachable|that cannot reach the key store/,
     reason:

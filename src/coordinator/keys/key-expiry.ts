@@ -60,7 +60,10 @@ export class KeyExpiry {
   }
 
   changed(key: string, entry: Entry | null): void {
-    if (entry === null || entry.ttlMs === 0) return this.#deadlines.drop(key)
+    if (entry === null || entry.ttlMs === 0) {
+      this.#deadlines.drop(key)
+      return
+    }
     // One more, because store time is rounded down.
     this.#deadlines.set(key, Math.max(0, entry.expiresAtMs + 1 - this.nowMs()))
     this.#cancelCheckpoint ??= this.#clock.after(CHECKPOINT_MS, this.#checkpoint)
