@@ -5,6 +5,7 @@
  * - The IDs are reserved before a schema is written, so a registration meanwhile cannot take one of them.
  * - A version is written only if the versions that it references are those of the source.
  */
+import { isObject } from '../../schemas/core/exact-json.ts'
 import { IMPORTS_MAX } from '../../schemas/core/limits.ts'
 import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
 import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
@@ -37,6 +38,7 @@ interface Step {
   readonly exists: boolean
   verdict?: Verdict
   error?: ClientError
+  /** It was sent, or in a dry run would be. `error` says whether that failed. */
   isWritten?: boolean
 }
 
@@ -139,7 +141,7 @@ export class SchemaImport {
       this.#blockIfOrphaned(step)
       if (step.error !== undefined || (step.exists && (step.verdict?.schemaBytes ?? 0) === 0)) continue
       await this.#put(step, null)
-      step.isWritten = step.error === undefined
+      step.isWritten = true
     }
     const conflicting = this.#findConflicting()
     for (const { subject, settings } of [...subjects, { subject: null, settings: global }]) {
@@ -208,7 +210,7 @@ export class SchemaImport {
     if (!this.#predicts) return this.#registry.setSettings(subject, { mode, ...config }, this.#options)
     const target = `/config${subject === null ? '' : `/${subjectPath(subject)}`}?import=true`
     if (Object.keys(config).length > 0)
-      await this.#requests.send('PUT', target, config, this.#options, (_): _ is unknown => true)
+      await this.#requests.send('PUT', target, config, this.#options, isObject)
     return this.#registry.setSettings(subject, { mode }, this.#options)
   }
 

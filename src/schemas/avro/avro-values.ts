@@ -28,8 +28,8 @@ export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): numb
   if (kind === 'bytes' || kind === 'fixed') {
     const scale = decimalScale(branch, style)
     if (scale === null || typeof value !== 'string') return style.isJson ? FIT.CONVERTED : FIT.EXACT
-    const [, fraction] = /^-?(?:0|[1-9]\d*)(?:\.(\d+))?$/.exec(value) ?? [null, null]
-    return fraction !== null && (fraction ?? '').length === scale ? FIT.EXACT : FIT.CONVERTED
+    const match = /^-?(?:0|[1-9]\d*)(?:\.(\d+))?$/.exec(value)
+    return match !== null && (match[1] ?? '').length === scale ? FIT.EXACT : FIT.CONVERTED
   }
   if (!isNumber(value)) return FIT.EXACT
   if (kind === 'int' || kind === 'long')
