@@ -2,17 +2,24 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
+import type { Command } from 'commander'
 import ts from 'typescript'
-import { describe, expect, it } from 'vitest'
+import { beforeAll, describe, expect, it } from 'vitest'
+import { COMPLETE_COMMAND } from '../cli/commands.ts'
+import type { Context } from '../cli/context.ts'
+import { createProgram } from '../cli/program.ts'
+import { descendantsOf, findUnknownWord } from './support/command-line.ts'
 import { LAYERS } from './support/layers.ts'
 import {
   findAnchors,
   findCommands,
+  findInlineCode,
   findLinks,
   findPaths,
   findSamples,
   findTable,
 } from './support/markdown.ts'
+import type { Sample } from './support/markdown.ts'
 import { withReason } from './support/programs.ts'
 
 const root = join(import.meta.dirname, '..')
@@ -29,8 +36,7 @@ const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as
   exports: Record<string, string | { types: string }>
   scripts: Record<string, string>
 }
-const command = join(root, 'dist/cli/main.js')
-const isBuilt = existsSync(command)
+const isBuilt = existsSync(join(root, 'dist/cli/main.js'))
 const notBuilt = isBuilt ? null : 'the command is not built'
 const samples = [...documents].flatMap(([path, text]) =>
   findSamples(text).map((sample) => ({ ...sample, path, name: `${path}:${sample.line}` })),
@@ -155,69 +161,66 @@ describe('JavaScript and TypeScript samples', () => {
   })
 })
 
-describe('shell samples', () => {
-  const shell = samples.filter(({ language }) => /^(sh|bash|shell|console)$/.test(language))
-  const commands = shell.flatMap((sample) =>
-    findCommands(sample).map(({ words, line }) => ({
-      words,
-      name: `${sample.path}:${line} ${words.join(' ')}`,
-    })),
-  )
-  const helps = new Map<string, string>()
-  const helpOf = (subcommand: readonly string[]): string => {
-    const key = subcommand.join(' ')
-    const help =
-      helps.get(key) ??
-      execFileSync(process.execPath, [command, ...subcommand, '--help'], { encoding: 'utf8' })
-    helps.set(key, help)
-    return help
-  }
-  /** Names in the `Commands:` part of a help text, aliases included. */
-  const subcommandsOf = (help: string): Set<string> => {
-    const part = /^Commands:\n((?: .*\n|\n)*)/m.exec(`${help}\n`)?.[1] ?? ''
-    return new Set([...part.matchAll(/^ {2}([\w|-]+)/gm)].flatMap((match) => match[1]!.split('|')))
-  }
-
-  it('are checked against what a help text lists', () => {
-    const help =
-      'Usage: x\n\nCommands:\n  start [options]   runs\n  topic|topics      names\n\nSee: y\n  no such\n'
-    expect([...subcommandsOf(help)]).toEqual(['start', 'topic', 'topics'])
+describe('commands', () => {
+  const commandsOf = (path: string, found: readonly Sample[]) =>
+    found
+      .flatMap(findCommands)
+      .map(({ words, line }) => ({ words, name: `${path}:${line} ${words.join(' ')}` }))
+  const isShell = ({ language }: Sample) => /^(sh|bash|shell|console)$/.test(language)
+  let program: Command
+  beforeAll(async () => {
+    program = await createProgram({ environment: {} } as Context, [COMPLETE_COMMAND])
   })
 
-  const ours = commands.flatMap(({ words, name }) => {
-    const start = words.indexOf('millrace')
-    const isOurs = start === 0 || (start > 0 && words[0] === 'npx')
-    return isOurs ? [{ name, words: words.slice(start + 1) }] : []
+  /** The words after `millrace`, also behind `npx`, `sudo`, `--`, a variable or `$(`. Null for another program. */
+  function argumentsOf(words: readonly string[]): string[] | null {
+    const line = /(?:^(?:\w+=\S* )*|^(?:npx|sudo|exec) (?:.* )?| -- |\$\()millrace(?: ([^)]*)|$)/.exec(
+      words.join(' '),
+    )
+    return line === null ? null : (line[1]?.split(' ') ?? [])
+  }
+
+  /** Inline code may omit the first words of a command, as in `cluster health` or `get --id N`. */
+  function unknownWordOf(words: readonly string[], isInline: boolean): string | null {
+    const ours = argumentsOf(words)
+    if (ours !== null) return findUnknownWord(program, ours)
+    const unknown = descendantsOf(program)
+      .filter((each) => isInline && each.name() === words[0])
+      .map((each) => findUnknownWord(each, words.slice(1)))
+    return unknown.includes(null) ? null : (unknown[0] ?? null)
+  }
+
+  it.each([
+    ['millrace quorum recover', 'quorum'],
+    ['npx millrace cluster quorum recovre', 'recovre'],
+    ['ID=$(millrace cluster helth)', 'helth'],
+    ['A=1 millrace topic list --unclean', '--unclean'],
+    ['kubectl exec millrace-0 -- millrace helth', 'helth'],
+    ['cluster helth', 'helth'],
+    ['topic elect --dirty', '--dirty'],
+    ['elect --dirty=1', '--dirty=1'],
+    ['topic elect --unclean', null],
+    ['millrace --profile prod topic list -o json', null],
+    ['millrace lock nightly -- ls --all', null],
+    ['millrace COMMAND --help', null],
+    ['kcat --dirty', null],
+  ])('in `%s`, the unknown word is %s', (line, expected) => {
+    expect(unknownWordOf(line.split(' '), true)).toBe(expected)
   })
 
-  it.skipIf(!isBuilt).each(ours)(withReason('$name is in the help of the command', notBuilt), ({ words }) => {
-    const subcommand: string[] = []
-    let help = helpOf([])
-    const flags = new Set<string>()
-    let isPath = true
-    for (const word of words) {
-      if (word === '--') break
-      if (word.startsWith('-')) flags.add(word.split('=', 1)[0]!)
-      isPath &&= subcommandsOf(help).has(word)
-      if (!isPath) continue
-      subcommand.push(word)
-      help = helpOf(subcommand)
-    }
-    const isNamed = subcommand.length > 0 || words.length === 0 || words[0]!.startsWith('-')
-    expect(isNamed, `millrace ${words.join(' ')} names no subcommand`).toBe(true)
-    const known = `${help}\n${helpOf([])}`
-    const unknown = [...flags].filter((flag) => !new RegExp(`(^|[\\s,])${flag}([\\s,=]|$)`, 'm').test(known))
+  it.each([...documents])('%s names only subcommands, flags and scripts that exist', (path, text) => {
+    // The changelog's inline code describes past releases.
+    const unknown = (path === 'CHANGELOG.md' ? [false] : [false, true]).flatMap((isInline) =>
+      commandsOf(path, isInline ? findInlineCode(text) : findSamples(text).filter(isShell)).flatMap(
+        ({ words, name }) => {
+          const script = /^npm (?:run (?:-\S+ )*|(?=(?:test|start)\b))(\S+)/.exec(words.join(' '))?.[1]
+          const word =
+            script === undefined || script in manifest.scripts ? unknownWordOf(words, isInline) : script
+          return word === null ? [] : [`${name}: ${word}`]
+        },
+      ),
+    )
     expect(unknown).toEqual([])
-  })
-
-  const scripts = commands.flatMap(({ words, name }) => {
-    if (words[0] !== 'npm') return []
-    const script = words[1] === 'run' ? words[2] : words[1]
-    return words[1] === 'run' || script === 'test' || script === 'start' ? [{ name, script: script! }] : []
-  })
-
-  it.each(scripts)('$name is a script of the package', ({ script }) => {
-    expect(Object.keys(manifest.scripts)).toContain(script)
   })
 })
 

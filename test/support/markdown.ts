@@ -62,11 +62,17 @@ export function findAnchors(markdown: string): Set<string> {
   )
 }
 
-/** Paths of the project that a document names in inline code, such as `src/log/` or `docs/`. */
-export function findPaths(markdown: string): Link[] {
+/** The code spans of a document, in order. */
+export function findInlineCode(markdown: string): Sample[] {
   return [...inlineTokens(markdown)]
     .filter(({ token }) => token.type === 'code_inline')
-    .map(({ token, line }) => ({ target: token.content, line }))
+    .map(({ token, line }) => ({ language: '', text: token.content, line }))
+}
+
+/** Paths of the project that a document names in inline code, such as `src/log/` or `docs/`. */
+export function findPaths(markdown: string): Link[] {
+  return findInlineCode(markdown)
+    .map(({ text, line }) => ({ target: text, line }))
     .filter(({ target }) => /^(src|cli|bench|test|docs|examples|\.ci)\/[\w./-]*$/.test(target))
 }
 
