@@ -23,15 +23,9 @@ import { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import { ControllerGateway } from './cluster/controller-gateway.ts'
 import { measureDisk } from './dispatch/disk-usage.ts'
-import { offsetsTopicSpec } from './coordinator/offsets-topic.ts'
 import { connectEarlyFailover } from './cluster/early-failover.ts'
 import { resignWhenUnreachable } from './cluster/unreachable-controller.ts'
 import type { FeatureSupport } from './cluster/feature-support.ts'
-import { GroupCoordination } from './coordinator/group-coordination.ts'
-import { Cuts } from './cut/cuts.ts'
-import { handleAsBroker } from './handlers/share/handle-as-broker.ts'
-import { ShareCoordination } from './share/share-coordination.ts'
-import { TransactionCoordination, transactionTopicSpec } from './transactions/transaction-coordination.ts'
 import type { BrokerObserver } from './broker-view.ts'
 import type { DiskWatchdog } from './disk/disk-watchdog.ts'
 import type { Faults } from './faults.ts'
@@ -52,17 +46,13 @@ import { registrationOf } from './cluster/registration.ts'
 import { ReplicationLinks } from './partitions/replication-links.ts'
 import { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { forwardingBetween } from './forwarding/request-forwarding.ts'
-import { RegistryServer } from './schemas/registry-server.ts'
-import { SchemaCoordination, schemasTopicSpec } from './schemas/schema-coordination.ts'
-import { SchemaValidation } from './schemas/schema-validation.ts'
-import { Scrubber } from './scrub/scrubber.ts'
 import type { BrokerServices } from './services.ts'
-import { RemoteStorage } from './tiered/remote-storage.ts'
 import { AppendOrder } from './produce/append-order.ts'
 import { ValidationScheduler } from './produce/validation-scheduler.ts'
-import { KeyCoordination, keysTopicSpec } from './keys/key-coordination.ts'
 import { KeyConditions } from './produce/key-conditions.ts'
-import { TokenFences } from './produce/token-fences.ts'
+import { SERVICES } from '../server/services.ts'
+import type { NodeParts, Service } from './service.ts'
+import type { ServicePorts } from './service-ports.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
 const CONTROLLER_MS = 5000
@@ -87,23 +77,17 @@ export class BrokerComponents {
   readonly membership: Membership
   readonly replication: ReplicationLinks
   readonly partitions: PartitionRegistry
-  readonly groups: GroupCoordination
-  readonly schemas: RegistryServer
-  readonly shares: ShareCoordination
-  readonly transactions: TransactionCoordination
-  readonly cuts: Cuts
-  readonly remote: RemoteStorage
-  readonly keys: KeyCoordination
   readonly follower: MetadataFollower
   readonly upkeep: PartitionUpkeep
   readonly scrapeSampler: ScrapeSampler
-  readonly scrubber: Scrubber
+  readonly services: readonly Service<object>[]
+  /** The parts of all services. The node itself uses only the ports among them. */
+  readonly parts: ServicePorts
   /** Null until `createDispatcher`. */
   limits: ClientLimits | null = null
   readonly #producerIds = new ProducerIdSource(() => this.#reserveProducerIds())
   /** The settings that can change at run time, as of the last applied metadata. */
   #runtime: RuntimeConfig
-  readonly #schemaCoordination: SchemaCoordination
   readonly #quotas: ClientQuotas
   readonly #env: Env
   readonly #config: BrokerConfig
@@ -119,12 +103,7 @@ export class BrokerComponents {
     this.#fail = fail
     this.authorizer = new Authorizer(env, config, () => this.follower.image)
     this.#runtime = config
-    const internalTopics = [
-      offsetsTopicSpec(config),
-      transactionTopicSpec(config),
-      keysTopicSpec(config),
-      schemasTopicSpec(config),
-    ]
+    const internalTopics = SERVICES.definitions.flatMap(({ topic }) => topic?.(config) ?? [])
     this.controller = new Controller(env, quorum, {
       nodeId: config.nodeId,
       cluster: config,
@@ -144,7 +123,7 @@ export class BrokerComponents {
         clusterId: logs.clusterId,
         controller: this.controller,
         quorum,
-        remote: () => this.remote,
+        remote: () => this.parts.remote,
         metadataInEffect: (withLogs) => this.metadataInEffect(withLogs),
       }),
       control: (nodeId) => peers!.channel(nodeId, 'control'),
@@ -187,91 +166,25 @@ export class BrokerComponents {
       hasLease: () => this.membership.hasLease,
       syncMetadata: () => syncMetadata(this.gateway, this.follower),
       onHighWatermark: observer?.onHighWatermark,
-      remote: () => this.remote.port,
-      onRemoteLogChanged: (partition) => this.remote.onRemoteLogChanged(partition),
+      remote: () => this.parts.remote.port,
+      onRemoteLogChanged: (partition) => this.parts.remote.onRemoteLogChanged(partition),
       ...(peers === null ? {} : { cluster: this.replication }),
-    })
-    this.groups = new GroupCoordination(env, {
-      config,
-      partitions: this.partitions,
-      controller: this.gateway,
-      image: () => this.follower.image,
-    })
-    this.#quotas = new ClientQuotas(env.clock, config, () => this.follower.image)
-    this.#schemaCoordination = new SchemaCoordination(env, {
-      config,
-      partitions: this.partitions,
-      controller: this.gateway,
-      image: () => this.follower.image,
-    })
-    this.schemas = new RegistryServer(env, {
-      config,
-      peers,
-      coordination: this.#schemaCoordination,
-      authorizer: this.authorizer,
-      quotas: this.#quotas,
-      image: () => this.follower.image,
-    })
-    this.shares = new ShareCoordination(env, {
-      config,
-      peers,
-      groups: this.groups,
-      authorizer: this.authorizer,
-      image: () => this.follower.image,
-      onDefect: fail,
-    })
-    this.transactions = new TransactionCoordination(env, {
-      config,
-      peers,
-      partitions: this.partitions,
-      groups: this.groups,
-      controller: this.gateway,
-      producerIds: this.#producerIds,
-      verifiesPartitions: () => this.#runtime.verifiesTransactionPartitions,
-      image: () => this.follower.image,
-      onDefect: fail,
-    })
-    this.cuts = new Cuts(env, {
-      nodeId: config.nodeId,
-      peers,
-      partitions: this.partitions,
-      transactions: this.transactions,
-      replicaSessions: this.replication.replicaSessions,
-      isHeard: () => this.membership.hasLease,
-      image: () => this.follower.image,
-      onDefect: fail,
-    })
-    this.keys = new KeyCoordination(env, {
-      config,
-      peers,
-      partitions: this.partitions,
-      controller: this.gateway,
-      image: () => this.follower.image,
     })
     this.follower = new MetadataFollower({
       apply: (delta) => this.#apply(delta),
       advanced: () => this.membership.beatNow(),
     })
-    const runtime = (): RuntimeConfig => this.#runtime
-    this.remote = new RemoteStorage(env, {
-      config: {
-        ...config,
-        get remoteCopyBytesPerSecond() {
-          return runtime().remoteCopyBytesPerSecond
-        },
-        get remoteFetchBytesPerSecond() {
-          return runtime().remoteFetchBytesPerSecond
-        },
-      },
-      logs,
-      peers,
-      partitions: this.partitions,
-      controller: this.controller,
-      gateway: this.gateway,
+    this.#quotas = new ClientQuotas(env.clock, config, () => this.follower.image)
+    const { services, parts } = SERVICES.create(env, {
+      ...this.#shared(),
+      localController: this.controller,
       follower: this.follower,
-      cuts: this.cuts,
+      peers,
+      runtime: () => this.#runtime,
       onDefect: fail,
     })
+    this.services = services
+    this.parts = parts
     this.upkeep = new PartitionUpkeep({
       clock: env.clock,
       random: env.random,
@@ -294,16 +207,9 @@ export class BrokerComponents {
     this.scrapeSampler = new ScrapeSampler(env, {
       nodeId: config.nodeId,
       image: () => this.follower.image,
-      committedOffsets: () => this.groups.positions(),
+      laggedPartitions: parts.laggedPartitions,
       channelTo: (nodeId) => peers!.channel(nodeId, 'offsets'),
       diskSpace: () => logs.space(),
-    })
-    this.scrubber = new Scrubber(env, {
-      config,
-      peers,
-      partitions: this.partitions,
-      image: () => this.follower.image,
-      onDefect: fail,
     })
     // There is one data directory, and it also holds the metadata log: nothing can be served without it.
     logs.onDirectoryFailed = fail
@@ -350,10 +256,7 @@ export class BrokerComponents {
     listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
-    this.groups.apply(delta)
-    this.#schemaCoordination.apply(delta)
-    this.transactions.apply(delta)
-    this.keys.apply(delta)
+    for (const service of this.services) service.apply?.(delta)
     // A new controller has none of the earlier reports.
     if (after.epoch !== before.epoch) this.upkeep.reportSoon()
     if (after.brokers.get(nodeId)?.isDiskSlow === true && before.brokers.get(nodeId)?.isDiskSlow !== true)
@@ -361,52 +264,61 @@ export class BrokerComponents {
     return work
   }
 
+  /** What both the services and the request handlers use. */
+  #shared(): Pick<BrokerServices, keyof BrokerServices & keyof NodeParts> {
+    return {
+      config: this.#config,
+      image: () => this.follower.image,
+      partitions: this.partitions,
+      controller: this.gateway,
+      authorizer: this.authorizer,
+      quotas: this.#quotas,
+      logs: this.#resources.logs,
+      producerIds: this.#producerIds,
+      replicaSessions: this.replication.replicaSessions,
+      isHeard: () => this.membership.hasLease,
+    }
+  }
+
   /** Creates the dispatcher for client and peer requests. */
   createDispatcher(): RequestDispatcher {
     const { logs, listeners, counters, peers } = this.#resources
     const sources: Omit<BrokerServices, 'limits'> = {
+      ...this.#shared(),
+      ...this.parts,
+      coordinators: new Map(
+        this.services.flatMap(({ coordinator }) =>
+          coordinator === null ? [] : [[coordinator.keyType, coordinator]],
+        ),
+      ),
       clusterId: logs.clusterId,
-      config: this.#config,
       clock: this.#env.clock,
       logger: this.#env.logger,
-      authorizer: this.authorizer,
-      quotas: this.#quotas,
-      image: () => this.follower.image,
-      partitions: this.partitions,
-      isHeard: () => this.membership.hasLease,
       heapLimitBytes: this.#env.monitor?.heapLimitBytes,
       unreachableIds: () => this.#reach.unreachableIds,
       isDiskStalled: () => this.#resources.disk.isStalled,
-      controller: this.gateway,
-      producerIds: this.#producerIds,
       validation: new ValidationScheduler(this.#env),
       appendOrder: new AppendOrder(listeners.writeBudget),
-      groups: this.groups,
-      schemas: this.schemas,
-      schemaValidation: new SchemaValidation(this.#env.clock, this.schemas),
-      shares: this.shares,
-      transactions: this.transactions,
-      cuts: this.cuts,
-      remote: this.remote,
-      keys: this.keys,
       keyConditions: new KeyConditions(),
-      fences: new TokenFences(this.#env.clock, (name) => this.keys.describeLock(name)),
-      logs,
       responseBudget: listeners.responseBudget,
       readBuffers: new BufferPool(),
       counters,
       fetchSessions: this.replication.fetchSessions,
-      replicaSessions: this.replication.replicaSessions,
     }
-    this.limits = new ClientLimits(this.#env, sources)
+    this.limits = new ClientLimits(
+      this.#env,
+      sources,
+      this.services.flatMap(({ stateKinds }) => stateKinds),
+    )
     const services: BrokerServices = { ...sources, limits: this.limits }
     this.controller.measureDisk = (brokerId) => measureDisk(services, peers, brokerId)
-    this.shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
+    for (const service of this.services) service.connect?.(services)
     return new RequestDispatcher({
+      apis: SERVICES.apis,
       counters,
       services,
       onFatal: this.#fail,
-      ...(peers === null ? {} : forwardingBetween(services, peers)),
+      ...(peers === null ? {} : forwardingBetween(services, peers, SERVICES.apis)),
     })
   }
 
@@ -417,16 +329,9 @@ export class BrokerComponents {
     this.membership.stop()
     this.gateway.close()
     this.upkeep.stop()
-    this.scrubber.stop()
-    this.remote.stop()
+    for (const service of this.services.toReversed()) service.close?.()
     this.replication.close()
     this.controller.stop()
-    this.schemas.close()
-    this.#schemaCoordination.close()
-    this.shares.close()
-    this.transactions.close()
-    this.keys.close()
-    this.groups.close()
     this.partitions.stop()
     await faults.during(() => this.follower.idle())
   }

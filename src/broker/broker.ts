@@ -37,7 +37,6 @@ import type { RequestDispatcher } from './dispatch/request-dispatcher.ts'
 import { Faults } from './faults.ts'
 import { httpAccess } from './http/http-access.ts'
 import { answerHttp } from './http/http-endpoint.ts'
-import { respondAsRegistry } from './http/registry-endpoint.ts'
 import { Certificates } from './network/certificates.ts'
 import { Listeners } from './network/listeners.ts'
 import type { BoundListener } from './config/listener-spec.ts'
@@ -49,7 +48,9 @@ import { describeReplicasBehind } from './partitions/replicas-behind.ts'
 import { clusterFacts, quorumOptions } from './cluster/quorum-options.ts'
 import { awaitObserver } from './cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from './partitions/stray-logs.ts'
-import { renderRemoteMetrics } from './tiered/remote-metrics.ts'
+import { SERVICES } from '../server/services.ts'
+import type { HttpService } from './service.ts'
+import type { ServicePorts } from './service-ports.ts'
 
 export interface BrokerOptions {
   readonly config: BrokerConfig
@@ -174,19 +175,20 @@ export class Broker {
         certificates,
         readConsoleFile: env.readConsoleFile,
         brokers: () => broker?.image.brokers.values() ?? [],
+        overlapOf: SERVICES.apis.overlapOf,
+        isServicePath: (path) => findHttpService(path) !== undefined,
         http: (request, principal) =>
+          findHttpService(request.path)?.respond(
+            broker !== null && broker.#isServing ? broker.#components.parts : null,
+            config,
+            request,
+            principal,
+          ) ??
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
             replicasBehind: () =>
               broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
             metrics: () => broker?.scrapeMetrics() ?? '',
-            registry: () =>
-              respondAsRegistry(
-                broker !== null && broker.#isServing ? broker.#components.schemas : null,
-                config,
-                request,
-                principal,
-              ),
             access: () => {
               const authorizer = broker !== null && broker.#isServing ? broker.#components.authorizer : null
               return httpAccess(config, authorizer, request, principal)
@@ -328,9 +330,7 @@ export class Broker {
       responseBytes: this.#resources.listeners.responseBudget.usedBytes,
       offlineCount: [...this.#components.partitions.offline()].length,
       hasDirectoryFailed: this.#resources.logs.failure !== null,
-      groups: this.#components.groups.census(),
-      transactions: this.#components.transactions,
-      keys: this.#components.keys,
+      services: (findEnd) => this.#components.services.flatMap(({ metrics }) => metrics(findEnd)),
       findPartition: (topic, index) => {
         const found = this.#components.partitions.lookup(topic, index)
         return typeof found === 'string' ? null : found
@@ -340,9 +340,7 @@ export class Broker {
       this.#resources.disk.condition,
       this.image.brokers.get(this.nodeId)?.isDiskSlow === true,
     )
-    const { remote, partitions } = this.#components
-    const tiered = renderRemoteMetrics(remote, partitions, this.#env.clock.wallTimeMs())
-    return general + disk + tiered + this.#resources.listeners.metrics() + this.#components.scrubber.metrics()
+    return general + disk + this.#resources.listeners.metrics()
   }
 
   /**
@@ -414,7 +412,6 @@ export class Broker {
     logs.maintenance.start()
     upkeep.start()
     this.#components.replication.probes?.start()
-    this.#components.scrubber.start()
     this.#serve(dispatcher)
   }
 
@@ -433,7 +430,7 @@ export class Broker {
   }
 
   #serve(dispatcher: RequestDispatcher): void {
-    this.#components.remote.start()
+    for (const service of this.#components.services) service.start?.()
     this.#resources.listeners.serve((exchange, listenerName, clientHost, principal) => {
       if (this.#components.isWithdrawn) exchange.channel.close('The disk has stalled')
       else dispatcher.dispatch(exchange, listenerName, clientHost, principal)
@@ -474,7 +471,7 @@ export class Broker {
     const hasDiskFailed = reason !== null && reason === logs.failure
     if ((handsOver || hasDiskFailed) && peers !== null)
       await faults.during(() => this.#components.membership.leave())
-    this.#components.shares.sessions.keepLocks()
+    for (const service of this.#components.services) service.drain?.()
     const cancel = this.#env.clock.after(DRAIN_MS, () => listeners.cut('The broker has stopped'))
     // After a defect nobody is answered any more. A failed disk leaves sound answers: that it has failed.
     if (reason !== null && !hasDiskFailed) listeners.cut('The broker has failed')
@@ -491,6 +488,10 @@ export class Broker {
     this.#resolveStopped(reason)
     faults.throwIfAny()
   }
+}
+
+function findHttpService(path: string): HttpService<ServicePorts> | undefined {
+  return SERVICES.definitions.find(({ http }) => http?.hasPath(path))?.http ?? undefined
 }
 
 function whileNotServing<T>({ files }: Env, task: () => Promise<T>): Promise<T> {

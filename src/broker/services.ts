@@ -14,25 +14,18 @@ import type { Authorizer } from './authorization/authorizer.ts'
 import type { ClientQuotas } from './quotas/client-quotas.ts'
 import type { BrokerConfig } from './config/broker-config.ts'
 import type { ControllerGateway } from './cluster/controller-gateway.ts'
-import type { GroupCoordination } from './coordinator/group-coordination.ts'
-import type { Cuts } from './cut/cuts.ts'
 import type { BrokerCounters } from './http/metrics.ts'
 import type { ClientLimits } from './limits/client-limits.ts'
 import type { PartitionRegistry } from './partitions/partition-registry.ts'
 import type { ProducerIdSource } from './cluster/producer-id-source.ts'
-import type { RegistryServer } from './schemas/registry-server.ts'
-import type { SchemaValidation } from './schemas/schema-validation.ts'
-import type { ShareCoordination } from './share/share-coordination.ts'
-import type { TransactionCoordination } from './transactions/transaction-coordination.ts'
 import type { AppendOrder } from './produce/append-order.ts'
 import type { ValidationScheduler } from './produce/validation-scheduler.ts'
 import type { Principal } from '../security/principal.ts'
-import type { KeyCoordination } from './keys/key-coordination.ts'
 import type { KeyConditions } from './produce/key-conditions.ts'
-import type { TokenFences } from './produce/token-fences.ts'
-import type { RemoteStorage } from './tiered/remote-storage.ts'
+import type { ServicePorts } from './service-ports.ts'
+import type { CoordinatorKind } from './coordinator/coordinator-kind.ts'
 
-export interface BrokerServices {
+export interface BrokerServices extends ServicePorts {
   readonly clusterId: string
   readonly config: BrokerConfig
   readonly clock: Clock
@@ -56,16 +49,9 @@ export interface BrokerServices {
   readonly producerIds: ProducerIdSource
   readonly validation: ValidationScheduler
   readonly appendOrder: AppendOrder
-  readonly groups: GroupCoordination
-  readonly schemas: RegistryServer
-  readonly schemaValidation: SchemaValidation
-  readonly shares: ShareCoordination
-  readonly transactions: TransactionCoordination
-  readonly cuts: Cuts
-  readonly remote: RemoteStorage
-  readonly keys: KeyCoordination
-  readonly fences: TokenFences
   readonly keyConditions: KeyConditions
+  /** By the key type of FindCoordinator. */
+  readonly coordinators: ReadonlyMap<number, CoordinatorKind>
   readonly logs: LogManager
   readonly counters: BrokerCounters
   /** Of consumers and of followers. */
@@ -107,8 +93,8 @@ export interface RequestContext {
 }
 
 /** Null: the protocol wants no answer. */
-export type Handler<K extends ApiName> = (
-  services: BrokerServices,
+export type Handler<K extends ApiName, S = BrokerServices> = (
+  services: S,
   request: RequestOf<K>,
   context: RequestContext,
 ) => ResponseInputOf<K> | null | Promise<ResponseInputOf<K> | null>

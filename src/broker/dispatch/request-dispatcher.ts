@@ -26,13 +26,14 @@ import type { BrokerCounters } from '../http/metrics.ts'
 import { admitRequest, waitingAccount } from '../handlers/admit-request.ts'
 import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject, reject, requestTooLarge } from '../handlers/rejections.ts'
-import { handlePeerRequest } from './peer-apis.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { ANONYMOUS } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
+import type { ApiTable } from '../handlers/api-table.ts'
 
 export interface DispatcherOptions {
+  readonly apis: ApiTable
   readonly services: BrokerServices
   /** For requests of clients that another broker has passed on: those have bounds of their own. */
   readonly forwarded?: BrokerServices
@@ -57,6 +58,7 @@ interface Call {
 }
 
 export class RequestDispatcher {
+  readonly #apis: ApiTable
   readonly #services: BrokerServices
   readonly #forwarded: BrokerServices
   readonly #forwarding: RequestForwarding | null
@@ -64,6 +66,7 @@ export class RequestDispatcher {
   readonly #onFatal: (error: Error) => void
 
   constructor(options: DispatcherOptions) {
+    this.#apis = options.apis
     this.#services = options.services
     this.#forwarded = options.forwarded ?? options.services
     this.#forwarding = options.forwarding ?? null
@@ -105,13 +108,14 @@ export class RequestDispatcher {
     }
     const durations = this.#counters.requestDurations.histogramOf('client', name)
     const { config, limits } = this.#services
-    const sizeMax = responseSizeMax(name, exchange.frame.length, config)
+    const api = this.#apis.get(name)
+    const sizeMax = responseSizeMax(api, exchange.frame.length, config)
     const user = limits.userOf(context)
     // ApiVersions precedes the login.
     if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
       exchange.channel.restrict(waitingAccount(limits, user))
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null =>
-      encodeOrReject(this.#services, request, context, response, sizeMax)
+      encodeOrReject(this.#services, api, request, context, response, sizeMax)
     const call = { exchange, name, header, encode, user }
     if (decoded instanceof RequestLimitError) {
       this.#counters.violationCount++
@@ -122,12 +126,13 @@ export class RequestDispatcher {
     }
     const { body } = decoded
     const here = (part: typeof body = body): Body | Promise<Body> =>
-      serveRequest(this.#services, name, part, context)
+      serveRequest(this.#services, api, part, context)
     const forwarding = this.#forwarding
-    const serve = forwarding === null ? here : () => forwarding.handle(decoded, exchange, context, here)
-    this.#run(call, durations, startMs, () =>
-      admitRequest<Answer>(this.#services, name, body, context, serve),
-    )
+    const serve =
+      forwarding === null || api.forwarding === null
+        ? here
+        : () => forwarding.handle(decoded, exchange, context, here)
+    this.#run(call, durations, startMs, () => admitRequest<Answer>(this.#services, api, body, context, serve))
   }
 
   /** Starts one request of another node, which has proven that it is that node. */
@@ -147,12 +152,13 @@ export class RequestDispatcher {
       apiVersion: header.apiVersion,
       connection: exchange.channel,
       forwardedServices: this.#forwarded,
+      apis: this.#apis,
     }
     const durations = this.#counters.requestDurations.histogramOf('peer', name)
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] =>
       encodeResponse(name, header.apiVersion, header.correlationId, response)
     this.#run({ exchange, name, header, encode, user: null }, durations, startMs, () => {
-      const answer = handlePeerRequest(this.#services, name, body, from)
+      const answer = this.#apis.findPeerHandler(purpose, name)?.(this.#services, body, from) ?? null
       if (answer === null)
         this.#violation(
           exchange,

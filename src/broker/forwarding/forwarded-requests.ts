@@ -5,7 +5,6 @@
 import { DecodeError } from '../../bytes/decode-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeRequest } from '../../protocol/frame.ts'
-import { declarationOf } from '../handlers/index.ts'
 import { hasFailed } from '../handlers/records/produce.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { Clock } from '../../env/index.ts'
@@ -14,6 +13,7 @@ import { principalOf } from '../authorization/forwarded-principal.ts'
 import { admitRequest } from '../handlers/admit-request.ts'
 import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject } from '../handlers/rejections.ts'
+import type { PeerContext } from '../handlers/api-table.ts'
 
 type Answer = ResponseInputOf<'Forward'>
 type ClientConnection = RequestContext['connection']
@@ -22,12 +22,12 @@ type PeerConnection = Omit<ClientConnection, 'mute'>
 export function answerForwarded(
   services: BrokerServices,
   forward: RequestOf<'Forward'>,
-  from: { readonly connection: PeerConnection },
+  from: Pick<PeerContext, 'connection' | 'apis'>,
 ): Answer | Promise<Answer> {
   const { listenerName, answerBytesMax, request: frame, clientHost } = forward
   const request = decode(frame)
   if (typeof request === 'string') return { answer: null, closeReason: request, hasFailed: false }
-  if (request.kind === 'unserved' || declarationOf(request.name).forwarding === null) {
+  if (request.kind === 'unserved' || from.apis.get(request.name).forwarding === null) {
     const { apiKey, apiVersion } = request.header
     const closeReason = `Cannot handle a forwarded request: unsupported API key ${apiKey} in version ${apiVersion}`
     return { answer: null, closeReason, hasFailed: false }
@@ -48,15 +48,16 @@ export function answerForwarded(
     connection: client,
     channel: from.connection,
   }
-  const sizeMax = responseSizeMax(name, frame.length, services.config)
+  const api = from.apis.get(name)
+  const sizeMax = responseSizeMax(api, frame.length, services.config)
   const answer = (response: ResponseInputOf<ClientApiName> | null): Answer => ({
-    answer: response && encodeOrReject(services, request, context, response, sizeMax),
+    answer: response && encodeOrReject(services, api, request, context, response, sizeMax),
     closeReason: client.closeReason,
     muteMs: Math.max(0, Math.round(client.mutedUntilMs - services.clock.monotonicMs())),
     hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),
   })
-  const response = admitRequest(services, name, body, context, () =>
-    serveRequest(services, name, body, context),
+  const response = admitRequest(services, api, body, context, () =>
+    serveRequest(services, api, body, context),
   )
   return response instanceof Promise ? response.then(answer) : answer(response)
 }

@@ -24,13 +24,12 @@ import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { AnswerRoom } from './response-budget.ts'
 import { hasFailed, refuseProduce } from '../handlers/records/produce.ts'
 import { responseBudgetAvailable } from '../handlers/records/fetch.ts'
-import { overlaps } from '../handlers/pipelining.ts'
 import { GUARDED_MAX, ProduceGuard } from './produce-guard.ts'
 import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
 import type { FanOut, Forwarding, RequestPart } from '../handlers/api-declaration.ts'
-import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwarded-principal.ts'
+import type { ApiTable } from '../handlers/api-table.ts'
 
 /**
  * Time for an answer beyond what the request itself allows for waiting, in ms. A broker that is gone is noticed sooner, by
@@ -71,6 +70,7 @@ type ProducePassage = Passage<Extract<ClientRequest, { name: 'Produce' }>>
 export interface ForwardingPorts {
   readonly clock: Clock
   readonly services: BrokerServices
+  readonly apis: ApiTable
   readonly acquire: (
     nodeId: number,
     kind: ForwardKind,
@@ -112,9 +112,9 @@ export class ForwardingClient {
   }
 
   handle(passage: Passage): Answer | Promise<Answer> {
-    if (overlaps(passage.request.name)) return this.#overlap(passage)
+    if (this.#ports.apis.get(passage.request.name).pipelining !== 'none') return this.#overlap(passage)
     const parts = this.#ports.partsOf(passage.request, passage.context)
-    const { fanOut } = forwardingOf(passage.request)
+    const { fanOut } = this.#forwardingOf(passage.request)
     if (parts !== null && fanOut !== null) return this.#gather(passage, fanOut, parts)
     return this.#ask(passage, this.#ports.answererOf(passage.request, passage.context))
   }
@@ -222,7 +222,7 @@ export class ForwardingClient {
   async #pass(passage: Passage, answerer: number): Promise<Answer> {
     const { request, frame, context, here } = passage
     const { clock, services, answerRoom } = this.#ports
-    const forwarding = forwardingOf(request)
+    const forwarding = this.#forwardingOf(request)
     const waitMs = Math.max(0, forwarding.maxWaitMs(request.body))
     const isFetch = request.name === 'Fetch' || request.name === 'ShareFetch'
     const kind = forwarding.isLongPoll ? 'long-poll' : 'short'
@@ -300,6 +300,12 @@ export class ForwardingClient {
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }
+
+  #forwardingOf({ name }: ClientRequest): Forwarding<ClientApiName> {
+    return (
+      this.#ports.apis.get(name).forwarding ?? broken(`Cannot forward ${name}: its declaration has no route`)
+    )
+  }
 }
 
 function concat(pieces: readonly Uint8Array[]): Uint8Array {
@@ -324,8 +330,4 @@ function failureIn(answer: Answer, apiVersion: number): ResponseInputOf<'Produce
   }
   const body = answer as ResponseInputOf<'Produce'> | null
   return body !== null && hasFailed(body) ? body : null
-}
-
-function forwardingOf({ name }: ClientRequest): Forwarding<ClientApiName> {
-  return declarationOf(name).forwarding ?? broken(`Cannot forward ${name}: its declaration has no route`)
 }

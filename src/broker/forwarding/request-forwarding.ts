@@ -17,21 +17,22 @@ import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
 import { AnswerRoom } from './response-budget.ts'
 import { ForwardingClient } from './forwarding-client.ts'
 import type { Answer, ClientRequest, ForwardingPorts, Passage } from './forwarding-client.ts'
-import { declarationOf } from '../handlers/index.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { RoutePorts } from '../handlers/routes.ts'
+import type { ApiTable } from '../handlers/api-table.ts'
+import { GROUP_KEY_TYPE } from '../coordinator/coordinator-kind.ts'
 
 /** What a broker of a cluster forwards with, both ways. */
-export function forwardingBetween(services: BrokerServices, peers: Peers) {
+export function forwardingBetween(services: BrokerServices, peers: Peers, apis: ApiTable) {
   const { clock, config, image, partitions } = services
-  const findCoordinator = (groupId: string): number | null => services.groups.findCoordinator(groupId)
+  const findCoordinatorOf = (keyType: number, key: string): number | null =>
+    services.coordinators.get(keyType)?.find(key) ?? null
   const route = {
     nodeId: config.nodeId,
     image,
     partitions,
-    findCoordinator,
-    findTransactionCoordinator: (id: string) => services.transactions.findCoordinator(id),
-    findKeyCoordinator: () => services.keys.findCoordinator(),
+    findCoordinator: (groupId: string) => findCoordinatorOf(GROUP_KEY_TYPE, groupId),
+    findCoordinatorOf,
     hasSharedAddress: config.webSocketAddress !== null,
   }
   const routeFor = (context: RequestContext, api: string): RoutePorts => {
@@ -45,11 +46,12 @@ export function forwardingBetween(services: BrokerServices, peers: Peers) {
     forwarding: new RequestForwarding({
       clock,
       services,
+      apis,
       acquire: (nodeId, kind, signal, user) => peers.forwards.acquire(nodeId, kind, signal, user),
       answererOf: ({ name, header, body }, context) =>
-        declarationOf(name).forwarding?.route(routeFor(context, name), body, header.apiVersion) ?? null,
+        apis.get(name).forwarding?.route(routeFor(context, name), body, header.apiVersion) ?? null,
       partsOf: ({ name, body }, context) =>
-        declarationOf(name).forwarding?.fanOut?.split(routeFor(context, name), body) ?? null,
+        apis.get(name).forwarding?.fanOut?.split(routeFor(context, name), body) ?? null,
       answerRoom: new AnswerRoom(config.responseBytesMax),
     }),
   }
@@ -63,14 +65,14 @@ export class RequestForwarding {
     this.#ports = ports
   }
 
-  /** Answers a request here or by another broker. @param here - Answers it here. */
+  /** Answers a request of an API with `forwarding`, here or by another broker. @param here - Answers it here. */
   handle(
     request: ClientRequest,
     exchange: Exchange,
     context: RequestContext,
     here: Passage['here'],
   ): Answer | Promise<Answer> {
-    if (context.transport !== 'websocket' || declarationOf(request.name).forwarding === null) return here()
+    if (context.transport !== 'websocket') return here()
     const { channel, frame } = exchange
     let client = this.#clients.get(channel)
     if (client === undefined) {

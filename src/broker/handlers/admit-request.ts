@@ -3,12 +3,11 @@ import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/a
 import { countItems } from '../../protocol/schema/request-cost.ts'
 import type { WaitingAccount } from '../../rpc/server-channel.ts'
 import type { Served } from './rule.ts'
-import { declarationOf } from './index.ts'
-import type { BrokerServices, Handler, RequestContext } from '../services.ts'
-import { limitsOf } from './api-limits.ts'
+import type { BrokerServices, RequestContext } from '../services.ts'
 import type { ClientLimits } from '../limits/client-limits.ts'
 import { busy, reject, requestTooLarge } from './rejections.ts'
 import { UNSENT_RETRY_MS } from '../limits/unsent-responses.ts'
+import type { ServedApi } from './api-table.ts'
 
 /** An array item: as decoded, as its result, and what lies between. */
 const ITEM_BYTES = 512
@@ -36,7 +35,7 @@ type Rejection = ResponseInputOf<ClientApiName> | null
  */
 export function admitRequest<Result>(
   services: BrokerServices,
-  api: ClientApiName,
+  api: ServedApi,
   request: RequestOf<ClientApiName>,
   context: RequestContext,
   serve: () => Result | Promise<Result>,
@@ -49,7 +48,7 @@ export function admitRequest<Result>(
   const shareBytes = limits.requests.shareOf(user)
   const isHeavy = bytes > LIGHT_REQUEST_BYTES
   const isShortPoll =
-    (api === 'Fetch' || api === 'ShareFetch') &&
+    (api.name === 'Fetch' || api.name === 'ShareFetch') &&
     isHeavy &&
     bytes <= limits.requests.largestShare &&
     usedBytes > shareBytes * WAITING_FRACTION &&
@@ -61,11 +60,11 @@ export function admitRequest<Result>(
   } else if (usedBytes > shareBytes && isHeavy) {
     const limit = `the user's requests would take ${usedBytes} bytes, and its share of memory.in.flight.max.bytes is ${shareBytes}`
     context.connection.mute(clock, BACKOFF_MS)
-    const failure = bytes > limits.requests.largestShare ? requestTooLarge(api, limit) : busy(api, limit)
-    return reject(services, api, request, context, failure)
+    const failure = bytes > limits.requests.largestShare ? requestTooLarge(api.name, limit) : busy(api, limit)
+    return reject(services, api.name, request, context, failure)
   }
   // Pipelined requests must start in order, so only the ones after this one can be delayed.
-  const isPipelined = declarationOf(api).pipelining !== 'none'
+  const isPipelined = api.pipelining !== 'none'
   if (isPipelined && usedBytes > shareBytes / 2) context.connection.mute(clock, BACKOFF_MS)
   else if (isPipelined && !limits.turns.take(user)) context.connection.mute(clock, 0)
   // A short poll that waited for its turn would hold its memory after all.
@@ -94,28 +93,27 @@ export function waitingAccount({ requests }: ClientLimits, user: string): Waitin
   }
 }
 
-/** Calls `handle` unless the client may keep no more state, and charges it for the state that the request leaves. */
+/** Calls the handler unless the client may keep no more state, and charges it for the state that the request leaves. */
 export function admitState(
   services: BrokerServices,
-  api: ClientApiName,
+  api: ServedApi,
   request: RequestOf<ClientApiName>,
   context: RequestContext,
-  handle: Handler<ClientApiName>,
 ): Served<ClientApiName> {
-  const { retains } = limitsOf(api)
+  const { retains, handle } = api
   if (retains === undefined) return handle(services, request, context)
   const { clock, limits } = services
   const user = limits.userOf(context)
-  const items = retains.items(request)
+  const items = retains.items(request, services)
   for (const { kind, key, addsPart } of items) {
-    const limit = limits.state.findLimit(user, limits.kinds[kind], key, addsPart)
+    const limit = limits.state.findLimit(user, kind, key, addsPart)
     if (limit === null) continue
-    limits.report(api, context, limit)
+    limits.report(api.name, context, limit)
     context.connection.mute(clock, BACKOFF_MS)
     return retains.reject(request, limit, context.apiVersion)
   }
   const charge = (): void => {
-    for (const { kind, key } of items) limits.state.charge(user, limits.kinds[kind], key)
+    for (const { kind, key } of items) limits.state.charge(user, kind, key)
   }
   const served = handle(services, request, context)
   // Most handlers change the state at once and then wait, perhaps for minutes.
@@ -126,13 +124,13 @@ export function admitState(
 
 function weigh(
   services: BrokerServices,
-  api: ClientApiName,
+  api: ServedApi,
   request: RequestOf<ClientApiName>,
   { requestBytes }: RequestContext,
 ): number {
   // Records count against queued.max.request.bytes.
-  const frameBytes = api === 'Produce' ? 0 : requestBytes * BYTES_PER_FRAME_BYTE
-  const { requestShape, workBytes, itemBytes = ITEM_BYTES } = limitsOf(api)
+  const frameBytes = api.name === 'Produce' ? 0 : requestBytes * BYTES_PER_FRAME_BYTE
+  const { requestShape, workBytes, itemBytes = ITEM_BYTES } = api
   return (
     REQUEST_BYTES +
     frameBytes +
@@ -143,14 +141,14 @@ function weigh(
 
 function whenDue<Result>(
   services: BrokerServices,
-  api: ClientApiName,
+  api: ServedApi,
   request: RequestOf<ClientApiName>,
   user: string,
   context: RequestContext,
   serve: () => Result | Promise<Result>,
 ): Result | Promise<Result | Rejection> {
   const { clock, config, limits } = services
-  const mustWait = (): boolean => limitsOf(api).response !== 'fixed' && limits.unsent.isFull(user)
+  const mustWait = (): boolean => api.response !== 'fixed' && limits.unsent.isFull(user)
   if (!mustWait() && limits.turns.take(user)) return serve()
   const deadlineMs = clock.monotonicMs() + config.sendStallMs
   const wait = async (): Promise<Result | Rejection> => {
@@ -163,7 +161,7 @@ function whenDue<Result>(
       if (clock.monotonicMs() < deadlineMs) continue
       const limit =
         "the user's unread responses exceed its share of memory.in.flight.max.bytes, or it has too many requests waiting"
-      return reject(services, api, request, context, busy(api, limit))
+      return reject(services, api.name, request, context, busy(api, limit))
     }
   }
   return wait()

@@ -1,6 +1,6 @@
 /**
- * Everything the broker must know to serve one client API. All fields are required, and the table in `index.ts` needs an
- * entry for each API of the protocol, so an omission does not compile.
+ * Everything the broker must know to serve one client API. All fields are required, and every API of the protocol needs a
+ * declaration, in `node-apis.ts` or in a service, so an omission does not compile.
  *
  * @see docs/development/adding-an-api.md
  */
@@ -8,11 +8,26 @@ import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/a
 import type { BrokerServices, Handler, RequestContext } from '../services.ts'
 import type { RoutePorts } from './routes.ts'
 import type { Rule } from './rule.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { ApiLimits } from './api-limits.ts'
+import type { Audit } from './change-audit.ts'
 
-export interface ApiDeclaration<K extends ClientApiName> {
+export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
+  readonly limits: ApiLimits<K, S>
+  /** The error for a request that is over its user's share. Every client must retry it, without telling the application. */
+  readonly retryError: ErrorName
+  /** If not, the error for a response that is too large says that the request may have been applied. */
+  readonly isReadOnly: boolean
+  readonly audit: Audit<K>
+}
+
+export const READ_ONLY = { isReadOnly: true, audit: 'read-only' } as const
+
+/** @typeParam S - What the handler may use: the node, and for the API of a service also its parts. */
+export interface ApiDeclaration<K extends ClientApiName, S = BrokerServices> extends ApiTraits<K, S> {
   /** Wraps `handle` for clients whose access is restricted. */
-  readonly authorize: Rule<K>
-  readonly handle: Handler<K>
+  readonly authorize: Rule<K, S>
+  readonly handle: Handler<K, S>
   /**
    * Consecutive requests of one connection with the same value, other than `none`, are in flight together. Their handlers
    * must apply them in the order in which they start.
@@ -22,7 +37,9 @@ export interface ApiDeclaration<K extends ClientApiName> {
   readonly forwarding: Forwarding<K> | null
 }
 
-export type ApiDeclarations<Names extends ClientApiName> = { readonly [K in Names]: ApiDeclaration<K> }
+export type ApiDeclarations<Names extends ClientApiName, S = BrokerServices> = {
+  readonly [K in Names]: ApiDeclaration<K, S>
+}
 
 export interface Forwarding<K extends ClientApiName> {
   /** The broker that must handle the request. Null: this one, or no better one is known. */
@@ -67,9 +84,10 @@ export interface RequestPart<K extends ClientApiName = ClientApiName> {
 }
 
 /** Declares an API that any broker handles, from its own metadata or by calling the controller. */
-export function anyBroker<K extends ClientApiName>(
+export function anyBroker<K extends ClientApiName, S = BrokerServices>(
   authorize: Rule<K>,
-  handle: Handler<K>,
-): ApiDeclaration<K> {
-  return { authorize, handle, pipelining: 'none', forwarding: null }
+  handle: Handler<K, S>,
+  traits: ApiTraits<K, S>,
+): ApiDeclaration<K, S> {
+  return { ...traits, authorize, handle, pipelining: 'none', forwarding: null }
 }

@@ -19,8 +19,7 @@ export interface RoutePorts {
   readonly partitions: Pick<PartitionRegistry, 'lookupReplica'>
   /** The broker that coordinates a group, if that is known. */
   readonly findCoordinator: (groupId: string) => number | null
-  readonly findTransactionCoordinator: (transactionalId: string) => number | null
-  readonly findKeyCoordinator: () => number | null
+  readonly findCoordinatorOf: (keyType: number, key: string) => number | null
   /** WebSocket clients know one address for all brokers, so they cannot query each. */
   readonly hasSharedAddress: boolean
   /** Topics that the client cannot access are routed like missing ones, so that the route does not reveal them. */

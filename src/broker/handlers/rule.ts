@@ -10,9 +10,9 @@ import type { Access } from '../authorization/authorizer.ts'
 type Response<K extends ApiName> = ResponseInputOf<K> | (K extends 'Produce' ? null : never)
 export type Served<K extends ApiName> = Response<K> | Promise<Response<K>>
 
-export interface Call {
+export interface Call<S = BrokerServices> {
   readonly access: Access
-  readonly services: BrokerServices
+  readonly services: S
   readonly context: RequestContext
 }
 
@@ -21,13 +21,13 @@ export interface Call {
  * the client may not see. It must call `next` before its first `await`, or pipelined requests would be reordered.
  * Rules do not run for unrestricted clients.
  */
-export type Rule<K extends ApiName> = (
-  call: Call,
+export type Rule<K extends ApiName, S = BrokerServices> = (
+  call: Call<S>,
   request: RequestOf<K>,
   next: (allowed: RequestOf<K>) => Served<K>,
 ) => Served<K>
 
-export type Rules<Names extends ApiName> = { readonly [K in Names]: Rule<K> }
+export type Rules<Names extends ApiName, S = BrokerServices> = { readonly [K in Names]: Rule<K, S> }
 
 export const TOPIC_DENIED = outcomeOf('TOPIC_AUTHORIZATION_FAILED', 'Access to the topic is denied')
 export const GROUP_DENIED = outcomeOf('GROUP_AUTHORIZATION_FAILED', 'Access to the group is denied')

@@ -1,13 +1,12 @@
 /**
  * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/syncz` (it is also in every ISR), `/metrics`, and the schema registry, which has a route table of its own.
+ * it should), `/syncz` (it is also in every ISR), and `/metrics`. Services have route tables of their own.
  * Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 import { RouteTable } from '../route-table.ts'
 import type { Route } from '../route-table.ts'
-import { isRegistryPath } from '../schemas/registry-routes.ts'
 
 export type HttpAccess = 'allowed' | 'denied' | 'unauthenticated' | 'starting'
 
@@ -17,8 +16,6 @@ export interface HealthSources {
   /** Which of its replicas are outside the ISR; null if none is. */
   readonly replicasBehind: () => string | null
   readonly metrics: () => string | Promise<string>
-  /** Serves the request as the schema registry. */
-  readonly registry: () => Promise<HttpResponse>
   /** Whether the client may describe the cluster. */
   readonly access: () => HttpAccess
 }
@@ -86,7 +83,6 @@ export function answerHttp(
   request: HttpRequest,
   sources: HealthSources,
 ): HttpResponse | Promise<HttpResponse> {
-  if (isRegistryPath(request.path)) return sources.registry()
   if (request.method !== 'GET' && request.method !== 'HEAD')
     return {
       status: 405,

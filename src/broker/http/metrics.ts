@@ -9,20 +9,14 @@ import type { ProcessMonitor } from '../../env/process-monitor.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { groupFamilies } from '../coordinator/group-metrics.ts'
-import type { GroupCensus } from '../coordinator/group-metrics.ts'
 import { IsrCounters } from './isr-metrics.ts'
 import { labelsOf, renderFamily, singleFamily as single } from '../metric-family.ts'
 import type { MetricFamily } from '../metric-family.ts'
 import { BUILD_FAMILY, diskFamilies, processFamilies } from './process-metrics.ts'
 import { RequestDurations } from './request-metrics.ts'
 import type { ScrapeSample } from './scrape-sampler.ts'
-import { transactionFamilies } from './transaction-metrics.ts'
 import { budgetFamilies } from '../limits/budget-use.ts'
 import type { BudgetUse } from '../limits/budget-use.ts'
-import type { TransactionSources } from './transaction-metrics.ts'
-import type { KeyCoordination } from '../keys/key-coordination.ts'
-import { keyFamilies } from '../keys/key-metrics.ts'
 
 /** Running totals since the start; plain numbers, bumped where things happen. */
 export class BrokerCounters {
@@ -39,6 +33,9 @@ export class BrokerCounters {
   readonly isr = new IsrCounters()
 }
 
+/** The high watermark of a partition, wherever it is led; null if that is not known. */
+export type FindEnd = (topic: string, index: number) => Pick<Partition, 'highWatermark'> | null
+
 export interface MetricsSources {
   readonly image: ClusterImage
   readonly counters: BrokerCounters
@@ -48,9 +45,7 @@ export interface MetricsSources {
   /** Partitions that this broker leads and cannot serve. */
   readonly offlineCount: number
   readonly hasDirectoryFailed: boolean
-  readonly groups: GroupCensus
-  readonly transactions: TransactionSources
-  readonly keys: Pick<KeyCoordination, 'findShard'>
+  readonly services: (findEnd: FindEnd) => readonly MetricFamily[]
   readonly findPartition: (topic: string, index: number) => Partition | null
   /** Null omits the metrics that need I/O. */
   readonly sample: ScrapeSample | null
@@ -64,7 +59,7 @@ export interface MetricsSources {
 export function renderMetrics(sources: MetricsSources): string {
   const { counters, findPartition, sample, monitor } = sources
   const disk = sample?.disk ?? null
-  const findEnd = (topic: string, index: number): Pick<Partition, 'highWatermark'> | null => {
+  const findEnd: FindEnd = (topic, index) => {
     const highWatermark =
       findPartition(topic, index)?.highWatermark ?? sample?.endOffsets.get(topic)?.get(index)
     return highWatermark === undefined ? null : { highWatermark }
@@ -78,9 +73,7 @@ export function renderMetrics(sources: MetricsSources): string {
     ...(disk === null ? [] : diskFamilies(disk)),
     ...(monitor === undefined ? [] : processFamilies(monitor)),
     ...budgetFamilies(sources.budgets),
-    ...groupFamilies(sources.groups, findEnd),
-    ...transactionFamilies(sources.transactions),
-    ...keyFamilies(sources.keys),
+    ...sources.services(findEnd),
     ...topicFamilies(sources),
   ]
     .map(renderFamily)

@@ -6,14 +6,12 @@
  * - A sample takes at most `SAMPLE_TIMEOUT_MS`. What has not arrived by then is missing, never stale.
  * - Concurrent scrapes share one sample, and a hung disk holds at most one thread.
  */
-import type { CommittedPlace } from '../../coordinator/groups/offset-store.ts'
 import type { Clock, Logger } from '../../env/index.ts'
 import type { DiskSpace } from '../../log/space/disk-reserve.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
-import { isReported } from '../coordinator/group-metrics.ts'
 
 /** Well below Prometheus' default scrape timeout of 10 s, so that one stalled broker does not hide the others. */
 const SAMPLE_TIMEOUT_MS = 2000
@@ -30,7 +28,7 @@ export interface ScrapeSample {
 export interface ScrapeSamplerOptions {
   readonly nodeId: number
   readonly image: () => ClusterImage
-  readonly committedOffsets: () => Iterable<Pick<CommittedPlace, 'groupId' | 'topic' | 'partition'>>
+  readonly laggedPartitions: () => Iterable<{ readonly topic: string; readonly partition: number }>
   readonly channelTo: (nodeId: number) => Pick<PeerChannel, 'call'>
   readonly diskSpace: () => Promise<DiskSpace>
 }
@@ -68,10 +66,7 @@ export class ScrapeSampler {
   #partitionsByLeader(): Map<number, PartitionsByTopic> {
     const image = this.#options.image()
     const byLeader = new Map<number, PartitionsByTopic>()
-    let reportedCount = 0
-    for (const { groupId, topic, partition } of this.#options.committedOffsets()) {
-      if (!isReported(groupId, reportedCount)) continue
-      reportedCount++
+    for (const { topic, partition } of this.#options.laggedPartitions()) {
       const leaderId = image.topicsByName.get(topic)?.partitions[partition]?.leader ?? null
       if (leaderId === null || leaderId === this.#options.nodeId || !servesOffsets(image, leaderId)) continue
       const byTopic = byLeader.get(leaderId) ?? new Map<string, Set<number>>()

@@ -1,5 +1,4 @@
 /** The key store on this broker: its topic, its shard while this broker leads that, and the way to it from other brokers. */
-import { countRecoveries } from '../../controller/recovered-image.ts'
 import { KEY_CODEC } from '../../coordinator/keys/key-record.ts'
 import type { KeyRecord } from '../../coordinator/keys/key-record.ts'
 import { KeyShard } from '../../coordinator/keys/key-shard.ts'
@@ -32,6 +31,7 @@ export interface KeyCoordinationParts {
   readonly image: () => ClusterImage
   readonly partitions: PartitionRegistry
   readonly controller: ControllerGateway
+  readonly recoveryCount: () => number
   /** Null for a standalone broker. */
   readonly peers: Peers | null
 }
@@ -60,7 +60,7 @@ export class KeyCoordination {
           config,
           write,
           read,
-          recoveryCount: () => countRecoveries(image()),
+          recoveryCount: parts.recoveryCount,
         }),
     })
   }

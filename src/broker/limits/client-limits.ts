@@ -22,13 +22,13 @@ import { metadataGrowth } from './metadata-growth.ts'
 import type { GrowingApi } from './metadata-growth.ts'
 import { MetadataQuota } from './metadata-quota.ts'
 import { ProducerShares } from './producer-shares.ts'
-import { registryShares } from './registry-shares.ts'
 import { restrictedUser, slotsPerUser } from '../authorization/restricted-user.ts'
 import { SharedBudget } from './shared-budget.ts'
-import { excessBytes, largePartitions, memoryPartitions, stateKinds } from './state-kinds.ts'
-import type { StateSources } from './state-kinds.ts'
+import { excessBytes, largePartitions, memoryPartitions } from './partition-state.ts'
 import { TurnSlices } from './turn-slices.ts'
 import { UnsentResponses } from './unsent-responses.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 
 /** Node's limit on a 64-bit machine with enough memory. Simulated machines report none. */
 const DEFAULT_HEAP_BYTES = 4 * 1024 ** 3
@@ -40,7 +40,9 @@ const STATE_BYTES_PER_SESSION_PARTITION = 4096
 const SEGMENTS_FRACTION = 0.5
 const LOG_INTERVAL_MS = 1000
 
-export interface LimitSources extends StateSources {
+export interface LimitSources {
+  readonly config: BrokerConfig
+  readonly partitions: PartitionRegistry
   readonly authorizer: Authorizer
   readonly controller: ControllerGateway
   readonly fetchSessions: FetchSessions<FetchSession>
@@ -51,10 +53,11 @@ export interface LimitSources extends StateSources {
 export class ClientLimits {
   /** Requests in progress. */
   readonly requests: SharedBudget
+  /** Responses that clients have not read. */
+  readonly responses: SharedBudget
   readonly unsent: UnsentResponses
   readonly turns: TurnSlices
   readonly state: Ledger
-  readonly kinds: ReturnType<typeof stateKinds>
   readonly fetchSessions: FetchSessionShares
   readonly #ports: Pick<Env, 'clock' | 'logger'>
   readonly #sources: LimitSources
@@ -63,7 +66,6 @@ export class ClientLimits {
   readonly #segments: Ledger
   readonly #largePartitions: StateKind<Partition>
   readonly #producers: ProducerShares
-  readonly #responses: SharedBudget
   readonly #metadata: MetadataQuota
   /** One request needs its user several times, and a Produce for each batch. */
   #last: { readonly principal: Principal; readonly user: string | null } | null = null
@@ -72,7 +74,11 @@ export class ClientLimits {
   #loggedAtMs = -Infinity
   #unloggedCount = 0
 
-  constructor(ports: Pick<Env, 'clock' | 'logger' | 'monitor'>, sources: LimitSources) {
+  constructor(
+    ports: Pick<Env, 'clock' | 'logger' | 'monitor'>,
+    sources: LimitSources,
+    stateKinds: readonly StateKind<string>[],
+  ) {
     const { clock } = ports
     const { config } = sources
     const derivedBytes = Math.floor((ports.monitor?.heapLimitBytes ?? DEFAULT_HEAP_BYTES) / 4)
@@ -82,12 +88,11 @@ export class ClientLimits {
     this.#ports = ports
     this.#sources = sources
     this.requests = budget(config.inFlightBytesMax)
-    this.#responses = budget(config.inFlightBytesMax)
-    this.unsent = new UnsentResponses(clock, this.#responses)
+    this.responses = budget(config.inFlightBytesMax)
+    this.unsent = new UnsentResponses(clock, this.responses)
     this.turns = new TurnSlices(clock)
-    this.kinds = stateKinds(sources)
-    this.#largePartitions = largePartitions(sources)
-    this.state = new Ledger(clock, state, 'memory.state.max.bytes', Object.values(this.kinds))
+    this.#largePartitions = largePartitions(sources.partitions)
+    this.state = new Ledger(clock, state, 'memory.state.max.bytes', stateKinds)
     this.#segments = new Ledger(
       clock,
       budget(Math.floor(state.limitBytes * SEGMENTS_FRACTION)),
@@ -109,30 +114,11 @@ export class ClientLimits {
         state.limitBytes / STATE_BYTES_PER_SESSION_PARTITION,
       ),
     })
-    this.#memoryPartitions = memoryPartitions(sources)
+    this.#memoryPartitions = memoryPartitions(sources.partitions)
     this.#memoryTopics = new Ledger(clock, budget(config.memoryTopicBytesMax), 'memory.topics.max.bytes', [
       this.#memoryPartitions,
     ])
     this.#metadata = new MetadataQuota(clock, config, sources.image, state.limitBytes)
-    const { requests, unsent, kinds } = this
-    sources.schemas.useBudgets(
-      registryShares({
-        state: this.state,
-        kind: kinds.schemas,
-        requests,
-        responses: this.#responses,
-        unsent,
-      }),
-    )
-    // A partition leader can add partitions for the producer, and does not say who that is.
-    sources.transactions.growth = {
-      isAllowed: (id) => {
-        const kind = this.kinds.transaction
-        return this.state.findLimit(this.state.lastWriterOf(kind, id), kind, id, false) === null
-      },
-      measure: (id) =>
-        this.state.charge(this.state.lastWriterOf(this.kinds.transaction, id), this.kinds.transaction, id),
-    }
   }
 
   /** See `restrictedUser`. */
@@ -181,7 +167,7 @@ export class ClientLimits {
       useOf('configs', 'memory.state.max.bytes', configs),
       useOf('memory-topics', 'memory.topics.max.bytes', this.#memoryTopics.measure()),
       useOf('requests', 'memory.in.flight.max.bytes', this.requests),
-      useOf('responses', 'memory.in.flight.max.bytes', this.#responses),
+      useOf('responses', 'memory.in.flight.max.bytes', this.responses),
     ]
   }
 

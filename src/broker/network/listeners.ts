@@ -22,7 +22,7 @@ import { EMPTY_SECURITY } from '../../metadata/security-image.ts'
 import type { SecurityImage } from '../../metadata/security-image.ts'
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import { ServerChannel } from '../../rpc/server-channel.ts'
-import type { Exchange } from '../../rpc/server-channel.ts'
+import type { Exchange, OverlapKind } from '../../rpc/server-channel.ts'
 import { AuditLog } from '../../security/audit.ts'
 import { ANONYMOUS, principalText, type Principal } from '../../security/principal.ts'
 import { Authenticator, type AuthenticatorPorts } from '../authentication/authenticator.ts'
@@ -33,8 +33,6 @@ import { SaslGate } from '../authentication/sasl-gate.ts'
 import { isAdvertisedHost, isConsoleOrigin } from './console-origin.ts'
 import { respondWithConsole } from './console-page.ts'
 import { restrictedUser } from '../authorization/restricted-user.ts'
-import { isRegistryPath } from '../schemas/registry-routes.ts'
-import { overlapOf } from '../handlers/pipelining.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { lacksClusterSecret } from '../config/security-checks.ts'
 import type { Certificates } from './certificates.ts'
@@ -50,6 +48,9 @@ export interface ListenersOptions {
   readonly config: BrokerConfig
   /** @param principal - Null if the listener uses SASL and the request has no valid credentials. */
   readonly http: (request: HttpRequest, principal: Principal | null) => HttpResponse | Promise<HttpResponse>
+  /** Whether a service responds at the path, which controller listeners do not allow. */
+  readonly isServicePath?: (path: string) => boolean
+  readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
   /** Absent: the console is not served. */
@@ -250,7 +251,7 @@ export class Listeners {
       return PROBE_PATHS.includes(request.path) ? http(request, null) : MISDIRECTED
     const page = await this.#respondWithConsole(spec, request)
     if (page !== null) return page
-    if (spec.isController === true && isRegistryPath(request.path))
+    if (spec.isController === true && this.#options.isServicePath?.(request.path) === true)
       return { status: 404, headers: {}, body: '' }
     if (authenticator === undefined) return http(request, principalOf(tlsUser))
     // A password is hashed only if it can change the response: to the metrics, the registry, or the reasons of a failed probe.
@@ -372,7 +373,7 @@ export class Listeners {
       requestBudget: this.requestBudget,
       writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
-      overlapOf,
+      overlapOf: this.#options.overlapOf,
       onRequest: (exchange) =>
         gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {

@@ -104,12 +104,10 @@ function keyConflict(indexes: readonly number[], retryOffset: number): Condition
     error: 'INVALID_RECORD',
     message: keyConflictMessage(indexes[0]!, retryOffset),
     isConflict: true,
-    recordErrors: indexes
-      .slice(0, RECORD_ERRORS_MAX)
-      .map((index) => ({
-        batchIndex: index,
-        batchIndexErrorMessage: keyConflictMessage(index, retryOffset),
-      })),
+    recordErrors: indexes.slice(0, RECORD_ERRORS_MAX).map((index) => ({
+      batchIndex: index,
+      batchIndexErrorMessage: keyConflictMessage(index, retryOffset),
+    })),
   }
 }
 

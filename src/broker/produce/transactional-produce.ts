@@ -4,9 +4,8 @@ import { BATCH_HEADER_BYTES, isTransactional, readBatchHeader } from '../../reco
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { checkHeader } from '../../records/produced-header.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { UNVERIFIED } from '../transactions/partition-verifier.ts'
-import type { PartitionVerifier } from '../transactions/partition-verifier.ts'
-import type { TransactionCoordination } from '../transactions/transaction-coordination.ts'
+import { UNVERIFIED } from './partition-verifier.ts'
+import type { PartitionVerifier, TransactionsPort } from './partition-verifier.ts'
 
 const ABORTABLE_ERROR_VERSION = 11
 const ADDS_PARTITIONS_VERSION = 12
@@ -25,14 +24,14 @@ export interface BatchError {
 }
 
 export class TransactionalProduce {
-  readonly #transactions: TransactionCoordination
+  readonly #transactions: TransactionsPort
   readonly #transactionalId: string
   readonly #apiVersion: number
   /** Its producer is the producer of the request. */
   #first: BatchHeader | null = null
   #verifier: PartitionVerifier | null = null
 
-  constructor(transactions: TransactionCoordination, transactionalId: string, apiVersion: number) {
+  constructor(transactions: TransactionsPort, transactionalId: string, apiVersion: number) {
     this.#transactions = transactions
     this.#transactionalId = transactionalId
     this.#apiVersion = apiVersion

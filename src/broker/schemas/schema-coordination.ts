@@ -26,6 +26,7 @@ const SEGMENT_BYTES = 16_777_216
 const COMPACTED = { 'cleanup.policy': 'compact' }
 
 export interface SchemaCoordinationParts {
+  readonly recoveryCount: () => number
   readonly config: BrokerConfig
   readonly controller: Pick<ControllerGateway, 'call'>
   readonly partitions: PartitionRegistry
@@ -45,8 +46,8 @@ export class SchemaCoordination {
     const options = {
       bytesMax: config.schemaBytesMax,
       userPercent: config.userMemoryPercent,
+      countRecoveries: parts.recoveryCount,
       budget: () => this.budgets.state,
-      countRecoveries: () => countRecoveries(image()),
     }
     this.#parts = parts
     this.emptyShard = new SchemaShard({

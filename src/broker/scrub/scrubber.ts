@@ -16,7 +16,8 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { type PartitionScrubPorts, scrubPartition } from './partition-scrub.ts'
 import { RemoteReplica } from './replica-reads.ts'
-import { renderScrubMetrics, ScrubCounters } from './scrub-metrics.ts'
+import { scrubFamilies, ScrubCounters } from './scrub-metrics.ts'
+import type { MetricFamily } from '../metric-family.ts'
 
 /** Leaves the disk to recovery and catch-up after a restart. */
 const FIRST_PASS_MS = 10 * 60_000
@@ -76,10 +77,10 @@ export class Scrubber {
     this.#stopping.abort()
   }
 
-  metrics(): string {
+  metrics(): MetricFamily[] {
     let unrepairedCount = 0
     this.#options.partitions.forEach(({ log }) => (unrepairedCount += log.scrub.faults.length))
-    return renderScrubMetrics(this.#counters, unrepairedCount)
+    return scrubFamilies(this.#counters, unrepairedCount)
   }
 
   /** Ends only by throwing: `ScrubInterrupted` after `stop`. */

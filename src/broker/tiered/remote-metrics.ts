@@ -1,16 +1,16 @@
 /** The metrics of tiered storage. A broker without a bucket has none. */
-import { labelsOf, NO_LABELS, renderFamily, singleFamily } from '../metric-family.ts'
+import { labelsOf, NO_LABELS, singleFamily } from '../metric-family.ts'
 import type { MetricFamily } from '../metric-family.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import type { RemoteStatus, RemoteStorage } from './remote-storage.ts'
 
-export function renderRemoteMetrics(
+export function remoteFamilies(
   remote: RemoteStorage,
   partitions: PartitionRegistry,
   nowMs: number,
-): string {
+): MetricFamily[] {
   const problems = remote.listProblems()
-  if (!remote.isEnabled && problems.length === 0) return ''
+  if (!remote.isEnabled && problems.length === 0) return []
   const led: { readonly labels: string; readonly status: RemoteStatus }[] = []
   partitions.forEach((partition) => {
     const status = remote.statusOf(partition)
@@ -27,7 +27,7 @@ export function renderRemoteMetrics(
   })
   const { restorePointMs, sweeper } = remote.keeper
   const { reader } = remote.port
-  const families: MetricFamily[] = [
+  return [
     perPartition(
       'millrace_remote_size_bytes',
       'Size of a tiered partition in the bucket.',
@@ -89,5 +89,4 @@ export function renderRemoteMetrics(
       reader.cache.bytes,
     ),
   ]
-  return families.map(renderFamily).join('')
 }

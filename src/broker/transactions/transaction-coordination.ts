@@ -30,8 +30,12 @@ import { MarkerDelivery } from './marker-delivery.ts'
 import type { DeliveryPorts } from './marker-delivery.ts'
 import { WRITE_TIMEOUT_MS, writeMarkers } from './marker-writes.ts'
 import type { MarkerPorts } from './marker-writes.ts'
-import { PartitionVerifier } from './partition-verifier.ts'
-import type { PartitionsRequest, PartitionsResult, TransactionalWriter } from './partition-verifier.ts'
+import { PartitionVerifier } from '../produce/partition-verifier.ts'
+import type {
+  PartitionsRequest,
+  PartitionsResult,
+  TransactionalWriter,
+} from '../produce/partition-verifier.ts'
 
 const PEER_CALL = { timeoutMs: WRITE_TIMEOUT_MS + 1000 }
 /** A log can be reopened without a metadata change, and its transactions must end even if no client asks for them. */

@@ -11,7 +11,7 @@ import { ByteReader } from '../../bytes/byte-reader.ts'
 import { bool, bytes, int32, int64, message, string, struct } from '../../protocol/schema/fields.ts'
 import type { Infer } from '../../protocol/schema/fields.ts'
 import type { RecordCodec } from '../record-codec.ts'
-import { decodeWhole, encodePrefixed } from '../records/coordinator-record.ts'
+import { decodeWhole, encodePrefixed } from '../prefixed-message.ts'
 
 export interface Entry {
   readonly key: string

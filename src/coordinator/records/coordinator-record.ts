@@ -13,15 +13,13 @@
  * level. A record of a known kind and version that does not decode is corrupt.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
-import { ByteWriter } from '../../bytes/byte-writer.ts'
-import { DecodeError } from '../../bytes/decode-error.ts'
-import { decodeMessage, encodeMessage } from '../../protocol/schema/codec.ts'
-import type { Infer, Message } from '../../protocol/schema/fields.ts'
+import type { Infer } from '../../protocol/schema/fields.ts'
 import { hasVersion } from '../../protocol/schema/versions.ts'
 import * as consumer from './consumer-group.ts'
 import { GroupMetadataKey, GroupMetadataValue } from './group-metadata.ts'
 import { OffsetCommitKey, OffsetCommitValue } from './offset-commit.ts'
 import * as share from './share-group.ts'
+import { decodeWhole, encodePrefixed } from '../prefixed-message.ts'
 
 /** Every kind of record: Kafka's number for it, the key, the value, and the version of the value that we write. */
 export const coordinatorRecordKinds = {
@@ -148,36 +146,4 @@ export function decodeCoordinatorRecord(key: Uint8Array, value: Uint8Array | nul
   }
   // The table pairs each kind with its key and value, which is more than the compiler can follow.
   return { kind, key: decodedKey, value: decodedValue } as CoordinatorRecord
-}
-
-/** Encodes a key behind its record type, or a value behind its version. */
-export function encodePrefixed(prefix: number, schema: Message, version: number, body: unknown): Uint8Array {
-  const writer = new ByteWriter()
-  // Clients may commit any int64 as an offset.
-  writer.allowsUnsafeIntegers = true
-  writer.int16(prefix)
-  encodeMessage(schema, version, body as never, writer)
-  return join(writer.finish())
-}
-
-export function decodeWhole(schema: Message, version: number, reader: ByteReader): unknown {
-  const body: unknown = decodeMessage(schema, version, reader)
-  if (reader.remaining > 0) {
-    throw new DecodeError(
-      `${schema.name} v${version} is malformed: ${reader.remaining} bytes follow it`,
-      reader.position,
-    )
-  }
-  return body
-}
-
-function join(pieces: readonly Uint8Array[]): Uint8Array {
-  if (pieces.length === 1) return pieces[0]!
-  const whole = new Uint8Array(pieces.reduce((size, piece) => size + piece.length, 0))
-  let position = 0
-  for (const piece of pieces) {
-    whole.set(piece, position)
-    position += piece.length
-  }
-  return whole
 }

@@ -8,7 +8,7 @@ import { array, int16, int32, int64, int8, message, string, struct } from '../..
 import type { Infer } from '../../protocol/schema/fields.ts'
 import { hasVersion } from '../../protocol/schema/versions.ts'
 import type { RecordCodec } from '../record-codec.ts'
-import { decodeWhole, encodePrefixed } from '../records/coordinator-record.ts'
+import { decodeWhole, encodePrefixed } from '../prefixed-message.ts'
 
 /** Indexed by the stored status. */
 export const TRANSACTION_STATES = [

@@ -17,6 +17,7 @@ import { ChannelError } from '../../../src/rpc/client-channel.ts'
 import { ServerChannel } from '../../../src/rpc/server-channel.ts'
 import { FakeConnection } from '../../support/fake-connection.ts'
 import { fetchRequest, makeBatch, produceRequest } from '../support/batches.ts'
+import { SERVICES } from '../../../src/server/services.ts'
 
 /** A call that is under way at another broker. */
 interface Call {
@@ -51,7 +52,7 @@ class Stage {
     } as unknown as ForwardingPorts['services']
     this.client = new ForwardingClient(
       {
-        ...{ clock, services, answerRoom: new AnswerRoom(1_000_000) },
+        ...{ clock, services, apis: SERVICES.apis, answerRoom: new AnswerRoom(1_000_000) },
         answererOf: () => this.answerer,
         partsOf: () => null,
         acquire: (nodeId, kind) => {

@@ -40,6 +40,7 @@ function open(
   const listeners = Listeners.open(
     { network, logger, clock: { monotonicMs: () => 0 } },
     {
+      overlapOf: () => null,
       config: loadBrokerConfig({ flags }),
       http: () => ({ status: 200, headers: {}, body: '' }),
     },

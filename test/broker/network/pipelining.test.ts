@@ -1,8 +1,10 @@
 /** What one connection may have under way together. */
 import { expect, it } from 'vitest'
-import { overlapOf, overlaps } from '../../../src/broker/handlers/pipelining.ts'
 import { apis } from '../../../src/protocol/apis.ts'
 import type { ClientApiName } from '../../../src/protocol/apis.ts'
+import { SERVICES } from '../../../src/server/services.ts'
+
+const { overlapOf } = SERVICES.apis
 
 function kindOf(name: ClientApiName): number | null {
   return overlapOf(Uint8Array.of(apis[name].key >> 8, apis[name].key & 0xff, 0, 1))
@@ -19,7 +21,7 @@ it('is batches with batches, and commits with commits and heartbeats', () => {
 it('is nothing that reads, or waits for others: those wait for all before them', () => {
   for (const name of ['Fetch', 'OffsetFetch', 'ListOffsets', 'JoinGroup', 'SyncGroup', 'Metadata'] as const) {
     expect(kindOf(name)).toBeNull()
-    expect(overlaps(name)).toBe(false)
+    expect(SERVICES.apis.get(name).pipelining).toBe('none')
   }
 })
 

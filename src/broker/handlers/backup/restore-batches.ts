@@ -32,6 +32,7 @@ import { storageErrorOf } from '../../storage-error.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { TOPIC_DENIED } from '../rule.ts'
+import { FIXED } from '../api-limits.ts'
 
 type Request = RequestOf<'RestoreBatches'>
 
@@ -51,6 +52,12 @@ export const restoreBatchesApi: ApiDeclaration<'RestoreBatches'> = {
       outcomeOf(storageErrorOf(services.logger, error), null),
     ),
   pipelining: 'none',
+  limits: FIXED,
+  retryError: 'REQUEST_TIMED_OUT',
+  isReadOnly: false,
+  audit: ({ topic, partition, startOffset, endOffset }, { errorCode }) => [
+    { topic, partition, startOffset, endOffset, errorCode },
+  ],
   forwarding: {
     route: (ports, { topic, partition }) => toLeader(ports, [{ name: topic, indexes: [partition] }]),
     errorResponse: () => outcomeOf('REQUEST_TIMED_OUT', 'the leader does not respond'),

@@ -9,6 +9,8 @@ import { principalText } from '../../../security/principal.ts'
 import { CutError } from '../../cut/cuts.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { anyBroker } from '../api-declaration.ts'
+import type { Cuts } from '../../cut/cuts.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 type Request = RequestOf<'TakeCut'>
 type Response = ResponseInputOf<'TakeCut'>
@@ -25,14 +27,34 @@ const EMPTY: Response = {
   pinned: [],
 }
 
-export const takeCutApi = anyBroker<'TakeCut'>(({ access }, request, next) => {
-  const denied = request.topics.find((topic) => !access.check('READ', 'TOPIC', topic))
-  if (denied === undefined) return next(request)
-  return { ...EMPTY, ...outcomeOf('TOPIC_AUTHORIZATION_FAILED', `this user lacks READ on ${nameOf(denied)}`) }
-}, handleTakeCut)
+export interface CutParts {
+  readonly cuts: Cuts
+}
+
+type CutServices = BrokerServices & CutParts
+
+export const takeCutApi = anyBroker<'TakeCut', CutServices>(
+  ({ access }, request, next) => {
+    const denied = request.topics.find((topic) => !access.check('READ', 'TOPIC', topic))
+    if (denied === undefined) return next(request)
+    return {
+      ...EMPTY,
+      ...outcomeOf('TOPIC_AUTHORIZATION_FAILED', `this user lacks READ on ${nameOf(denied)}`),
+    }
+  },
+  handleTakeCut,
+  {
+    // Holds and pins have budgets of their own (src/broker/cut/).
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ step, topics }, { errorCode }) =>
+      step === CutStep.HOLD ? [{ topicCount: topics.length, errorCode }] : [],
+  },
+)
 
 async function handleTakeCut(
-  services: BrokerServices,
+  services: CutServices,
   request: Request,
   context: RequestContext,
 ): Promise<Response> {
@@ -57,7 +79,7 @@ async function handleTakeCut(
 }
 
 async function runStep(
-  { clock, cuts, image: currentImage }: BrokerServices,
+  { clock, cuts, image: currentImage }: CutServices,
   request: Request,
   owner: string,
   isTenant: boolean,

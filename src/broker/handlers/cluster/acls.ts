@@ -1,20 +1,60 @@
 /** DescribeAcls (API key 29), from this broker's metadata; CreateAcls (30) and DeleteAcls (31), through the controller. */
 import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { findFilterProblem, matchesFilter } from '../../../security/acl.ts'
+import {
+  findFilterProblem,
+  matchesFilter,
+  nameOfCode,
+  Operation,
+  PatternType,
+  Permission,
+  ResourceType,
+} from '../../../security/acl.ts'
 import type { BrokerServices } from '../../services.ts'
 import { askController } from '../controller-requests.ts'
-import { anyBroker } from '../api-declaration.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
+import type { ApiDeclaration, ApiTraits } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster, onController } from './cluster-rules.ts'
+import type { Acl } from '../../../security/acl.ts'
+import { BY_REQUEST, BY_STATE } from '../api-limits.ts'
+import type { Change } from '../change-audit.ts'
 
 const DISABLED = 'No authorizer is configured on the broker. Set authorizer.class.name'
 
 export const describeAclsApi = anyBroker<'DescribeAcls'>(
   onCluster('DESCRIBE', () => ({ ...CLUSTER_DENIED, resources: [] })),
   handleDescribeAcls,
+  {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
 )
+
+export const createAclsApi = changeAclsApi('CreateAcls', {
+  limits: BY_REQUEST,
+  retryError: 'REQUEST_TIMED_OUT',
+  isReadOnly: false,
+  audit: ({ creations }, { results }) =>
+    creations.map((acl, index) =>
+      aclChange({ ...acl, patternType: acl.resourcePatternType }, results[index]?.errorCode),
+    ),
+})
+
+export const deleteAclsApi = changeAclsApi('DeleteAcls', {
+  limits: BY_STATE,
+  retryError: 'REQUEST_TIMED_OUT',
+  isReadOnly: false,
+  audit: (_, { filterResults }) =>
+    filterResults.flatMap(({ matchingAcls, errorCode }) =>
+      errorCode === 0
+        ? matchingAcls.map((acl) =>
+            aclChange({ ...acl, patternType: acl.patternType ?? PatternType.LITERAL }, acl.errorCode),
+          )
+        : [{ errorCode }],
+    ),
+})
 
 export function handleDescribeAcls(
   { authorizer, image }: BrokerServices,
@@ -34,11 +74,30 @@ export function handleDescribeAcls(
 }
 
 /** Rejects changes without an authorizer: they would suggest a protection that does not exist. */
-export function changeAclsApi<A extends 'CreateAcls' | 'DeleteAcls'>(api: A): ApiDeclaration<A> {
+function changeAclsApi<A extends 'CreateAcls' | 'DeleteAcls'>(
+  api: A,
+  traits: ApiTraits<A>,
+): ApiDeclaration<A> {
   const handle = askController(api)
-  return anyBroker<A>(onController(api, 'ALTER'), (services, request, context) =>
-    services.authorizer.isEnabled
-      ? handle(services, request, context)
-      : services.controller.errorResponse(api, request, 'SECURITY_DISABLED', DISABLED),
+  return anyBroker<A>(
+    onController(api, 'ALTER'),
+    (services, request, context) =>
+      services.authorizer.isEnabled
+        ? handle(services, request, context)
+        : services.controller.errorResponse(api, request, 'SECURITY_DISABLED', DISABLED),
+    traits,
   )
+}
+
+function aclChange(acl: Acl, errorCode: number | undefined): Change {
+  return {
+    aclPrincipal: acl.principal,
+    aclHost: acl.host,
+    permission: nameOfCode(Permission, acl.permissionType),
+    operation: nameOfCode(Operation, acl.operation),
+    resourceType: nameOfCode(ResourceType, acl.resourceType),
+    patternType: nameOfCode(PatternType, acl.patternType),
+    resourceName: acl.resourceName,
+    errorCode,
+  }
 }

@@ -10,8 +10,9 @@ import { derivedLevels, FEATURES } from '../../../metadata/features.ts'
 import { clientApiList } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { unrestricted } from '../rule.ts'
+import { FIXED } from '../api-limits.ts'
 
 const SOFTWARE_SINCE_VERSION = 3
 const LEVEL_ZERO_SINCE_VERSION = 4
@@ -25,7 +26,11 @@ const ADVERTISED = clientApiList.map(({ key, advertised }) => ({
 
 const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVersion: min, maxVersion: max }))
 
-export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVersions)
+export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVersions, {
+  limits: FIXED,
+  retryError: 'REQUEST_TIMED_OUT',
+  ...READ_ONLY,
+})
 
 export function handleApiVersions(
   services: BrokerServices,

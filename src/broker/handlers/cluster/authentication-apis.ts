@@ -2,10 +2,11 @@
 import { outcomeOf, repeated, SUCCESS } from '../../../controller/operation.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { Handler } from '../../services.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED, unrestricted } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
 import { controllerApi } from './controller-apis.ts'
+import { FIXED, BY_REQUEST, BY_STATE } from '../api-limits.ts'
 
 const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (services, { users }) => {
   const stored = services.image().scramCredentials
@@ -32,20 +33,43 @@ const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (s
 }
 
 export const authenticationApis = {
-  SaslHandshake: anyBroker<'SaslHandshake'>(unrestricted, () => ({
-    errorCode: errorCode('ILLEGAL_SASL_STATE'),
-    mechanisms: [],
-  })),
-  SaslAuthenticate: anyBroker<'SaslAuthenticate'>(unrestricted, () => ({
-    ...outcomeOf('ILLEGAL_SASL_STATE', 'Cannot authenticate: no SASL exchange is in progress'),
-    authBytes: new Uint8Array(0),
-  })),
+  SaslHandshake: anyBroker<'SaslHandshake'>(
+    unrestricted,
+    () => ({
+      errorCode: errorCode('ILLEGAL_SASL_STATE'),
+      mechanisms: [],
+    }),
+    {
+      limits: FIXED,
+      retryError: 'REQUEST_TIMED_OUT',
+      isReadOnly: false,
+      audit: 'audited by its handler',
+    },
+  ),
+  SaslAuthenticate: anyBroker<'SaslAuthenticate'>(
+    unrestricted,
+    () => ({
+      ...outcomeOf('ILLEGAL_SASL_STATE', 'Cannot authenticate: no SASL exchange is in progress'),
+      authBytes: new Uint8Array(0),
+    }),
+    {
+      limits: FIXED,
+      retryError: 'REQUEST_TIMED_OUT',
+      isReadOnly: false,
+      audit: 'audited by its handler',
+    },
+  ),
   DescribeUserScramCredentials: anyBroker(
     onCluster<'DescribeUserScramCredentials'>('DESCRIBE', ({ users }) => ({
       ...CLUSTER_DENIED,
       results: (users ?? []).map(({ name }) => ({ user: name, ...CLUSTER_DENIED, credentialInfos: [] })),
     })),
     describeUserScramCredentials,
+    {
+      limits: BY_STATE,
+      retryError: 'REQUEST_TIMED_OUT',
+      ...READ_ONLY,
+    },
   ),
   // A user who may replace every password may also copy the stored keys.
   ExportCredentials: anyBroker<'ExportCredentials'>(
@@ -60,6 +84,24 @@ export const authenticationApis = {
         })),
       ),
     }),
+    {
+      limits: BY_STATE,
+      retryError: 'REQUEST_TIMED_OUT',
+      isReadOnly: false,
+      audit: (_, { errorCode, credentials }) => [{ credentialCount: credentials.length, errorCode }],
+    },
   ),
-  AlterUserScramCredentials: controllerApi('AlterUserScramCredentials', 'ALTER'),
+  AlterUserScramCredentials: controllerApi('AlterUserScramCredentials', 'ALTER', {
+    limits: BY_REQUEST,
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ deletions }, { results }) => {
+      const deleted = new Set(deletions.map(({ name }) => name))
+      return results.map(({ user, errorCode }) => ({
+        user,
+        action: deleted.has(user) ? 'delete' : 'set',
+        errorCode,
+      }))
+    },
+  }),
 }

@@ -8,6 +8,8 @@ import type { OperationName } from '../../../security/acl.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import { CLUSTER_DENIED, GROUP_DENIED, perItem, TOPIC_DENIED } from '../rule.ts'
 import type { Call, Rules } from '../rule.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import type { Change as AuditedChange } from '../change-audit.ts'
 
 interface Resource {
   readonly resourceType: number
@@ -99,4 +101,20 @@ function withSetter<C extends Change>({ context, services }: Call, change: C): C
     configs.push({ name: deadLetterSetter.name, value, configOperation: SET_OPERATION })
   }
   return { ...change, configs }
+}
+
+/** The audit lines of both APIs that alter configs. They name keys, and never values. */
+export function configChanges(
+  { resources }: RequestOf<'AlterConfigs'>,
+  { responses }: ResponseInputOf<'AlterConfigs'>,
+): AuditedChange[] {
+  const codes = new Map(
+    responses.map((each) => [`${each.resourceType} ${each.resourceName}`, each.errorCode]),
+  )
+  return resources.map(({ resourceType, resourceName, configs }) => ({
+    configResourceType: resourceType,
+    resourceName,
+    keys: configs.map(({ name }) => name).join(','),
+    errorCode: codes.get(`${resourceType} ${resourceName}`),
+  }))
 }

@@ -6,9 +6,10 @@ import { QuotaMatch } from '../../../protocol/messages/client-quotas.ts'
 import { CLIENT_ENTITY, USER_ENTITY } from '../../../security/quota.ts'
 import type { QuotaEntityParts } from '../../../security/quota.ts'
 import type { BrokerServices } from '../../services.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 type Request = RequestOf<'DescribeClientQuotas'>
 
@@ -21,6 +22,11 @@ export const describeClientQuotasApi = anyBroker<'DescribeClientQuotas'>(
     entries: null,
   })),
   handleDescribeClientQuotas,
+  {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
 )
 
 export function handleDescribeClientQuotas(

@@ -10,18 +10,27 @@ import { errorCode } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS } from '../authorized-operations.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
 import { clusterOperations } from './cluster-rules.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 const BROKERS = 1
 const CONTROLLERS = 2
 
-export const describeClusterApi = anyBroker<'DescribeCluster'>(async ({ access }, request, next) => {
-  const response = await next(request)
-  if (!request.includeClusterAuthorizedOperations) return response
-  return { ...response, clusterAuthorizedOperations: clusterOperations(access) }
-}, handleDescribeCluster)
+export const describeClusterApi = anyBroker<'DescribeCluster'>(
+  async ({ access }, request, next) => {
+    const response = await next(request)
+    if (!request.includeClusterAuthorizedOperations) return response
+    return { ...response, clusterAuthorizedOperations: clusterOperations(access) }
+  },
+  handleDescribeCluster,
+  {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
+)
 
 export function handleDescribeCluster(
   services: BrokerServices,

@@ -32,6 +32,8 @@ import type { BrokerServices } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toConfiguredBroker } from '../routes.ts'
 import { configRules } from './config-rules.ts'
+import { BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
+import { READ_ONLY } from '../api-declaration.ts'
 
 type Request = DescribeConfigsRequest
 type ResourceRequest = Request['resources'][number]
@@ -41,6 +43,9 @@ export const describeConfigsApi: ApiDeclaration<'DescribeConfigs'> = {
   authorize: configRules.DescribeConfigs,
   handle: handleDescribeConfigs,
   pipelining: 'none',
+  limits: { ...BY_STATE, workBytes: ({ resources }) => resources.length * CONFIG_LIST_BYTES },
+  retryError: 'REQUEST_TIMED_OUT',
+  ...READ_ONLY,
   forwarding: {
     route: (ports, { resources }) => toConfiguredBroker(ports, resources),
     errorResponse: ({ resources }) => ({

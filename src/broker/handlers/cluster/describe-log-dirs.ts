@@ -15,6 +15,8 @@ import type { ApiDeclaration } from '../api-declaration.ts'
 import { toBroker, toReplica } from '../routes.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
+import { BY_STATE } from '../api-limits.ts'
+import { READ_ONLY } from '../api-declaration.ts'
 
 /** Of a replica that has not heard from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
@@ -25,6 +27,9 @@ export const describeLogDirsApi: ApiDeclaration<'DescribeLogDirs'> = {
   authorize: onCluster('DESCRIBE', () => ({ ...CLUSTER_DENIED, results: [] })),
   handle: handleDescribeLogDirs,
   pipelining: 'none',
+  limits: BY_STATE,
+  retryError: 'REQUEST_TIMED_OUT',
+  ...READ_ONLY,
   forwarding: {
     route(ports, { brokerId, topics }) {
       if (brokerId >= 0) return toBroker(ports, brokerId)

@@ -1,7 +1,8 @@
 /** DescribePermissions (API key 1045). It reveals only the caller's own rights, and not whether a resource exists. */
 import { CLUSTER_NAME, nameOfCode, ResourceType } from '../../../security/acl.ts'
 import { EVERY_OPERATION } from '../../../security/permissions.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
+import { BY_REQUEST } from '../api-limits.ts'
 
 export const describePermissionsApi = anyBroker<'DescribePermissions'>(
   ({ access }, { resources }) => {
@@ -24,4 +25,9 @@ export const describePermissionsApi = anyBroker<'DescribePermissions'>(
       nameOfCode(ResourceType, resourceType) === undefined ? 0 : EVERY_OPERATION,
     ),
   }),
+  {
+    limits: BY_REQUEST,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
 )

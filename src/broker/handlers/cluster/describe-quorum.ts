@@ -6,9 +6,10 @@ import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { askController } from '../controller-requests.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 type Response = ResponseOf<'DescribeQuorum'>
 type ReplicaState = Response['topics'][number]['partitions'][number]['currentVoters'][number]
@@ -24,6 +25,11 @@ export const describeQuorumApi = anyBroker<'DescribeQuorum'>(
     nodes: [],
   })),
   handleDescribeQuorum,
+  {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
 )
 
 export async function handleDescribeQuorum(

@@ -6,7 +6,8 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { askControllerToGrow } from '../controller-requests.ts'
 import { toConfiguredBroker } from '../routes.ts'
-import { configRules } from './config-rules.ts'
+import { configChanges, configRules } from './config-rules.ts'
+import { BY_REQUEST } from '../api-limits.ts'
 
 const alterOnController = askControllerToGrow('IncrementalAlterConfigs')
 
@@ -14,6 +15,10 @@ export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs
   authorize: configRules.IncrementalAlterConfigs,
   handle: handleIncrementalAlterConfigs,
   pipelining: 'none',
+  limits: BY_REQUEST,
+  retryError: 'REQUEST_TIMED_OUT',
+  isReadOnly: false,
+  audit: configChanges,
   forwarding: {
     route: (ports, { resources }) => toConfiguredBroker(ports, resources.filter(isLogger)),
     errorResponse: ({ resources }) => ({

@@ -15,9 +15,10 @@ import {
 import { errorCode } from '../../../protocol/errors.ts'
 import { BROKER_LOGGER_RESOURCE } from '../../config/broker-loggers.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 const CLIENT_METRICS_RESOURCE = 16
 const KNOWN_TYPES: readonly number[] = [
@@ -34,6 +35,11 @@ export const listConfigResourcesApi = anyBroker<'ListConfigResources'>(
     configResources: [],
   })),
   handleListConfigResources,
+  {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  },
 )
 
 export function handleListConfigResources(

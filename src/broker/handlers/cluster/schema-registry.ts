@@ -1,21 +1,33 @@
 /** SchemaRegistry (API key 1020) and its forwarded form. The registry authorizes each route itself, as it does for HTTP. */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { principalOf } from '../../authorization/forwarded-principal.ts'
-import type { BrokerServices } from '../../services.ts'
 import { anyBroker } from '../api-declaration.ts'
 import { unrestricted } from '../rule.ts'
+import type { RegistryServer } from '../../schemas/registry-server.ts'
+import { BY_STATE } from '../api-limits.ts'
 
-export const schemaRegistryApi = anyBroker<'SchemaRegistry'>(
+export interface RegistryParts {
+  readonly schemas: RegistryServer
+}
+
+export const schemaRegistryApi = anyBroker<'SchemaRegistry', RegistryParts>(
   unrestricted,
   async ({ schemas }, request, context) => {
     const { principal, clientHost, clientId } = context
     const reply = await schemas.serve({ ...request, requester: { principal, clientHost, clientId } })
     return { throttleTimeMs: 0, errorCode: 0, errorMessage: null, ...reply }
   },
+  {
+    // The registry bounds its own requests and state.
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: 'audited by its handler',
+  },
 )
 
 export function handleForwardedSchemaRequest(
-  { schemas }: BrokerServices,
+  { schemas }: RegistryParts,
   request: RequestOf<'ForwardSchemaRequest'>,
 ): Promise<ResponseInputOf<'ForwardSchemaRequest'>> {
   const { clientHost, clientId, isFromBroker } = request

@@ -14,6 +14,7 @@ import type { Handler, RequestContext } from '../../services.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
 import type { GroupApi } from './group-refusals.ts'
 import type { Access } from '../../authorization/authorizer.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
 
 /** Requests that name one group. */
 type OneGroupApi = {
@@ -27,7 +28,7 @@ type Ask<A extends OneGroupApi> = (
   client: GroupClient,
 ) => Promise<ResponseInputOf<A>>
 
-export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A> } = {
+export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A, GroupServices> } = {
   OffsetCommit: askGroup('OffsetCommit', (shard, request, client) => shard.offsetCommit(request, client)),
   JoinGroup: waitFor('JoinGroup', (shard, request, client) => shard.joinGroup(request, client)),
   Heartbeat: askGroup('Heartbeat', (shard, request) => shard.heartbeat(request)),
@@ -39,7 +40,7 @@ export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A> } = {
   ),
 }
 
-function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A> {
+function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
   return async ({ groups, authorizer }, request, context) => {
     // What is decoded can be encoded: both forms hold the same fields.
     const refuse = (error: ErrorName): ResponseInputOf<A> =>
@@ -53,7 +54,7 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A> {
 }
 
 /** As `askGroup`, for an answer that may come late: nobody is left to wait for it when the connection ends. */
-function waitFor<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A> {
+function waitFor<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
   const handle = askGroup(api, ask)
   return async (services, request, context) => {
     const answer = Promise.resolve(handle(services, request, context))

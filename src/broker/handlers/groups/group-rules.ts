@@ -1,24 +1,12 @@
 /** Authorization of the group APIs. */
-import type { Outcome } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { GROUP_OPERATIONS } from '../authorized-operations.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
 import type { GroupApi } from './group-refusals.ts'
 import type { Access } from '../../authorization/authorizer.ts'
-import {
-  checkTopic,
-  CLUSTER_DENIED,
-  failPartitions,
-  GROUP_DENIED,
-  perItem,
-  split,
-  TOPIC_DENIED,
-  TRANSACTION_DENIED,
-} from '../rule.ts'
+import { checkTopic, failPartitions, GROUP_DENIED, perItem, split, TOPIC_DENIED } from '../rule.ts'
 import type { Call, Rule, Rules } from '../rule.ts'
-import { KEY_STORE_KEY_TYPE } from '../../../protocol/key-limits.ts'
-import { outcomeOf } from '../../../controller/operation.ts'
 
 type FetchedGroup = NonNullable<ResponseInputOf<'OffsetFetch'>['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]
@@ -27,14 +15,8 @@ type DescribedGroup = ResponseInputOf<'ConsumerGroupDescribe'>['groups'][number]
 const DENIED = 'GROUP_AUTHORIZATION_FAILED'
 const OFFSET_IDS_SINCE_VERSION = 10
 const SEVERAL_GROUPS_SINCE_VERSION = 8
-const SEVERAL_KEYS_SINCE_VERSION = 4
-const GROUP_KEY = 0
-const TRANSACTION_KEY = 1
-const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
 
-const KEYS_DENIED = outcomeOf('TOPIC_AUTHORIZATION_FAILED', 'Access to the key store is denied')
-
-export const groupRules: Rules<GroupApi | 'ListGroups' | 'FindCoordinator'> = {
+export const groupRules: Rules<GroupApi | 'ListGroups'> = {
   JoinGroup: asMember('JoinGroup'),
   SyncGroup: asMember('SyncGroup'),
   Heartbeat: asMember('Heartbeat'),
@@ -149,23 +131,6 @@ export const groupRules: Rules<GroupApi | 'ListGroups' | 'FindCoordinator'> = {
       groups: response.groups.filter(({ groupId }) => access.allows('DESCRIBE', 'GROUP', groupId)),
     }
   },
-
-  async FindCoordinator({ access, context }, request, next) {
-    if (context.apiVersion < SEVERAL_KEYS_SINCE_VERSION) {
-      const failure = checkCoordinatorKey(access, request.keyType, request.key)
-      return failure === null ? next(request) : { ...failure, ...NO_COORDINATOR }
-    }
-    return {
-      coordinators: await perItem(
-        request.coordinatorKeys,
-        (key) => {
-          const failure = checkCoordinatorKey(access, request.keyType, key)
-          return failure === null ? null : { key, ...failure, ...NO_COORDINATOR }
-        },
-        async (coordinatorKeys) => (await next({ ...request, coordinatorKeys })).coordinators ?? [],
-      ),
-    }
-  },
 }
 
 function asMember<K extends 'JoinGroup' | 'SyncGroup' | 'Heartbeat' | 'LeaveGroup'>(api: K): Rule<K> {
@@ -174,14 +139,6 @@ function asMember<K extends 'JoinGroup' | 'SyncGroup' | 'Heartbeat' | 'LeaveGrou
     // The decoded and the encodable form of a message have the same fields.
     return refuseGroupRequest(api, request, DENIED, context.apiVersion) as unknown as ResponseInputOf<K>
   }
-}
-
-function checkCoordinatorKey(access: Access, keyType: number, key: string): Outcome | null {
-  if (keyType === GROUP_KEY) return access.check('DESCRIBE', 'GROUP', key) ? null : GROUP_DENIED
-  if (keyType === TRANSACTION_KEY)
-    return access.check('DESCRIBE', 'TRANSACTIONAL_ID', key) ? null : TRANSACTION_DENIED
-  if (keyType === KEY_STORE_KEY_TYPE) return access.checkSomeKey('DESCRIBE') ? null : KEYS_DENIED
-  return access.check('CLUSTER_ACTION', 'CLUSTER') ? null : CLUSTER_DENIED
 }
 
 /** Topics without DESCRIBE are omitted from a listing of all offsets, and get an error if the request named them. */

@@ -10,11 +10,12 @@ import type { GroupShard } from '../../../coordinator/groups/group-shard.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { RequestContext } from '../../services.ts'
 import { GROUP_OPERATIONS } from '../authorized-operations.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
 import { answerOr } from './group-requests.ts'
 import { namedOnce } from '../named-once.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
 
 type FetchedGroup = ResponseOf<'OffsetFetch'>['groups'][number]
 
@@ -24,7 +25,7 @@ const FETCH_SEVERAL_SINCE_VERSION = 8
 
 /** Asks the shard of a group, or tells why it cannot be asked. */
 function ask<R>(
-  { groups }: BrokerServices,
+  { groups }: GroupServices,
   groupId: string,
   answer: (shard: GroupShard) => Promise<R>,
   refuse: (error: ErrorName) => R,
@@ -34,7 +35,7 @@ function ask<R>(
 }
 
 export async function handleOffsetFetch(
-  services: BrokerServices,
+  services: GroupServices,
   request: RequestOf<'OffsetFetch'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'OffsetFetch'>> {
@@ -65,7 +66,7 @@ function onlyQuery({ groupId, topics }: RequestOf<'OffsetFetch'>) {
 }
 
 export async function handleDescribeGroups(
-  services: BrokerServices,
+  services: GroupServices,
   { groups: groupIds, includeAuthorizedOperations }: RequestOf<'DescribeGroups'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'DescribeGroups'>> {
@@ -92,7 +93,7 @@ function withOperations<G extends { readonly errorCode: number }>(groups: G[], i
 }
 
 export async function handleConsumerGroupDescribe(
-  services: BrokerServices,
+  services: GroupServices,
   { groupIds, includeAuthorizedOperations }: RequestOf<'ConsumerGroupDescribe'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'ConsumerGroupDescribe'>> {
@@ -111,7 +112,7 @@ export async function handleConsumerGroupDescribe(
 }
 
 export async function handleDeleteGroups(
-  services: BrokerServices,
+  services: GroupServices,
   { groupsNames }: RequestOf<'DeleteGroups'>,
 ): Promise<ResponseInputOf<'DeleteGroups'>> {
   const results = namedOnce(groupsNames, (groupId) => groupId).map(async (groupId) => {
@@ -127,7 +128,7 @@ export async function handleDeleteGroups(
 }
 
 export async function handleListGroups(
-  { groups }: BrokerServices,
+  { groups }: GroupServices,
   request: RequestOf<'ListGroups'>,
 ): Promise<ResponseInputOf<'ListGroups'>> {
   const refuse = (error: ErrorName): ResponseInputOf<'ListGroups'> => {

@@ -5,12 +5,15 @@ import { POLL_WAIT_MS_MAX } from '../../../coordinator/keys/waiting-polls.ts'
 import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { KEY_RESOURCE_PREFIX, NO_TOKEN } from '../../../protocol/key-limits.ts'
+import { KEY_RESOURCE_PREFIX, KEY_STORE_KEY_TYPE, NO_TOKEN } from '../../../protocol/key-limits.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import type { ApiDeclaration, ApiDeclarations } from '../api-declaration.ts'
+import type { ApiDeclaration, ApiDeclarations, ApiTraits } from '../api-declaration.ts'
 import { toBroker } from '../routes.ts'
 import { keyFailure, keyRules } from './key-rules.ts'
 import type { KeyApi } from '../../../protocol/key-limits.ts'
+import { FIXED, BY_REQUEST, BY_STATE } from '../api-limits.ts'
+import { READ_ONLY } from '../api-declaration.ts'
+import type { KeyServices } from '../../../services/keys/parts.ts'
 
 /** A client ID is only shown, and every lease stores one. */
 const CLIENT_ID_LENGTH_MAX = 128
@@ -18,36 +21,114 @@ const CLIENT_ID_LENGTH_MAX = 128
 type ShardHandler<K extends KeyApi> = (
   shard: KeyShard,
   request: RequestOf<K>,
-  services: BrokerServices,
+  services: KeyServices,
   context: RequestContext,
 ) => Promise<ResponseInputOf<K>>
 
-export const keyApis: ApiDeclarations<KeyApi> = {
-  GetKey: keyApi('GetKey', 'pipelined read', (shard, { key }) => shard.get(key)),
-  ListKeys: keyApi('ListKeys', 'read', (shard, request, services, context) =>
-    shard.list(request, visibility(services, context, 'ListKeys')),
+export const keyApis: ApiDeclarations<KeyApi, KeyServices> = {
+  GetKey: keyApi(
+    'GetKey',
+    'pipelined read',
+    {
+      // The handler of ChangeKeys charges the state. A pipelined response holds the stored value until it is sent.
+      limits: { ...BY_STATE, workBytes: ({ key }, services) => valueBytes(services, key) },
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      ...READ_ONLY,
+    },
+    (shard, { key }) => shard.get(key),
   ),
-  ChangeKeys: keyApi('ChangeKeys', 'write', changeKeys),
-  WatchKeys: keyApi('WatchKeys', 'poll', (shard, request, services, context) =>
-    shard.watch(request, visibility(services, context, 'WatchKeys'), context.connection),
+  ListKeys: keyApi(
+    'ListKeys',
+    'read',
+    {
+      limits: BY_STATE,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      ...READ_ONLY,
+    },
+    (shard, request, services, context) => shard.list(request, visibility(services, context, 'ListKeys')),
   ),
-  RenewLeases: keyApi('RenewLeases', 'pipelined read', (shard, { leaseIds }, _, { principal }) =>
-    shard.renew(leaseIds, principal.name),
+  ChangeKeys: keyApi(
+    'ChangeKeys',
+    'write',
+    {
+      limits: {
+        ...BY_STATE,
+        workBytes: ({ conditions }, services) =>
+          conditions.reduce((most, { key }) => Math.max(most, valueBytes(services, key)), 0),
+      },
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      isReadOnly: false,
+      audit: 'application traffic',
+    },
+    changeKeys,
   ),
-  RevokeLease: keyApi('RevokeLease', 'write', (shard, { leaseId }) => shard.revoke(leaseId)),
-  ListLeases: keyApi('ListLeases', 'read', (shard, { afterId }, { authorizer }, context) => {
-    const seesAll = authorizer.accessOf(context, 'ListLeases')?.allows('DESCRIBE', 'CLUSTER') ?? true
-    return shard.listLeases(afterId, seesAll ? null : context.principal.name)
-  }),
-  RaiseRevision: keyApi('RaiseRevision', 'write', (shard, { revision }) => shard.raiseRevision(revision)),
+  WatchKeys: keyApi(
+    'WatchKeys',
+    'poll',
+    {
+      limits: BY_STATE,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      ...READ_ONLY,
+    },
+    (shard, request, services, context) =>
+      shard.watch(request, visibility(services, context, 'WatchKeys'), context.connection),
+  ),
+  RenewLeases: keyApi(
+    'RenewLeases',
+    'pipelined read',
+    {
+      limits: BY_REQUEST,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      isReadOnly: false,
+      audit: 'application traffic',
+    },
+    (shard, { leaseIds }, _, { principal }) => shard.renew(leaseIds, principal.name),
+  ),
+  RevokeLease: keyApi(
+    'RevokeLease',
+    'write',
+    {
+      limits: FIXED,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      isReadOnly: false,
+      audit: ({ leaseId }, { errorCode }) => [{ leaseId, errorCode }],
+    },
+    (shard, { leaseId }) => shard.revoke(leaseId),
+  ),
+  ListLeases: keyApi(
+    'ListLeases',
+    'read',
+    {
+      limits: BY_STATE,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      ...READ_ONLY,
+    },
+    (shard, { afterId }, { authorizer }, context) => {
+      const seesAll = authorizer.accessOf(context, 'ListLeases')?.allows('DESCRIBE', 'CLUSTER') ?? true
+      return shard.listLeases(afterId, seesAll ? null : context.principal.name)
+    },
+  ),
+  RaiseRevision: keyApi(
+    'RaiseRevision',
+    'write',
+    {
+      limits: FIXED,
+      retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+      isReadOnly: false,
+      audit: ({ revision }, { errorCode }) => [{ revision, errorCode }],
+    },
+    (shard, { revision }) => shard.raiseRevision(revision),
+  ),
 }
 
 function keyApi<K extends KeyApi>(
   api: K,
   kind: 'write' | 'pipelined read' | 'read' | 'poll',
+  traits: ApiTraits<K, KeyServices>,
   handle: ShardHandler<K>,
-): ApiDeclaration<K> {
+): ApiDeclaration<K, KeyServices> {
   return {
+    ...traits,
     authorize: keyRules[api],
     async handle(services, request, context) {
       const shard = services.keys.findShard()
@@ -66,7 +147,7 @@ function keyApi<K extends KeyApi>(
     pipelining: kind === 'write' || kind === 'pipelined read' ? 'key-requests' : 'none',
     forwarding: {
       route(ports) {
-        const nodeId = ports.findKeyCoordinator()
+        const nodeId = ports.findCoordinatorOf(KEY_STORE_KEY_TYPE, '')
         return nodeId === null ? null : toBroker(ports, nodeId)
       },
       errorResponse: (request, { wasSent }) =>
@@ -84,10 +165,10 @@ function keyApi<K extends KeyApi>(
 function changeKeys(
   shard: KeyShard,
   request: RequestOf<'ChangeKeys'>,
-  services: BrokerServices,
+  services: KeyServices,
   context: RequestContext,
 ): Promise<ResponseInputOf<'ChangeKeys'>> {
-  const { limits } = services
+  const { limits, keyKind } = services
   const isNew = request.token !== NO_TOKEN || request.changes.some(({ ttlMs }) => ttlMs !== 0)
   if (isNew && !isVersionFinalized(services.image(), VersionLevel.KEY_TTLS))
     throw refusal('UNSUPPORTED_VERSION', upgradeRequired(services.image(), VersionLevel.KEY_TTLS))
@@ -99,13 +180,13 @@ function changeKeys(
     clientHost: context.clientHost.slice(1),
     findLimit() {
       // Deletions and expiries have changed the user's size since its last charge.
-      limits.state.charge(owner, limits.kinds.keys, user)
-      const limit = limits.state.findLimit(owner, limits.kinds.keys, user, true)
+      limits.state.charge(owner, keyKind, user)
+      const limit = limits.state.findLimit(owner, keyKind, user, true)
       if (limit !== null) limits.report('ChangeKeys', context, limit)
       return limit
     },
   })
-  limits.state.charge(owner, limits.kinds.keys, user)
+  limits.state.charge(owner, keyKind, user)
   return response
 }
 
@@ -116,4 +197,9 @@ function visibility(
 ): (key: string) => boolean {
   const access = authorizer.accessOf(context, api)
   return (key) => access?.allows('READ', 'TOPIC', KEY_RESOURCE_PREFIX + key) ?? true
+}
+
+function valueBytes({ keys }: KeyServices, key: string): number {
+  const shard = keys.findShard()
+  return typeof shard === 'string' ? 0 : (shard.store.find(key)?.value.length ?? 0)
 }

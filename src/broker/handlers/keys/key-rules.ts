@@ -10,6 +10,7 @@ import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../../protocol/key-li
 import type { KeyApi } from '../../../protocol/key-limits.ts'
 import type { Access } from '../../authorization/authorizer.ts'
 import type { Call, Rule, Rules } from '../rule.ts'
+import type { KeyServices } from '../../../services/keys/parts.ts'
 
 const KEY_DENIED: RequestFailure = {
   error: 'TOPIC_AUTHORIZATION_FAILED',
@@ -20,7 +21,7 @@ const CLUSTER_DENIED: RequestFailure = {
   message: 'Access to the cluster is denied',
 }
 
-export const keyRules: Rules<KeyApi> = {
+export const keyRules: Rules<KeyApi, KeyServices> = {
   GetKey: allowIf('GetKey', ({ access }, { key }) => checkKey(access, 'READ', key)),
   // The handler also hides the keys below the prefix that an ACL denies.
   ListKeys: allowIf('ListKeys', ({ access }, { prefix }) => checkKey(access, 'READ', prefix)),
@@ -64,9 +65,9 @@ export function keyFailure<K extends KeyApi>(
 
 function allowIf<K extends KeyApi>(
   api: K,
-  isAllowed: (call: Call, request: RequestOf<K>) => boolean,
+  isAllowed: (call: Call<KeyServices>, request: RequestOf<K>) => boolean,
   failure = KEY_DENIED,
-): Rule<K> {
+): Rule<K, KeyServices> {
   return (call, request, next) =>
     isAllowed(call, request) ? next(request) : keyFailure(api, request, failure)
 }
@@ -76,7 +77,10 @@ function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boo
 }
 
 /** Tokens with different scopes can share a user name, so owning the lease is not enough. */
-function mayRevoke({ access, services, context }: Call, { leaseId }: RequestOf<'RevokeLease'>): boolean {
+function mayRevoke(
+  { access, services, context }: Call<KeyServices>,
+  { leaseId }: RequestOf<'RevokeLease'>,
+): boolean {
   if (!access.checkSomeKey('WRITE')) return false
   const shard = services.keys.findShard()
   const lease = typeof shard === 'string' ? undefined : shard.store.leases.get(leaseId)

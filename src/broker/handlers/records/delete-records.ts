@@ -14,6 +14,8 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { failPartitions, perItem, TOPIC_DENIED } from '../rule.ts'
+import { BY_REQUEST } from '../api-limits.ts'
+import { partitionChanges } from '../change-audit.ts'
 
 type Request = RequestOf<'DeleteRecords'>
 type Response = ResponseInputOf<'DeleteRecords'>
@@ -36,6 +38,10 @@ export const deleteRecordsApi: ApiDeclaration<'DeleteRecords'> = {
   }),
   handle: handleDeleteRecords,
   pipelining: 'none',
+  limits: BY_REQUEST,
+  retryError: 'REQUEST_TIMED_OUT',
+  isReadOnly: false,
+  audit: (_, { topics }) => partitionChanges(topics),
   forwarding: {
     route: (ports, { topics }) =>
       toLeader(

@@ -32,7 +32,7 @@ import { knownError, readableSlice } from './old-readers.ts'
 import { findCloserReplica } from './read-replica.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
 import { storageErrorOf } from '../../storage-error.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader, toReplica } from '../routes.ts'
 import { UNSENT_RETRY_MS } from '../../limits/unsent-responses.ts'
@@ -76,11 +76,25 @@ interface Target {
   readonly closerReplica: number
 }
 
+/** A partition that a fetch reads because its session has it. */
+const TARGET_BYTES = 256
+
+/** A partition of a waiting fetch, apart from its bytes in the frame. */
+const FETCH_ITEM_BYTES = 200
+
 export const fetchApi: ApiDeclaration<'Fetch'> = {
   // A session reads partitions that the request does not name, so the handler checks READ each time it resolves them.
   authorize: unrestricted,
   handle: handleFetch,
   pipelining: 'none',
+  limits: {
+    response: 'records',
+    itemBytes: FETCH_ITEM_BYTES,
+    workBytes: ({ sessionId }, { fetchSessions }) =>
+      (fetchSessions.peek(sessionId)?.size ?? 0) * TARGET_BYTES,
+  },
+  retryError: 'NOT_LEADER_OR_FOLLOWER',
+  ...READ_ONLY,
   forwarding: {
     route(ports, request, apiVersion) {
       // An incremental fetch continues a session, which exists on this broker or nowhere.

@@ -16,10 +16,11 @@ import { mayBeReplaced } from '../../partitions/may-be-replaced.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { namedOnce } from '../named-once.ts'
 import { storageErrorOf } from '../../storage-error.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { failPartitions, perItem, TOPIC_DENIED } from '../rule.ts'
+import { BY_REQUEST } from '../api-limits.ts'
 
 type Request = RequestOf<'ListOffsets'>
 type Response = ResponseInputOf<'ListOffsets'>
@@ -60,6 +61,9 @@ export const listOffsetsApi: ApiDeclaration<'ListOffsets'> = {
   }),
   handle: handleListOffsets,
   pipelining: 'none',
+  limits: BY_REQUEST,
+  retryError: 'NOT_LEADER_OR_FOLLOWER',
+  ...READ_ONLY,
   forwarding: {
     route: (ports, { topics }) =>
       toLeader(

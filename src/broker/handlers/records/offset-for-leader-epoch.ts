@@ -9,10 +9,11 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { BrokerServices } from '../../services.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { perItem, TOPIC_DENIED } from '../rule.ts'
+import { BY_REQUEST } from '../api-limits.ts'
 
 type Request = RequestOf<'OffsetForLeaderEpoch'>
 type Response = ResponseInputOf<'OffsetForLeaderEpoch'>
@@ -33,6 +34,9 @@ export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
   }),
   handle: handleOffsetForLeaderEpoch,
   pipelining: 'none',
+  limits: BY_REQUEST,
+  retryError: 'NOT_LEADER_OR_FOLLOWER',
+  ...READ_ONLY,
   forwarding: {
     route: (ports, { topics }) =>
       toLeader(

@@ -43,6 +43,7 @@ import {
   findMissingCheck,
 } from '../../produce/conditional-append.ts'
 import type { ConditionFailure } from '../../produce/conditional-append.ts'
+import { BY_STATE } from '../api-limits.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -63,6 +64,11 @@ export const produceApi: ApiDeclaration<'Produce'> = {
   authorize: authorizeProduce,
   handle: handleProduce,
   pipelining: 'record-writes',
+  // Up to 1,000 record errors do not depend on the size of the request.
+  limits: BY_STATE,
+  retryError: 'NOT_LEADER_OR_FOLLOWER',
+  isReadOnly: false,
+  audit: 'application traffic',
   forwarding: {
     route(ports, { topicData }, apiVersion) {
       const topics = topicData.map(({ name, topicId, partitionData }) => ({

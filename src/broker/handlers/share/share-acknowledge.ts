@@ -10,13 +10,14 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Access } from '../../authorization/authorizer.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { RequestContext } from '../../services.ts'
 import { SharePartition } from '../../share/share-partition.ts'
 import { CLOSE_EPOCH, partitionKey } from '../../share/share-sessions.ts'
 import type { ShareSession } from '../../share/share-sessions.ts'
 import { COORDINATOR_WAIT_MS } from '../../share/state-writer.ts'
 import { LeaderHints, NO_HINT } from '../records/leader-hints.ts'
 import type { LeaderHint } from '../records/leader-hints.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
 
 type Request = RequestOf<'ShareAcknowledge'>
 type Response = ResponseInputOf<'ShareAcknowledge'>
@@ -31,7 +32,7 @@ export const SUCCESS: ShareFailure = { error: 'NONE', message: null }
 
 /** A request in a share session. */
 export interface ShareCall {
-  readonly services: BrokerServices
+  readonly services: GroupServices
   readonly context: RequestContext
   readonly session: ShareSession
 }
@@ -47,7 +48,7 @@ export interface Applied extends PartitionId {
 }
 
 export async function handleShareAcknowledge(
-  services: BrokerServices,
+  services: GroupServices,
   request: Request,
   context: RequestContext,
 ): Promise<Response> {
@@ -79,7 +80,7 @@ export function shareFailureResponse({
 }
 
 export function identify(
-  { shares }: BrokerServices,
+  { shares }: GroupServices,
   { groupId, memberId }: Pick<Request, 'groupId' | 'memberId'>,
 ): { readonly groupId: string; readonly memberId: string } | ShareFailure {
   const unsupported = shares.findUnsupported()
@@ -91,7 +92,7 @@ export function identify(
 
 /** The partition, if this broker leads it and the client may read it. */
 export function findLedPartition(
-  { partitions }: BrokerServices,
+  { partitions }: GroupServices,
   access: Access | null,
   { topicId, index }: PartitionId,
 ): Partition | ShareFailure {
@@ -151,7 +152,7 @@ export function byTopic<Item extends PartitionId, Result>(
 }
 
 export function leaderHint(
-  { partitions }: BrokerServices,
+  { partitions }: GroupServices,
   hints: LeaderHints,
   { topicId, index }: PartitionId,
   error: ErrorName,

@@ -2,7 +2,7 @@
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { COORDINATOR_WAIT_MS } from '../../share/state-writer.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclarations, Forwarding } from '../api-declaration.ts'
 import { byCoordinator } from '../fan-out.ts'
 import { toBroker, toCoordinator, toLeader } from '../routes.ts'
@@ -18,6 +18,13 @@ import {
   shareGroupFailures,
 } from './share-group-requests.ts'
 import { shareRules } from './share-rules.ts'
+import { CLOSE_EPOCH, OPEN_EPOCH, shareSessionKey } from '../../share/share-sessions.ts'
+import { outcomeOf } from '../../../controller/operation.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
+import { BY_REQUEST, BY_STATE, CALL_BYTES } from '../api-limits.ts'
+import type { RetainedItem } from '../api-limits.ts'
+import { partitionChanges } from '../change-audit.ts'
+import { groupItems, heartbeatItems, heartbeatFailure } from '../groups/group-limits.ts'
 
 export type ShareApi =
   | 'ShareGroupHeartbeat'
@@ -36,17 +43,27 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: ApiDeclarations<ShareApi> = {
+export const shareApis: ApiDeclarations<ShareApi, GroupServices> = {
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,
     pipelining: 'group-writes',
+    limits: {
+      ...BY_STATE,
+      retains: { items: heartbeatItems, reject: (_, limit) => heartbeatFailure(limit) },
+    },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: toGroups(oneGroup, () => shareGroupFailures.heartbeat(NO_COORDINATOR)),
   },
   ShareGroupDescribe: {
     authorize: shareRules.ShareGroupDescribe,
     handle: handleShareGroupDescribe,
     pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: ({ groupIds }) => groupIds.length * CALL_BYTES },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    ...READ_ONLY,
     forwarding: {
       ...toGroups<'ShareGroupDescribe'>(
         ({ groupIds }) => groupIds,
@@ -64,6 +81,9 @@ export const shareApis: ApiDeclarations<ShareApi> = {
     authorize: shareRules.DescribeShareGroupOffsets,
     handle: handleDescribeShareGroupOffsets,
     pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: ({ groups }) => groups.length * CALL_BYTES },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    ...READ_ONLY,
     forwarding: {
       ...toGroups<'DescribeShareGroupOffsets'>(queriedGroups, (request) => ({
         groups: queriedGroups(request).map((id) => shareGroupFailures.describeOffsets(id, NO_COORDINATOR)),
@@ -82,18 +102,53 @@ export const shareApis: ApiDeclarations<ShareApi> = {
     authorize: shareRules.AlterShareGroupOffsets,
     handle: handleAlterShareGroupOffsets,
     pipelining: 'none',
+    limits: {
+      ...BY_REQUEST,
+      retains: {
+        items: ({ groupId }, services) => groupItems(services, groupId),
+        reject: (_, limit) =>
+          shareGroupFailures.changeOffsets(
+            outcomeOf('POLICY_VIOLATION', `Cannot change the offsets: ${limit}`),
+          ),
+      },
+    },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: ({ groupId }, { responses, errorCode }) =>
+      errorCode === 0
+        ? partitionChanges(
+            responses.map(({ topicName, partitions }) => ({ name: topicName, partitions })),
+            { groupId },
+          )
+        : [{ groupId, errorCode }],
     forwarding: toGroups(oneGroup, () => shareGroupFailures.changeOffsets(NO_COORDINATOR)),
   },
   DeleteShareGroupOffsets: {
     authorize: shareRules.DeleteShareGroupOffsets,
     handle: handleDeleteShareGroupOffsets,
     pipelining: 'none',
+    limits: BY_REQUEST,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: ({ groupId }, { responses, errorCode }) =>
+      errorCode === 0
+        ? responses.map((result) => ({ groupId, topic: result.topicName, errorCode: result.errorCode }))
+        : [{ groupId, errorCode }],
     forwarding: toGroups(oneGroup, () => shareGroupFailures.changeOffsets(NO_COORDINATOR)),
   },
   ShareFetch: {
     authorize: shareRules.ShareFetch,
     handle: handleShareFetch,
     pipelining: 'none',
+    limits: {
+      response: 'records',
+      workBytes: ({ groupId, memberId }, { shares }) =>
+        shares.sessions.sizeOf(shareSessionKey({ groupId: groupId ?? '', memberId: memberId ?? '' })),
+      retains: { items: shareSessionItems, reject: (_, limit) => shareSessionFailure(limit) },
+    },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: {
       route: toSession,
       errorResponse: () => SESSION_LOST,
@@ -106,6 +161,13 @@ export const shareApis: ApiDeclarations<ShareApi> = {
     authorize: shareRules.ShareAcknowledge,
     handle: handleShareAcknowledge,
     pipelining: 'none',
+    limits: {
+      ...BY_REQUEST,
+      retains: { items: shareSessionItems, reject: (_, limit) => shareSessionFailure(limit) },
+    },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: {
       route: toSession,
       errorResponse: () => SESSION_LOST,
@@ -148,4 +210,27 @@ function toGroups<K extends ShareApi>(
     isLongPoll: false,
     fanOut: null,
   }
+}
+
+function shareSessionItems(
+  request: RequestOf<'ShareFetch' | 'ShareAcknowledge'>,
+  { groupKinds }: GroupServices,
+): RetainedItem[] {
+  const { groupId, memberId, shareSessionEpoch } = request
+  if (groupId === null || memberId === null || shareSessionEpoch === CLOSE_EPOCH) return []
+  return [
+    {
+      kind: groupKinds.shareSession,
+      key: shareSessionKey({ groupId, memberId }),
+      addsPart: shareSessionEpoch === OPEN_EPOCH,
+    },
+    { kind: groupKinds.sharePartitions, key: groupId, addsPart: false },
+  ]
+}
+
+function shareSessionFailure(limit: string): ReturnType<typeof shareFailureResponse> {
+  return shareFailureResponse({
+    error: 'SHARE_SESSION_LIMIT_REACHED',
+    message: `Cannot use the share session: ${limit}`,
+  })
 }

@@ -10,7 +10,7 @@ import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../../protocol/messages/share-fetch.ts'
 import { RecordError } from '../../../records/record-error.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { RequestContext } from '../../services.ts'
 import type { AcquireRequest, Acquisition } from '../../share/acquisition.ts'
 import type { Loaded } from '../../share/share-coordination.ts'
 import { SharePartition } from '../../share/share-partition.ts'
@@ -31,6 +31,7 @@ import {
 } from './share-acknowledge.ts'
 import type { PartitionId, ShareCall } from './share-acknowledge.ts'
 import { storageErrorOf } from '../../storage-error.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
 
 type Request = RequestOf<'ShareFetch'>
 type Response = ResponseInputOf<'ShareFetch'>
@@ -47,7 +48,7 @@ interface Target {
 }
 
 export async function handleShareFetch(
-  services: BrokerServices,
+  services: GroupServices,
   request: Request,
   context: RequestContext,
 ): Promise<Response> {
@@ -76,7 +77,7 @@ export async function handleShareFetch(
 }
 
 function enterSession(
-  services: BrokerServices,
+  services: GroupServices,
   request: Request,
   context: RequestContext,
 ): ShareSession | ShareFailure {
@@ -308,7 +309,7 @@ function backlogOf(targets: readonly Target[]): number {
   return bits
 }
 
-function readFailure({ logger }: BrokerServices, cause: unknown): ShareFailure {
+function readFailure({ logger }: GroupServices, cause: unknown): ShareFailure {
   if (cause instanceof RecordError) return { error: 'CORRUPT_MESSAGE', message: cause.message }
   const error = storageErrorOf(logger, cause)
   // Retention overtook the read. The next attempt starts at the new log start offset.
@@ -332,7 +333,7 @@ function deliver(call: ShareCall, target: Target): void {
 
 /** Waits until a target may have records, the connection ends, or the deadline. */
 async function wait(
-  { clock }: BrokerServices,
+  { clock }: GroupServices,
   { connection }: RequestContext,
   targets: readonly Target[],
   deadlineMs: number,

@@ -8,9 +8,10 @@ import type { TopicStates } from '../../../coordinator/groups/share/share-states
 import { NO_OFFSET } from '../../../coordinator/groups/share/stored-state.ts'
 import type { ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
-import type { BrokerServices, Handler } from '../../services.ts'
+import type { Handler } from '../../services.ts'
 import { GROUP_OPERATIONS } from '../authorized-operations.ts'
 import { namedOnce } from '../named-once.ts'
+import type { GroupServices } from '../../../services/groups/parts.ts'
 
 type GroupOffsets = ResponseInputOf<'DescribeShareGroupOffsets'>['groups'][number]
 
@@ -46,7 +47,11 @@ export const shareGroupFailures = {
   }),
 }
 
-export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat'> = (services, request, context) => {
+export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat', GroupServices> = (
+  services,
+  request,
+  context,
+) => {
   const client = { clientId: context.clientId ?? '', clientHost: context.clientHost }
   return withShard(
     services,
@@ -56,7 +61,10 @@ export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat'> = (servic
   )
 }
 
-export const handleShareGroupDescribe: Handler<'ShareGroupDescribe'> = async (services, request) => {
+export const handleShareGroupDescribe: Handler<'ShareGroupDescribe', GroupServices> = async (
+  services,
+  request,
+) => {
   const operations = request.includeAuthorizedOperations ? { authorizedOperations: GROUP_OPERATIONS } : {}
   const groups = namedOnce(request.groupIds, (groupId) => groupId).map((groupId) =>
     withShard<DescribedShareGroup>(
@@ -69,7 +77,7 @@ export const handleShareGroupDescribe: Handler<'ShareGroupDescribe'> = async (se
   return { groups: await Promise.all(groups) }
 }
 
-export const handleDescribeShareGroupOffsets: Handler<'DescribeShareGroupOffsets'> = async (
+export const handleDescribeShareGroupOffsets: Handler<'DescribeShareGroupOffsets', GroupServices> = async (
   services,
   request,
 ) => {
@@ -88,7 +96,10 @@ export const handleDescribeShareGroupOffsets: Handler<'DescribeShareGroupOffsets
   return { groups: await Promise.all(groups) }
 }
 
-export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets'> = (services, request) =>
+export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets', GroupServices> = (
+  services,
+  request,
+) =>
   withShard(
     services,
     request.groupId,
@@ -96,7 +107,10 @@ export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets'> = (
     shareGroupFailures.changeOffsets,
   )
 
-export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets'> = (services, request) =>
+export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', GroupServices> = (
+  services,
+  request,
+) =>
   withShard(
     services,
     request.groupId,
@@ -105,7 +119,7 @@ export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets'> =
   )
 
 async function withShard<Result>(
-  { groups, shares }: BrokerServices,
+  { groups, shares }: GroupServices,
   groupId: string,
   use: (shard: GroupShard) => Promise<Result>,
   fail: (failure: FailureFields) => NoInfer<Result>,
@@ -126,7 +140,7 @@ async function withShard<Result>(
 
 /** The lag is unknown (-1) where the partition's leader does not respond; the rest is still reported. */
 async function describeTopic(
-  { shares }: BrokerServices,
+  { shares }: GroupServices,
   { topicName, topicId, states }: TopicStates,
 ): Promise<GroupOffsets['topics'][number]> {
   // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.

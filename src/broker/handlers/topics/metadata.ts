@@ -21,7 +21,7 @@ import type { PartitionRegistry } from '../../partitions/partition-registry.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from '../authorized-operations.ts'
 import { namedOnce } from '../named-once.ts'
-import { auditChanges, isAudited } from '../change-audit.ts'
+import { auditChanges, createdTopics, isAudited } from '../change-audit.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
 
 type Request = RequestOf<'Metadata'>
@@ -121,7 +121,13 @@ async function createMissing(
     services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS),
   )
   if (isAudited(services, context))
-    await auditChanges(services.authorizer.audit, 'CreateTopics', creation, context, response)
+    await auditChanges(
+      services.authorizer.audit,
+      { name: 'CreateTopics', audit: createdTopics },
+      creation,
+      context,
+      response,
+    )
   return new Map(response.topics.map((topic) => [topic.name, topic.errorCode]))
 }
 

@@ -1,14 +1,40 @@
 /** Declarations of the APIs that describe, create and delete topics. */
-import { anyBroker } from '../api-declaration.ts'
+import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { askController, askControllerToGrow } from '../controller-requests.ts'
 import { handleDescribeTopicPartitions } from './describe-topic-partitions.ts'
 import { handleMetadata } from './metadata.ts'
 import { topicRules } from './topic-rules.ts'
+import { BY_REQUEST, BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
+import { createdTopics, topicChange } from '../change-audit.ts'
 
 export const topicApis = {
-  Metadata: anyBroker(topicRules.Metadata, handleMetadata),
-  DescribeTopicPartitions: anyBroker(topicRules.DescribeTopicPartitions, handleDescribeTopicPartitions),
-  CreateTopics: anyBroker(topicRules.CreateTopics, askControllerToGrow('CreateTopics')),
-  DeleteTopics: anyBroker(topicRules.DeleteTopics, askController('DeleteTopics')),
-  CreatePartitions: anyBroker(topicRules.CreatePartitions, askControllerToGrow('CreatePartitions')),
+  Metadata: anyBroker(topicRules.Metadata, handleMetadata, {
+    limits: BY_STATE,
+    retryError: 'LEADER_NOT_AVAILABLE',
+    isReadOnly: true,
+    audit: 'audited by its handler',
+  }),
+  DescribeTopicPartitions: anyBroker(topicRules.DescribeTopicPartitions, handleDescribeTopicPartitions, {
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+  }),
+  CreateTopics: anyBroker(topicRules.CreateTopics, askControllerToGrow('CreateTopics'), {
+    limits: { ...BY_STATE, workBytes: ({ topics }) => topics.length * CONFIG_LIST_BYTES },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: createdTopics,
+  }),
+  DeleteTopics: anyBroker(topicRules.DeleteTopics, askController('DeleteTopics'), {
+    limits: BY_REQUEST,
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: (_, { responses }) => responses.map(topicChange),
+  }),
+  CreatePartitions: anyBroker(topicRules.CreatePartitions, askControllerToGrow('CreatePartitions'), {
+    limits: BY_REQUEST,
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: (_, { results }) => results.map(topicChange),
+  }),
 }

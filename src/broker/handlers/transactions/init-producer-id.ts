@@ -9,15 +9,16 @@
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { RequestContext } from '../../services.ts'
 import { answerOr } from '../groups/group-requests.ts'
+import type { TransactionServices } from '../../../services/transactions/parts.ts'
 
 type Response = ResponseInputOf<'InitProducerId'>
 
 const FENCED_ERROR_VERSION = 4
 
 export async function handleInitProducerId(
-  services: BrokerServices,
+  services: TransactionServices,
   request: RequestOf<'InitProducerId'>,
   { apiVersion }: RequestContext,
 ): Promise<Response> {
@@ -31,7 +32,7 @@ export async function handleInitProducerId(
 }
 
 async function initTransactional(
-  { config, transactions }: BrokerServices,
+  { config, transactions }: TransactionServices,
   id: string,
   request: RequestOf<'InitProducerId'>,
   apiVersion: number,

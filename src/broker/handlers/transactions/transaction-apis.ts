@@ -3,7 +3,7 @@ import type { ClientApiName, RequestOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import { writeMarkers } from '../../transactions/marker-writes.ts'
 import { partitionResults } from '../../transactions/transaction-coordination.ts'
-import { HANDLE_LOCALLY } from '../api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclarations, FanOut, Forwarding } from '../api-declaration.ts'
 import { byCoordinator } from '../fan-out.ts'
 import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
@@ -25,6 +25,12 @@ import {
   rejectTxnOffsetCommit,
 } from './transaction-requests.ts'
 import { transactionRules } from './transaction-rules.ts'
+import { TRANSACTION_KEY_TYPE } from '../../coordinator/coordinator-kind.ts'
+import type { TransactionServices } from '../../../services/transactions/parts.ts'
+import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../api-limits.ts'
+import type { RetainedItem } from '../api-limits.ts'
+import { partitionChanges } from '../change-audit.ts'
+import { groupItems } from '../groups/group-limits.ts'
 
 type TransactionApi =
   | 'InitProducerId'
@@ -69,17 +75,32 @@ const listFanOut: FanOut<'ListTransactions'> = {
   },
 }
 
-export const transactionApis: ApiDeclarations<TransactionApi> = {
+export const transactionApis: ApiDeclarations<TransactionApi, TransactionServices> = {
   InitProducerId: {
     authorize: transactionRules.InitProducerId,
     handle: handleInitProducerId,
     pipelining: 'none',
+    limits: {
+      ...FIXED,
+      retains: {
+        items: ({ transactionalId }, services) => transactionItems(services, transactionalId),
+        reject: () => rejectInitProducerId('POLICY_VIOLATION'),
+      },
+    },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: forward(byTransactionalId, () => rejectInitProducerId(UNAVAILABLE)),
   },
   AddPartitionsToTxn: {
     authorize: transactionRules.AddPartitionsToTxn,
     handle: handleAddPartitionsToTxn,
     pipelining: 'none',
+    // The coordinator charges the partitions, also those that a Produce adds.
+    limits: BY_REQUEST,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: forward(
       (ports, request) =>
         byTransactionalId(
@@ -96,18 +117,31 @@ export const transactionApis: ApiDeclarations<TransactionApi> = {
     authorize: transactionRules.AddOffsetsToTxn,
     handle: handleAddOffsetsToTxn,
     pipelining: 'none',
+    limits: FIXED,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
   },
   EndTxn: {
     authorize: transactionRules.EndTxn,
     handle: handleEndTxn,
     pipelining: 'none',
+    limits: FIXED,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: forward(byTransactionalId, () => ({ errorCode: errorCode(UNAVAILABLE) })),
   },
   WriteTxnMarkers: {
     authorize: transactionRules.WriteTxnMarkers,
     handle: writeMarkers,
     pipelining: 'none',
+    limits: BY_REQUEST,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: (_, { markers }) =>
+      markers.flatMap(({ producerId, topics }) => partitionChanges(topics, { producerId })),
     forwarding: forward(
       (ports, { markers }) => byLeader(ports, { topics: markers.flatMap(({ topics }) => topics) }),
       ({ markers }) => ({
@@ -128,6 +162,16 @@ export const transactionApis: ApiDeclarations<TransactionApi> = {
     authorize: transactionRules.TxnOffsetCommit,
     handle: handleTxnOffsetCommit,
     pipelining: 'none',
+    limits: {
+      ...BY_REQUEST,
+      retains: {
+        items: ({ groupId }, services) => groupItems(services, groupId),
+        reject: (request) => rejectTxnOffsetCommit(request, 'INVALID_COMMIT_OFFSET_SIZE'),
+      },
+    },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    isReadOnly: false,
+    audit: 'application traffic',
     forwarding: forward(
       (ports, { groupId }) => toCoordinator(ports, [groupId]),
       (request) => rejectTxnOffsetCommit(request, UNAVAILABLE),
@@ -137,12 +181,21 @@ export const transactionApis: ApiDeclarations<TransactionApi> = {
     authorize: transactionRules.DescribeProducers,
     handle: handleDescribeProducers,
     pipelining: 'none',
+    limits: BY_STATE,
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
     forwarding: forward(byLeader, () => HANDLE_LOCALLY),
   },
   DescribeTransactions: {
     authorize: transactionRules.DescribeTransactions,
     handle: handleDescribeTransactions,
     pipelining: 'none',
+    limits: {
+      ...BY_STATE,
+      workBytes: ({ transactionalIds }) => transactionalIds.length * CALL_BYTES,
+    },
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    ...READ_ONLY,
     forwarding: forward(
       (ports, { transactionalIds }) => toCoordinator(forTransactions(ports), transactionalIds),
       ({ transactionalIds }) => ({
@@ -158,6 +211,9 @@ export const transactionApis: ApiDeclarations<TransactionApi> = {
     authorize: transactionRules.ListTransactions,
     handle: handleListTransactions,
     pipelining: 'none',
+    limits: BY_STATE,
+    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    ...READ_ONLY,
     forwarding: forward(
       (ports, { brokerId }) => toBroker(ports, brokerId),
       () => failedListing(UNAVAILABLE),
@@ -175,7 +231,7 @@ function forward<K extends ClientApiName>(
 }
 
 function forTransactions(ports: RoutePorts): RoutePorts {
-  return { ...ports, findCoordinator: ports.findTransactionCoordinator }
+  return { ...ports, findCoordinator: (id) => ports.findCoordinatorOf(TRANSACTION_KEY_TYPE, id) }
 }
 
 function byTransactionalId(
@@ -190,4 +246,8 @@ function byLeader(ports: RoutePorts, { topics }: RequestOf<'DescribeProducers'>)
     ports,
     topics.map(({ name, partitionIndexes }) => ({ name, indexes: partitionIndexes })),
   )
+}
+
+function transactionItems({ transactionKind }: TransactionServices, key: string | null): RetainedItem[] {
+  return key === null ? [] : [{ kind: transactionKind, key, addsPart: false }]
 }

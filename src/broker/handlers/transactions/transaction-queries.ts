@@ -7,8 +7,9 @@ import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/a
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { partitionSets } from '../../../coordinator/transactions/transitions.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
+import type { RequestContext } from '../../services.ts'
 import { answerOr } from '../groups/group-requests.ts'
+import type { TransactionServices } from '../../../services/transactions/parts.ts'
 
 type Description = ResponseOf<'DescribeTransactions'>['transactionStates'][number]
 type Listing = ResponseInputOf<'ListTransactions'>
@@ -19,7 +20,7 @@ const STATE_NAMES: ReadonlySet<string> = new Set([...TRANSACTION_STATES, 'Dead',
 const MATCH_SLICE_MS = 5
 
 export function handleDescribeProducers(
-  { partitions }: BrokerServices,
+  { partitions }: TransactionServices,
   request: RequestOf<'DescribeProducers'>,
 ): ResponseInputOf<'DescribeProducers'> {
   // Each partition once, so that a small request cannot cause a huge response.
@@ -50,7 +51,7 @@ export function handleDescribeProducers(
 }
 
 export async function handleDescribeTransactions(
-  { transactions }: BrokerServices,
+  { transactions }: TransactionServices,
   { transactionalIds }: RequestOf<'DescribeTransactions'>,
 ): Promise<ResponseInputOf<'DescribeTransactions'>> {
   const descriptions = Array.from(new Set(transactionalIds), (id) =>
@@ -89,7 +90,7 @@ export function failedDescription(transactionalId: string, error: ErrorName): De
 }
 
 export function handleListTransactions(
-  services: BrokerServices,
+  services: TransactionServices,
   request: RequestOf<'ListTransactions'>,
   context: RequestContext,
 ): Promise<Listing> {
@@ -97,7 +98,7 @@ export function handleListTransactions(
 }
 
 async function list(
-  { transactions, clock }: BrokerServices,
+  { transactions, clock }: TransactionServices,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: RequestOf<'ListTransactions'>,
   { connection }: RequestContext,
 ): Promise<Listing> {

@@ -4,9 +4,10 @@ import { CONSUMER_OFFSETS_TOPIC } from '../../../metadata/topic-name.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
-import { UNVERIFIED } from '../../transactions/partition-verifier.ts'
+import type { RequestContext } from '../../services.ts'
+import { UNVERIFIED } from '../../produce/partition-verifier.ts'
 import { answerOr } from '../groups/group-requests.ts'
+import type { TransactionServices } from '../../../services/transactions/parts.ts'
 
 /** The first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that has PRODUCER_FENCED. */
 const FENCED_ERROR_VERSION = 2
@@ -19,7 +20,7 @@ const LOADING_ERROR_VERSION = 2
 const ABORTABLE_ERROR_VERSION = 4
 
 export async function handleAddPartitionsToTxn(
-  { transactions }: BrokerServices,
+  { transactions }: TransactionServices,
   request: RequestOf<'AddPartitionsToTxn'>,
   { apiVersion }: Pick<RequestContext, 'apiVersion'>,
 ): Promise<ResponseInputOf<'AddPartitionsToTxn'>> {
@@ -43,7 +44,7 @@ export async function handleAddPartitionsToTxn(
 }
 
 export async function handleAddOffsetsToTxn(
-  { transactions, groups }: BrokerServices,
+  { transactions, groups }: TransactionServices,
   request: RequestOf<'AddOffsetsToTxn'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'AddOffsetsToTxn'>> {
@@ -60,7 +61,7 @@ export async function handleAddOffsetsToTxn(
 }
 
 export function handleEndTxn(
-  { transactions }: BrokerServices,
+  { transactions }: TransactionServices,
   { transactionalId, producerId, producerEpoch, committed }: RequestOf<'EndTxn'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'EndTxn'>> {
@@ -80,7 +81,7 @@ export function handleEndTxn(
 }
 
 export async function handleTxnOffsetCommit(
-  { transactions, groups, partitions }: BrokerServices,
+  { transactions, groups, partitions }: TransactionServices,
   request: RequestOf<'TxnOffsetCommit'>,
   { apiVersion }: RequestContext,
 ): Promise<ResponseInputOf<'TxnOffsetCommit'>> {

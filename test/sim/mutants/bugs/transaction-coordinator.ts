@@ -76,7 +76,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'partition-not-verified',
-    file: 'src/broker/transactions/partition-verifier.ts',
+    file: 'src/broker/produce/partition-verifier.ts',
     find: 'return check.error',
     replace: 'return null',
     what: 'a write opens a transaction without the confirmation of the coordinator',
@@ -86,7 +86,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'overtaken-confirmation-accepted',
-    file: 'src/broker/transactions/partition-verifier.ts',
+    file: 'src/broker/produce/partition-verifier.ts',
     find: 'lastOffset !== this.#lastOffset(partition)',
     replace: 'false',
     what: 'a confirmation still counts after the marker has arrived',

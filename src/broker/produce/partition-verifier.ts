@@ -5,8 +5,6 @@
  * The marker can overtake the coordinator's confirmation. So a confirmation counts only while the partition has the same
  * leader epoch, and nothing new from that producer, as when it was requested.
  */
-import { NONE } from '../../coordinator/transactions/transaction-record.ts'
-import type { ProducerIdentity } from '../../coordinator/transactions/transaction-record.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
@@ -18,11 +16,18 @@ export type PartitionsResult = ResponseOf<'AddPartitionsToTxn'>['resultsByTopicV
 /** Resolves with null if the coordinator does not respond. */
 export type CallCoordinator = (request: PartitionsRequest) => Promise<PartitionsResult | null>
 
-export interface TransactionalWriter extends ProducerIdentity {
+export interface TransactionalWriter {
+  readonly producerId: number
+  readonly producerEpoch: number
   readonly transactionalId: string
   /** The write adds its partition to the transaction, as in the protocol of KIP-890. */
   readonly addsPartitions: boolean
   readonly knowsAbortableError: boolean
+}
+
+export interface TransactionsPort {
+  readonly isEnabled: boolean
+  verifier(writer: TransactionalWriter): PartitionVerifier
 }
 
 /** The coordinator has not confirmed the partition, but may do so if the write is retried. */
@@ -121,6 +126,6 @@ export class PartitionVerifier {
   }
 
   #lastOffset(partition: Partition): number {
-    return partition.log.producers().find(this.#writer.producerId)?.lastOffset ?? NONE
+    return partition.log.producers().find(this.#writer.producerId)?.lastOffset ?? -1
   }
 }

@@ -1,18 +1,19 @@
 /**
- * FindCoordinator (API key 10): the broker that coordinates a group, a transactional id or the key store, and its address for this client.
+ * FindCoordinator (API key 10): the broker that coordinates a key of a service, and its address for this client.
  *
  * The first request creates the internal topic and waits for it. Until the feature level allows transactions, the error is
- * UNSUPPORTED_VERSION, which clients report instead of retrying. librdkafka retries every error except one about the
- * transactional id, so version 2, which it sends, gets that error.
+ * UNSUPPORTED_VERSION, which clients report instead of retrying.
  */
-import { upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { findClientAddress } from '../../config/client-addresses.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
-import { KEY_STORE_KEY_TYPE } from '../../../protocol/key-limits.ts'
-import { CONSUMER_OFFSETS_TOPIC, KEYS_TOPIC, TRANSACTION_STATE_TOPIC } from '../../../metadata/topic-name.ts'
+import { anyBroker } from '../api-declaration.ts'
+import { CLUSTER_DENIED, perItem } from '../rule.ts'
+import type { Call, Served } from '../rule.ts'
+import { GROUP_KEY_TYPE, TRANSACTION_KEY_TYPE } from '../../coordinator/coordinator-kind.ts'
+import { BY_REQUEST } from '../api-limits.ts'
 
 type Request = RequestOf<'FindCoordinator'>
 type Response = ResponseInputOf<'FindCoordinator'>
@@ -26,22 +27,42 @@ interface Found {
   readonly errorMessage: string | null
 }
 
-const GROUP = 0
-const TRANSACTION = 1
-const SHARE = 2
-const KINDS = new Map<number, { service: 'groups' | 'transactions' | 'keys'; name: string; topic: string }>([
-  [GROUP, { service: 'groups', name: 'group', topic: CONSUMER_OFFSETS_TOPIC }],
-  [TRANSACTION, { service: 'transactions', name: 'transaction', topic: TRANSACTION_STATE_TOPIC }],
-  [KEY_STORE_KEY_TYPE, { service: 'keys', name: 'key', topic: KEYS_TOPIC }],
-])
-/** The version in which librdkafka asks. */
-const LIBRDKAFKA_VERSION = 2
+const SHARE_KEY_TYPE = 2
+const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
 /** Version from which several keys may be asked for (KIP-699). */
 const SEVERAL_SINCE_VERSION = 4
 /** Keys in a request: what tools ask for in one go, and an answer of 10 MB at worst. */
 const KEYS_MAX = 10_000
 
-export async function handleFindCoordinator(
+export const findCoordinatorApi = anyBroker<'FindCoordinator'>(authorize, handleFindCoordinator, {
+  limits: BY_REQUEST,
+  retryError: 'COORDINATOR_NOT_AVAILABLE',
+  isReadOnly: true,
+  audit: 'application traffic',
+})
+
+async function authorize(
+  { access, services, context }: Call,
+  request: Request,
+  next: (allowed: Request) => Served<'FindCoordinator'>,
+): Promise<Response> {
+  const kind = services.coordinators.get(request.keyType)
+  const findDenial = (key: string): Found | null => {
+    const denial =
+      kind === undefined
+        ? access.check('CLUSTER_ACTION', 'CLUSTER')
+          ? null
+          : CLUSTER_DENIED
+        : kind.findDenial(access, key)
+    return denial && { key, ...denial, ...NO_COORDINATOR }
+  }
+  if (context.apiVersion < SEVERAL_SINCE_VERSION) return findDenial(request.key) ?? next(request)
+  const findAllowed = async (coordinatorKeys: string[]): Promise<NonNullable<Response['coordinators']>> =>
+    (await next({ ...request, coordinatorKeys })).coordinators ?? []
+  return { coordinators: await perItem(request.coordinatorKeys, findDenial, findAllowed) }
+}
+
+async function handleFindCoordinator(
   services: BrokerServices,
   request: Request,
   context: RequestContext,
@@ -49,9 +70,8 @@ export async function handleFindCoordinator(
   const { keyType } = request
   const isSeveral = context.apiVersion >= SEVERAL_SINCE_VERSION
   const keys = isSeveral ? request.coordinatorKeys : [request.key]
-  if (keyType === GROUP) await services.groups.ensureTopic()
-  if (keyType === TRANSACTION) await services.transactions.ensureTopic()
-  if (keyType === KEY_STORE_KEY_TYPE) await services.keys.ensureTopic()
+  const kind = services.coordinators.get(keyType)
+  if (kind !== undefined) await kind.ensureTopic()
   const found = keys.map((key) =>
     keys.length > KEYS_MAX
       ? failure(
@@ -67,30 +87,17 @@ export async function handleFindCoordinator(
 }
 
 function find(services: BrokerServices, key: string, keyType: number, context: RequestContext): Found {
-  if (keyType === TRANSACTION && !services.transactions.isEnabled) {
-    const error =
-      context.apiVersion === LIBRDKAFKA_VERSION
-        ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
-        : 'UNSUPPORTED_VERSION'
-    return failure(
-      key,
-      error,
-      `Cannot find a transaction coordinator: ${upgradeRequired(services.image(), VersionLevel.TRANSACTIONS)}`,
-    )
-  }
-  if (keyType === KEY_STORE_KEY_TYPE && !services.keys.isEnabled) {
-    const message = `Cannot use the key store: ${upgradeRequired(services.image(), VersionLevel.KEYS)}`
-    return failure(key, 'UNSUPPORTED_VERSION', message)
-  }
-  const kind = KINDS.get(keyType)
+  const kind = services.coordinators.get(keyType)
   if (kind === undefined) {
     return failure(
       key,
-      keyType === SHARE ? 'UNSUPPORTED_VERSION' : 'INVALID_REQUEST',
-      `Cannot find a coordinator for key type ${keyType}: only types ${GROUP} (group) and ${TRANSACTION} (transaction) are supported`,
+      keyType === SHARE_KEY_TYPE ? 'UNSUPPORTED_VERSION' : 'INVALID_REQUEST',
+      `Cannot find a coordinator for key type ${keyType}: only types ${GROUP_KEY_TYPE} (group) and ${TRANSACTION_KEY_TYPE} (transaction) are supported`,
     )
   }
-  const id = services[kind.service].findCoordinator(key)
+  const unsupported = kind.findUnsupported(context.apiVersion)
+  if (unsupported !== null) return { key, ...NO_COORDINATOR, ...unsupported }
+  const id = kind.find(key)
   const broker = id === null ? undefined : services.image().brokers.get(id)
   const isLive = broker !== undefined && !broker.isFenced
   const address = isLive ? findClientAddress(services.config, context, broker) : null
@@ -105,5 +112,5 @@ function find(services: BrokerServices, key: string, keyType: number, context: R
 }
 
 function failure(key: string, error: ErrorName, errorMessage: string): Found {
-  return { key, nodeId: -1, host: '', port: -1, errorCode: errorCode(error), errorMessage }
+  return { key, ...NO_COORDINATOR, errorCode: errorCode(error), errorMessage }
 }

@@ -1,0 +1,92 @@
+/** The declarations of all APIs of a node, its services' included, in the form in which requests read them. */
+import { apis } from '../../protocol/apis.ts'
+import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import type { Shape } from '../../protocol/schema/fields.ts'
+import type { RequestPurpose } from '../../rpc/peers.ts'
+import type { OverlapKind, ServerChannel } from '../../rpc/server-channel.ts'
+import type { BrokerServices } from '../services.ts'
+import type { ApiDeclaration, ApiDeclarations } from './api-declaration.ts'
+import type { ApiLimits } from './api-limits.ts'
+
+export interface PeerContext {
+  /** The authenticated sender. */
+  readonly nodeId: number
+  readonly purpose: RequestPurpose
+  readonly apiVersion: number
+  readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'watchEnd' | 'unwatchEnd'>
+  /** For client requests that the sender forwards. */
+  readonly forwardedServices: BrokerServices
+  readonly apis: ApiTable
+}
+
+/** Returns null if the sender must not make the request. It checks whatever the request claims (docs/development/faults.md X4). */
+export type PeerHandler<A extends ApiName, S = BrokerServices> = (
+  services: S,
+  request: RequestOf<A>,
+  from: PeerContext,
+) => ResponseInputOf<A> | Promise<ResponseInputOf<A>> | null
+
+export type PeerHandlers<S = BrokerServices> = { readonly [A in ApiName]?: PeerHandler<A, S> }
+
+/** The APIs that other nodes may call, by the purpose of their connection. */
+export type PeerApis<S = BrokerServices> = { readonly [Purpose in RequestPurpose]?: PeerHandlers<S> }
+
+type Limits = ApiLimits<ClientApiName>
+
+/** Every request reads these fields several times, which is faster if all APIs have one layout. */
+export interface ServedApi extends Omit<ApiDeclaration<ClientApiName>, 'limits'> {
+  readonly name: ClientApiName
+  readonly requestShape: Shape
+  readonly response: Limits['response']
+  readonly itemBytes: Limits['itemBytes']
+  readonly workBytes: Limits['workBytes']
+  readonly retains: Limits['retains']
+}
+
+/** A process with many groups uses one connection for all: without pipelining, each commit would wait for those of the others. */
+const OVERLAP_KINDS = { none: null, 'record-writes': 1, 'group-writes': 2, 'key-requests': 3 } as const
+
+export class ApiTable {
+  readonly #byName = new Map<ClientApiName, ServedApi>()
+  readonly #overlapByKey = new Map<number, OverlapKind | null>()
+  readonly #peerApis = new Map<string, PeerHandlers>()
+
+  constructor(declarations: ApiDeclarations<ClientApiName>, peerApis: readonly PeerApis[]) {
+    for (const name of Object.keys(declarations) as ClientApiName[]) {
+      const declaration = declarations[name] as ApiDeclaration<ClientApiName>
+      const { authorize, handle, pipelining, forwarding, audit, retryError, isReadOnly } = declaration
+      const { response, itemBytes, workBytes, retains } = declaration.limits
+      this.#byName.set(name, {
+        name,
+        requestShape: apis[name].request.shape,
+        authorize,
+        handle,
+        pipelining,
+        forwarding,
+        audit,
+        retryError,
+        isReadOnly,
+        response,
+        itemBytes,
+        workBytes,
+        retains,
+      })
+      this.#overlapByKey.set(apis[name].key, OVERLAP_KINDS[pipelining])
+    }
+    for (const [purpose, handlers] of peerApis.flatMap((each) => Object.entries(each)))
+      this.#peerApis.set(purpose, { ...this.#peerApis.get(purpose), ...handlers })
+  }
+
+  get(name: ClientApiName): ServedApi {
+    return this.#byName.get(name)!
+  }
+
+  /** The `pipelining` of a request's frame, which begins with its API key as an int16. */
+  readonly overlapOf = (frame: Uint8Array): OverlapKind | null =>
+    frame.length >= 2 ? (this.#overlapByKey.get((frame[0]! << 8) | frame[1]!) ?? null) : null
+
+  /** @returns Undefined if the connection's purpose does not allow the API. */
+  findPeerHandler<A extends ApiName>(purpose: RequestPurpose, api: A): PeerHandler<A> | undefined {
+    return this.#peerApis.get(purpose)?.[api]
+  }
+}

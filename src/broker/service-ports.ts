@@ -1,0 +1,34 @@
+/** What the node itself calls in its services. The data plane reaches them through these and nothing else. */
+import type { TopicConfig } from '../metadata/topic-config.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
+import type { ErrorName } from '../protocol/errors.ts'
+import type { RecordsJob, RecordsResult } from '../records/produced-records.ts'
+import type { Partition } from '../replication/partition.ts'
+import type { RemotePort } from '../replication/remote-part.ts'
+import type { BucketService } from './cluster/local-controller.ts'
+import type { TransactionsPort } from './produce/partition-verifier.ts'
+import type { TokenFences } from './produce/token-fences.ts'
+
+type Validated = RecordsResult | Promise<RecordsResult>
+
+export interface ServicePorts {
+  readonly transactions: TransactionsPort
+  readonly fences: TokenFences
+  readonly schemaValidation: {
+    run(
+      topic: string,
+      config: TopicConfig,
+      job: RecordsJob,
+      validator: { validate(job: RecordsJob): Validated },
+    ): Validated
+  }
+  readonly remote: BucketService & {
+    readonly port: RemotePort
+    onRemoteLogChanged(partition: Partition): void
+    deleteRecordsBefore(partition: Partition, offset: number): Promise<ErrorName | null>
+    statusOf(partition: Partition): object | null
+    describeBucket(): ResponseOf<'DescribeLogDirs'>['bucket']
+  }
+  /** The partitions whose high watermarks a scrape needs for the lag of groups. */
+  readonly laggedPartitions: () => Iterable<{ readonly topic: string; readonly partition: number }>
+}

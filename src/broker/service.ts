@@ -1,0 +1,107 @@
+/**
+ * What a node needs to know of a service, such as groups or the key store. All fields are required, so an omission does not compile.
+ *
+ * @see docs/development/adding-an-api.md
+ */
+import type { Controller } from '../controller/controller.ts'
+import type { Env, HttpRequest, HttpResponse } from '../env/index.ts'
+import type { RuntimeConfig } from '../metadata/config-runtime.ts'
+import type { ImageDelta } from '../metadata/image-delta.ts'
+import type { ClientApiName } from '../protocol/apis.ts'
+import type { Peers } from '../rpc/peers.ts'
+import type { Principal } from '../security/principal.ts'
+import type { MetadataFollower } from './cluster/metadata-follower.ts'
+import type { BrokerConfig } from './config/broker-config.ts'
+import type { CoordinatorKind } from './coordinator/coordinator-kind.ts'
+import type { InternalTopicSpec } from './coordinator/internal-topic.ts'
+import type { ApiDeclarations } from './handlers/api-declaration.ts'
+import type { PeerApis } from './handlers/api-table.ts'
+import type { FindEnd } from './http/metrics.ts'
+import type { StateKind } from './limits/ledger.ts'
+import type { MetricFamily } from './metric-family.ts'
+import type { BrokerServices } from './services.ts'
+
+/** What a service is built from. */
+export interface NodeParts extends Pick<
+  BrokerServices,
+  | 'config'
+  | 'image'
+  | 'partitions'
+  | 'controller'
+  | 'authorizer'
+  | 'quotas'
+  | 'logs'
+  | 'producerIds'
+  | 'replicaSessions'
+  | 'isHeard'
+> {
+  /** This node's own controller, active or not. */
+  readonly localController: Controller
+  readonly follower: MetadataFollower
+  /** Null for a standalone broker. */
+  readonly peers: Peers | null
+  /** The settings that can change at run time, as of the last applied metadata. */
+  readonly runtime: () => RuntimeConfig
+  /** Stops the broker. */
+  readonly onDefect: (error: Error) => void
+}
+
+/**
+ * @typeParam Parts - What the service gives to its own handlers, to later services and to the node's ports.
+ * @typeParam Needs - The parts of earlier services that it uses.
+ */
+export type ServiceDefinition<Parts, Needs, Apis extends ClientApiName> = Creation<Parts, Needs> & {
+  readonly apis: ApiDeclarations<Apis, BrokerServices & Needs & Parts>
+  readonly peerApis: PeerApis<BrokerServices & Needs & Parts>
+  /** The topic that holds its state. Its name decides how a backup saves it (metadata/internal-topics.ts). */
+  readonly topic: ((config: BrokerConfig) => InternalTopicSpec) | null
+  readonly http: HttpService<Parts> | null
+}
+
+/** After a quorum recovery or a restore, the cluster may lack acknowledged writes. A number that was issued must not be issued again. */
+type Creation<Parts, Needs> =
+  | {
+      readonly recovery: 'issues no numbers' | 'issues producer IDs'
+      readonly create: (env: Env, node: NodeParts & Needs) => Service<Parts>
+    }
+  | {
+      readonly recovery: 'skips a range'
+      readonly create: (env: Env, node: NodeParts & Needs, recoveryCount: () => number) => Service<Parts>
+    }
+
+export interface HttpService<Parts> {
+  readonly hasPath: (path: string) => boolean
+  /**
+   * @param parts - Null while the broker starts.
+   * @param principal - Null if the listener requires credentials and the request has no valid ones.
+   */
+  readonly respond: (
+    parts: Parts | null,
+    config: BrokerConfig,
+    request: HttpRequest,
+    principal: Principal | null,
+  ) => Promise<HttpResponse>
+}
+
+/** A service on one node. */
+export interface Service<Parts> extends Lifecycle {
+  readonly parts: Parts
+  /** How FindCoordinator and forwarding find the broker for a key. */
+  readonly coordinator: CoordinatorKind | null
+  /** The memory that its requests leave behind, which counts towards `memory.state.max.bytes`. */
+  readonly stateKinds: readonly StateKind<string>[]
+  readonly metrics: (findEnd: FindEnd) => readonly MetricFamily[]
+}
+
+interface Lifecycle {
+  /** Called once everything is constructed, before any request. */
+  readonly connect?: (services: BrokerServices) => void
+  /** Called when the node begins to serve. */
+  readonly start?: () => void
+  /** Follows a change of metadata, in the turn in which the partitions have taken it. */
+  readonly apply?: (delta: ImageDelta) => void
+  /** Called before the clients' connections are closed. */
+  readonly drain?: () => void
+  /** Null if it has no timer and no waiting request. */
+  readonly close: (() => void) | null
+}

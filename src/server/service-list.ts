@@ -1,0 +1,65 @@
+/** Combines service definitions, and lets the compiler check that each finds what it needs and that every API has a declaration. */
+import { nodePeerApis } from '../broker/dispatch/peer-apis.ts'
+import type { ApiDeclarations } from '../broker/handlers/api-declaration.ts'
+import { ApiTable } from '../broker/handlers/api-table.ts'
+import { nodeApis } from '../broker/handlers/node-apis.ts'
+import type { ServicePorts } from '../broker/service-ports.ts'
+import type { NodeParts, Service, ServiceDefinition } from '../broker/service.ts'
+import { countRecoveries } from '../controller/recovered-image.ts'
+import type { Env } from '../env/index.ts'
+import type { ClientApiName } from '../protocol/apis.ts'
+
+/** A definition among all the others, whose parts it can rely on. */
+type Listed = ServiceDefinition<ServicePorts, unknown, never>
+
+export interface ServiceSet {
+  readonly definitions: readonly Listed[]
+  readonly apis: ApiTable
+  /** @returns The services in the order of the list, and the parts of all. */
+  create(
+    env: Env,
+    node: NodeParts,
+  ): { readonly services: readonly Service<object>[]; readonly parts: ServicePorts }
+}
+
+export interface ServiceList<Parts, Apis> {
+  /** A service can use the parts of those before it. */
+  with<Own, OwnApis extends ClientApiName = never>(
+    definition: ServiceDefinition<Own, Parts, OwnApis>,
+  ): ServiceList<Parts & Own, Apis | OwnApis>
+  readonly complete: [Parts, ClientApiName] extends [ServicePorts, Apis | keyof typeof nodeApis]
+    ? () => ServiceSet
+    : { readonly undeclaredApis: Exclude<ClientApiName, Apis | keyof typeof nodeApis> }
+}
+
+export function serviceList(definitions: readonly Listed[] = []): ServiceList<unknown, never> {
+  const list = {
+    with: (definition: Listed) => serviceList([...definitions, definition]),
+    complete: () => setOf(definitions),
+  }
+  return list as unknown as ServiceList<unknown, never>
+}
+
+function setOf(definitions: readonly Listed[]): ServiceSet {
+  const declarations = definitions.reduce((all, { apis }) => ({ ...all, ...apis }), nodeApis)
+  return {
+    definitions,
+    apis: new ApiTable(declarations as ApiDeclarations<ClientApiName>, [
+      nodePeerApis,
+      ...definitions.map(({ peerApis }) => peerApis),
+    ]),
+    create(env, node) {
+      const parts = {} as ServicePorts
+      const services = definitions.map((definition) => {
+        const sources = { ...node, ...parts }
+        const service =
+          definition.recovery === 'skips a range'
+            ? definition.create(env, sources, () => countRecoveries(node.image()))
+            : definition.create(env, sources)
+        Object.assign(parts, service.parts)
+        return service
+      })
+      return { services, parts }
+    },
+  }
+}

@@ -1,0 +1,20 @@
+/** The services of every node. They start in this order, and close in the reverse one. */
+import { cutService } from '../services/cuts/service.ts'
+import { groupService } from '../services/groups/service.ts'
+import { keyService } from '../services/keys/service.ts'
+import { registryService } from '../services/registry/service.ts'
+import { scrubService } from '../services/scrub/service.ts'
+import { tieredService } from '../services/tiered/service.ts'
+import { transactionService } from '../services/transactions/service.ts'
+import { serviceList } from './service-list.ts'
+import type { ServiceSet } from './service-list.ts'
+
+export const SERVICES: ServiceSet = serviceList()
+  .with(groupService)
+  .with(registryService)
+  .with(transactionService)
+  .with(cutService)
+  .with(keyService)
+  .with(tieredService)
+  .with(scrubService)
+  .complete()

@@ -1,0 +1,28 @@
+/** Consistent cuts across partitions, for backups and restore points, and the writes of a restore. */
+import { Cuts } from '../../broker/cut/cuts.ts'
+import { restoreBatchesApi } from '../../broker/handlers/backup/restore-batches.ts'
+import { takeCutApi } from '../../broker/handlers/backup/take-cut.ts'
+import type { CutParts } from '../../broker/handlers/backup/take-cut.ts'
+import type { ServiceDefinition } from '../../broker/service.ts'
+import type { TransactionParts } from '../transactions/parts.ts'
+
+export const cutService: ServiceDefinition<CutParts, TransactionParts, 'TakeCut' | 'RestoreBatches'> = {
+  apis: { TakeCut: takeCutApi, RestoreBatches: restoreBatchesApi },
+  peerApis: {
+    cut: {
+      HoldCommits: ({ cuts }, request) => cuts.participant.holdCommits(request),
+      MarkPartitions: ({ cuts }, request) => cuts.participant.markPartitions(request),
+    },
+  },
+  topic: null,
+  http: null,
+  recovery: 'issues no numbers',
+  create: (env, node) => ({
+    parts: { cuts: new Cuts(env, { ...node, nodeId: node.config.nodeId }) },
+    coordinator: null,
+    // Holds and pins have budgets of their own.
+    stateKinds: [],
+    metrics: () => [],
+    close: null,
+  }),
+}

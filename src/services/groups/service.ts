@@ -1,0 +1,74 @@
+/** Consumer groups, committed offsets and share groups. */
+import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
+import { GroupCoordination } from '../../broker/coordinator/group-coordination.ts'
+import { groupFamilies, isReported } from '../../broker/coordinator/group-metrics.ts'
+import { offsetsTopicSpec } from '../../broker/coordinator/offsets-topic.ts'
+import { coordinatorApis } from '../../broker/handlers/groups/coordinator-apis.ts'
+import { GROUP_DENIED } from '../../broker/handlers/rule.ts'
+import { handleAsBroker } from '../../broker/handlers/share/handle-as-broker.ts'
+import { shareApis } from '../../broker/handlers/share/share-apis.ts'
+import type { ServicePorts } from '../../broker/service-ports.ts'
+import type { ServiceDefinition } from '../../broker/service.ts'
+import { ShareCoordination } from '../../broker/share/share-coordination.ts'
+import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
+import { groupStateKinds } from './parts.ts'
+import type { GroupParts } from './parts.ts'
+
+const apis = { ...coordinatorApis, ...shareApis }
+
+export const groupService: ServiceDefinition<
+  GroupParts & Pick<ServicePorts, 'laggedPartitions'>,
+  unknown,
+  keyof typeof apis
+> = {
+  apis,
+  peerApis: {
+    'share-state': {
+      OpenShareState: ({ shares }, request) => shares.links.handleOpen(request),
+      WriteShareState: ({ shares }, request) => shares.links.handleWrite(request),
+    },
+    'dead-letters': {
+      Produce: (services, request, from) => handleAsBroker(services, 'Produce', request, from.apiVersion),
+    },
+  },
+  topic: offsetsTopicSpec,
+  http: null,
+  recovery: 'issues no numbers',
+  create(env, node) {
+    const groups = new GroupCoordination(env, node)
+    const shares = new ShareCoordination(env, { ...node, groups })
+    const groupKinds = groupStateKinds(node.config, groups, shares)
+    return {
+      parts: { groups, shares, groupKinds, laggedPartitions: () => reportedPositions(groups) },
+      coordinator: {
+        keyType: GROUP_KEY_TYPE,
+        name: 'group',
+        topic: CONSUMER_OFFSETS_TOPIC,
+        ensureTopic: () => groups.ensureTopic(),
+        find: (groupId) => groups.findCoordinator(groupId),
+        findDenial: (access, groupId) => (access.check('DESCRIBE', 'GROUP', groupId) ? null : GROUP_DENIED),
+        findUnsupported: () => null,
+      },
+      stateKinds: Object.values(groupKinds),
+      metrics: (findEnd) => groupFamilies(groups.census(), findEnd),
+      connect(services) {
+        shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
+      },
+      apply: (delta) => groups.apply(delta),
+      drain: () => shares.sessions.keepLocks(),
+      close() {
+        shares.close()
+        groups.close()
+      },
+    }
+  },
+}
+
+function* reportedPositions(groups: GroupCoordination): ReturnType<ServicePorts['laggedPartitions']> {
+  let count = 0
+  for (const position of groups.positions()) {
+    if (!isReported(position.groupId, count)) continue
+    count++
+    yield position
+  }
+}

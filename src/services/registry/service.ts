@@ -1,0 +1,54 @@
+/** The schema registry, over HTTP and over the Kafka protocol, and the validation of produced records against it. */
+import {
+  handleForwardedSchemaRequest,
+  schemaRegistryApi,
+} from '../../broker/handlers/cluster/schema-registry.ts'
+import type { RegistryParts } from '../../broker/handlers/cluster/schema-registry.ts'
+import { respondAsRegistry } from '../../broker/http/registry-endpoint.ts'
+import { isRegistryPath } from '../../broker/schemas/registry-routes.ts'
+import { RegistryServer } from '../../broker/schemas/registry-server.ts'
+import { SchemaCoordination, schemasTopicSpec } from '../../broker/schemas/schema-coordination.ts'
+import { SchemaValidation } from '../../broker/schemas/schema-validation.ts'
+import type { ServicePorts } from '../../broker/service-ports.ts'
+import type { ServiceDefinition } from '../../broker/service.ts'
+import type { StateKind } from '../../broker/limits/ledger.ts'
+import { registryShares } from '../../broker/schemas/registry-shares.ts'
+
+export const registryService: ServiceDefinition<
+  RegistryParts & Pick<ServicePorts, 'schemaValidation'>,
+  unknown,
+  'SchemaRegistry'
+> = {
+  apis: { SchemaRegistry: schemaRegistryApi },
+  peerApis: {
+    'schema-reads': { ForwardSchemaRequest: handleForwardedSchemaRequest },
+    'schema-writes': { ForwardSchemaRequest: handleForwardedSchemaRequest },
+  },
+  topic: schemasTopicSpec,
+  http: {
+    hasPath: isRegistryPath,
+    respond: (parts, ...request) => respondAsRegistry(parts?.schemas ?? null, ...request),
+  },
+  recovery: 'skips a range',
+  create(env, node, recoveryCount) {
+    const coordination = new SchemaCoordination(env, { ...node, recoveryCount })
+    const schemas = new RegistryServer(env, { ...node, coordination })
+    const kind: StateKind<string> = {
+      sizeOf: (user) => schemas.bytesByOwner?.get(user) ?? 0,
+      keys: () => schemas.bytesByOwner?.keys() ?? [],
+    }
+    return {
+      parts: { schemas, schemaValidation: new SchemaValidation(env.clock, schemas) },
+      coordinator: null,
+      stateKinds: [kind],
+      metrics: () => [],
+      connect: ({ limits: { state, requests, responses, unsent } }) =>
+        schemas.useBudgets(registryShares({ state, kind, requests, responses, unsent })),
+      apply: (delta) => coordination.apply(delta),
+      close() {
+        schemas.close()
+        coordination.close()
+      },
+    }
+  },
+}

@@ -1,0 +1,49 @@
+/** Tiered storage: uploads, reads from the bucket, restore points and restores. The controller handles its client APIs. */
+import type { CutParts } from '../../broker/handlers/backup/take-cut.ts'
+import type { ServiceDefinition } from '../../broker/service.ts'
+import { remoteFamilies } from '../../broker/tiered/remote-metrics.ts'
+import { RemoteStorage } from '../../broker/tiered/remote-storage.ts'
+import { bucketApis } from './bucket-apis.ts'
+
+export const tieredService: ServiceDefinition<
+  { readonly remote: RemoteStorage },
+  CutParts,
+  keyof typeof bucketApis
+> = {
+  apis: bucketApis,
+  peerApis: {
+    cut: {
+      PollUploads: ({ remote }, request) => remote.uploads.poll(request),
+      CreateRestorePoint: ({ remote }, request) => remote.createRestorePoint(request),
+    },
+    repair: { ReadProducerState: ({ remote }, request) => remote.port.handleReadProducerState(request) },
+  },
+  topic: null,
+  http: null,
+  recovery: 'issues no numbers',
+  create(env, node) {
+    const { config, runtime, localController, controller, partitions } = node
+    const remote = new RemoteStorage(env, {
+      ...node,
+      config: {
+        ...config,
+        get remoteCopyBytesPerSecond() {
+          return runtime().remoteCopyBytesPerSecond
+        },
+        get remoteFetchBytesPerSecond() {
+          return runtime().remoteFetchBytesPerSecond
+        },
+      },
+      controller: localController,
+      gateway: controller,
+    })
+    return {
+      parts: { remote },
+      coordinator: null,
+      stateKinds: [],
+      metrics: () => remoteFamilies(remote, partitions, env.clock.wallTimeMs()),
+      start: () => remote.start(),
+      close: () => remote.stop(),
+    }
+  },
+}

@@ -1,0 +1,12 @@
+/** What the handlers of transactions may use. */
+import type { StateKind } from '../../broker/limits/ledger.ts'
+import type { TransactionCoordination } from '../../broker/transactions/transaction-coordination.ts'
+import type { GroupServices } from '../groups/parts.ts'
+
+export interface TransactionParts {
+  readonly transactions: TransactionCoordination
+  /** By transactional ID. */
+  readonly transactionKind: StateKind<string>
+}
+
+export type TransactionServices = GroupServices & TransactionParts

@@ -1,0 +1,73 @@
+/** Transactions: their coordinator, and the markers that end them. */
+import { TRANSACTION_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
+import { TRANSACTION_DENIED } from '../../broker/handlers/rule.ts'
+import { transactionApis } from '../../broker/handlers/transactions/transaction-apis.ts'
+import { handleAddPartitionsToTxn } from '../../broker/handlers/transactions/transaction-requests.ts'
+import { transactionFamilies } from '../../broker/http/transaction-metrics.ts'
+import { coordinatedBy } from '../../broker/limits/coordinated-state.ts'
+import type { ServiceDefinition } from '../../broker/service.ts'
+import { writeMarkers } from '../../broker/transactions/marker-writes.ts'
+import {
+  TransactionCoordination,
+  transactionTopicSpec,
+} from '../../broker/transactions/transaction-coordination.ts'
+import { outcomeOf } from '../../controller/operation.ts'
+import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
+import type { GroupParts } from '../groups/parts.ts'
+import type { TransactionParts } from './parts.ts'
+
+/** librdkafka sends this version of FindCoordinator, and retries every error except one about the transactional ID. */
+const LIBRDKAFKA_VERSION = 2
+
+export const transactionService: ServiceDefinition<
+  TransactionParts,
+  GroupParts,
+  keyof typeof transactionApis
+> = {
+  apis: transactionApis,
+  peerApis: {
+    markers: { WriteTxnMarkers: (services, request) => writeMarkers(services, request) },
+    verification: { AddPartitionsToTxn: handleAddPartitionsToTxn },
+  },
+  topic: transactionTopicSpec,
+  http: null,
+  recovery: 'issues producer IDs',
+  create(env, node) {
+    const verifiesPartitions = (): boolean => node.runtime().verifiesTransactionPartitions
+    const transactions = new TransactionCoordination(env, { ...node, verifiesPartitions })
+    const kind = coordinatedBy(transactions)
+    return {
+      parts: { transactions, transactionKind: kind },
+      coordinator: {
+        keyType: TRANSACTION_KEY_TYPE,
+        name: 'transaction',
+        topic: TRANSACTION_STATE_TOPIC,
+        ensureTopic: () => transactions.ensureTopic(),
+        find: (id) => transactions.findCoordinator(id),
+        findDenial: (access, id) =>
+          access.check('DESCRIBE', 'TRANSACTIONAL_ID', id) ? null : TRANSACTION_DENIED,
+        findUnsupported: (apiVersion) =>
+          transactions.isEnabled
+            ? null
+            : outcomeOf(
+                apiVersion === LIBRDKAFKA_VERSION
+                  ? 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
+                  : 'UNSUPPORTED_VERSION',
+                `Cannot find a transaction coordinator: ${upgradeRequired(node.image(), VersionLevel.TRANSACTIONS)}`,
+              ),
+      },
+      stateKinds: [kind],
+      metrics: () => transactionFamilies(transactions),
+      connect({ limits: { state } }) {
+        // A partition leader can add partitions for the producer, and does not say who that is.
+        transactions.growth = {
+          isAllowed: (id) => state.findLimit(state.lastWriterOf(kind, id), kind, id, false) === null,
+          measure: (id) => state.charge(state.lastWriterOf(kind, id), kind, id),
+        }
+      },
+      apply: (delta) => transactions.apply(delta),
+      close: () => transactions.close(),
+    }
+  },
+}
