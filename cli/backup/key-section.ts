@@ -10,6 +10,7 @@ import { counted } from '../terminal/format.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
 import type { BackupSection } from './sections.ts'
 import { inParallel } from './transfer.ts'
+import { KEY_BYTES_MAX, KEYS_TOPIC, VALUE_BYTES_MAX } from '../../src/internal.ts'
 
 interface SavedKey {
   readonly key: string
@@ -22,10 +23,6 @@ interface SavedKeys {
   readonly keys: readonly SavedKey[]
 }
 
-const KEYS_TOPIC = '__millrace_keys'
-/** The store's limits. */
-const KEY_BYTES_MAX = 1024
-const VALUE_BYTES_MAX = 256 * 1024
 const REVISION_MAX = 2 ** 52 - REVISION_MARGIN
 /** Puts that share a commit. */
 const PUTS_AT_ONCE = 64

@@ -20,6 +20,7 @@ import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs
 import { inParallel } from './transfer.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
+import { LEVEL_3_TOPICS } from '../../src/internal.ts'
 
 const READ_TIMEOUT_MS = 120_000
 const TIERED = 'remote.storage.enable'
@@ -172,9 +173,6 @@ async function planUnstartedGroups(
   })
   return planned.flat()
 }
-
-/** A backup from below level 3 can hold user topics with these names. */
-const LEVEL_3_TOPICS: readonly string[] = ['__millrace_keys', '__millrace_schemas']
 
 export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs: Configs): NewTopic {
   return { name, partitions: saved.partitions.length, replicationFactor, configs }

@@ -2,20 +2,14 @@
 import type { ConfigEntry } from '../../src/index.ts'
 import type { Configs } from './manifest.ts'
 import type { VerifiedTopic } from './verification.ts'
+import { TOPIC_CONFIGS } from '../../src/internal.ts'
 
 type ConfiguredTopic = VerifiedTopic & { readonly configs: Configs }
 
-const INT64_MAX = '9223372036854775807'
 /** The producer's default batch size, and more than a batch header with the framing of a codec. */
 const BATCH_BYTES = 1_000_000
 
-/** These name brokers of the original cluster. */
-const NOT_RESTORED: ReadonlySet<string> = new Set([
-  'leader.replication.throttled.replicas',
-  'follower.replication.throttled.replicas',
-])
-
-const TIERING = /^(remote\.|local\.retention\.)/
+const USES = new Map(TOPIC_CONFIGS.map(({ name, use }) => [name, use]))
 
 /** The topic's own configs for the target cluster. @param overrides - An empty value removes a config. */
 export function savedConfigs(
@@ -23,7 +17,9 @@ export function savedConfigs(
   replicationFactor: number,
   overrides: ReadonlyMap<string, string>,
 ): Configs {
-  const configs = Object.fromEntries(Object.entries(saved.configs).filter(([key]) => !NOT_RESTORED.has(key)))
+  const configs = Object.fromEntries(
+    Object.entries(saved.configs).filter(([key]) => USES.get(key)?.backup !== 'not restored'),
+  )
   if (Number(configs['min.insync.replicas']) > replicationFactor)
     configs['min.insync.replicas'] = String(replicationFactor)
   const kept = Object.entries(configs).filter(([key]) => !overrides.has(key))
@@ -31,7 +27,9 @@ export function savedConfigs(
 }
 
 export function withoutTiering(configs: Configs): Configs {
-  return Object.fromEntries(Object.entries(configs).filter(([key]) => !TIERING.test(key)))
+  return Object.fromEntries(
+    Object.entries(configs).filter(([key]) => USES.get(key)?.backup !== 'restored if there is a bucket'),
+  )
 }
 
 /** Without uploads, a local limit must equal the total one, which a restore lifts. */
@@ -43,22 +41,15 @@ export function liftedLocalLimit(configs: Configs, key: string): Configs {
 
 /** With these, the broker neither rejects, restamps nor deletes a restored record. They also mark an unfinished restore. */
 export function loadingConfigs({ recordBytesMax, configs }: ConfiguredTopic): Configs {
+  const declared = [...USES].flatMap(([key, { whileRestoring: rule }]): [string, string][] => {
+    if (typeof rule === 'string') return []
+    if ('always' in rule) return [[key, rule.always]]
+    return key in configs ? [[key, rule.ifSet]] : []
+  })
   return {
-    // Saved records carry the offsets and tokens of their time.
-    ...('conditional.append.enable' in configs && { 'conditional.append.enable': 'false' }),
-    ...('fencing.lock' in configs && { 'fencing.lock': '' }),
-    'cleanup.policy': 'delete',
-    // Old records may have the ID of a deleted version.
-    ...Object.fromEntries(
-      Object.keys(configs).flatMap((key) => (key.endsWith('.schema.validation') ? [[key, 'false']] : [])),
-    ),
-    'retention.ms': '-1',
-    'retention.bytes': '-1',
+    ...Object.fromEntries(declared),
     ...liftedLocalLimit(configs, 'retention.ms'),
     ...liftedLocalLimit(configs, 'retention.bytes'),
-    'message.timestamp.type': 'CreateTime',
-    'message.timestamp.before.max.ms': INT64_MAX,
-    'message.timestamp.after.max.ms': INT64_MAX,
     // A codec can expand incompressible data by a sixth.
     'max.message.bytes': String(2 * Math.max(recordBytesMax, BATCH_BYTES)),
   }

@@ -3,6 +3,13 @@ import type { AdminOptions, Client } from '../../src/index.ts'
 import { keySection } from './key-section.ts'
 import { aclsSection, quotasSection, usersSection } from './security-sections.ts'
 import { schemaSection } from './schema-section.ts'
+import {
+  CONSUMER_OFFSETS_TOPIC,
+  KEYS_TOPIC,
+  SCHEMAS_TOPIC,
+  TRANSACTION_STATE_TOPIC,
+} from '../../src/internal.ts'
+import type { InternalTopicName } from '../../src/internal.ts'
 
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
@@ -35,10 +42,19 @@ export interface BackupSection<Saved = unknown> {
   restore(client: Client, saved: Saved, options: AdminOptions): Promise<void>
 }
 
+/** How a backup saves the state of each service. */
+const SERVICES: Readonly<
+  Record<InternalTopicName, BackupSection | 'as group positions' | 'as whole transactions'>
+> = {
+  [CONSUMER_OFFSETS_TOPIC]: 'as group positions',
+  [TRANSACTION_STATE_TOPIC]: 'as whole transactions',
+  [KEYS_TOPIC]: keySection,
+  [SCHEMAS_TOPIC]: schemaSection,
+}
+
 export const SECTIONS: readonly BackupSection[] = [
   usersSection,
   quotasSection,
   aclsSection,
-  keySection,
-  schemaSection,
+  ...Object.values(SERVICES).filter((each) => typeof each !== 'string'),
 ]

@@ -53,7 +53,7 @@ export interface NodeParts extends Pick<
 export type ServiceDefinition<Parts, Needs, Apis extends ClientApiName> = Creation<Parts, Needs> & {
   readonly apis: ApiDeclarations<Apis, BrokerServices & Needs & Parts>
   readonly peerApis: PeerApis<BrokerServices & Needs & Parts>
-  /** The topic that holds its state. Its name decides how a backup saves it (metadata/internal-topics.ts). */
+  /** The topic that holds its state. A name compiles only once it says how backups save it (`InternalTopicName`). */
   readonly topic: ((config: BrokerConfig) => InternalTopicSpec) | null
   readonly http: HttpService<Parts> | null
 }

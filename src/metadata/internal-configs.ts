@@ -5,28 +5,17 @@
 import { ConfigError, quote } from './config-table.ts'
 import type { ConfigEntries } from './config-table.ts'
 import { enablesTiering, REMOTE_STORAGE_ENABLE } from './remote-logs.ts'
-import { topicConfigs } from './topic-config.ts'
-import { KEYS_TOPIC, SCHEMAS_TOPIC, TRANSACTION_STATE_TOPIC } from './topic-name.ts'
+import { TOPIC_CONFIGS, topicConfigs } from './topic-config.ts'
+import { INTERNAL_TOPIC_RULES } from './topic-name.ts'
+import { STRICTNESS } from './topic-config-use.ts'
 
 type Values = Readonly<Record<string, string>>
 
-const COMPACTED: Values = { 'cleanup.policy': 'compact' }
-const CLEAN_ELECTIONS: Values = { ...COMPACTED, 'unclean.leader.election.enable': 'false' }
-/** A lost write would let a token or an ID repeat, and a refused batch would keep a lease from ending. */
-const ISSUING: Values = {
-  ...CLEAN_ELECTIONS,
-  durability: 'disk',
-  'max.message.bytes': String(8 * 1024 * 1024),
-}
-
-const REQUIRED: ReadonlyMap<string, Values> = new Map([
-  [TRANSACTION_STATE_TOPIC, CLEAN_ELECTIONS],
-  [KEYS_TOPIC, ISSUING],
-  [SCHEMAS_TOPIC, ISSUING],
-])
-
-/** These have no default on the brokers, so only the topic's own value can turn them on. */
-const NOT_REMOTE: Values = { [REMOTE_STORAGE_ENABLE]: 'false', 'remote.log.copy.disable': 'false' }
+const NOT_REMOTE: Values = Object.fromEntries(
+  TOPIC_CONFIGS.flatMap(({ name, fallback, use }) =>
+    use.internalTopic === 'default' ? [[name, fallback]] : [],
+  ),
+)
 
 /** A tiered log cannot be compacted. If an earlier release let the topic be tiered, it keeps everything until that is turned off. */
 const KEEPING_ALL: Values = {
@@ -88,7 +77,12 @@ export function checkInternalEntries(topic: string, changed: ConfigEntries): voi
 }
 
 function requiredOf(topic: string): Values {
-  return REQUIRED.get(topic) ?? COMPACTED
+  const level = STRICTNESS.indexOf(INTERNAL_TOPIC_RULES.get(topic)?.strictness ?? 'compacted')
+  return Object.fromEntries(
+    TOPIC_CONFIGS.flatMap(({ name, use: { internalTopic: rule } }) =>
+      typeof rule !== 'string' && STRICTNESS.indexOf(rule.from) <= level ? [[name, rule.value]] : [],
+    ),
+  )
 }
 
 function isMemory(entries: ConfigEntries): boolean {

@@ -7,6 +7,7 @@
  */
 import { isVersionFinalized, VersionLevel } from './features.ts'
 import type { FinalizedFeatures } from './features.ts'
+import type { Strictness } from './topic-config-use.ts'
 
 /**
  * Longest name in characters. A partition's directory is `<topic>-<partition>`; file systems allow 255 bytes, which
@@ -22,12 +23,25 @@ export const TRANSACTION_STATE_TOPIC = '__transaction_state'
 export const KEYS_TOPIC = '__millrace_keys'
 export const SCHEMAS_TOPIC = '__millrace_schemas'
 
-export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
-  CONSUMER_OFFSETS_TOPIC,
-  TRANSACTION_STATE_TOPIC,
-  KEYS_TOPIC,
-  SCHEMAS_TOPIC,
-])
+interface InternalTopicRules {
+  readonly strictness: Strictness
+  /** Whether restore points include it. */
+  readonly isInBucket: boolean
+}
+
+const RULES = {
+  [CONSUMER_OFFSETS_TOPIC]: { strictness: 'compacted', isInBucket: true },
+  // A restored cluster has no open transactions, and its producers get new IDs.
+  [TRANSACTION_STATE_TOPIC]: { strictness: 'clean elections', isInBucket: false },
+  [KEYS_TOPIC]: { strictness: 'issues numbers', isInBucket: true },
+  [SCHEMAS_TOPIC]: { strictness: 'issues numbers', isInBucket: true },
+} satisfies Record<string, InternalTopicRules>
+
+/** A service's topic must be one of these, and each needs an entry in cli/backup/sections.ts. */
+export type InternalTopicName = keyof typeof RULES
+
+export const INTERNAL_TOPIC_RULES: ReadonlyMap<string, InternalTopicRules> = new Map(Object.entries(RULES))
+export const INTERNAL_TOPICS: ReadonlySet<string> = new Set(Object.keys(RULES))
 
 /** Topics that the broker keeps its own state in; clients see them marked. */
 export function isInternalTopic(name: string): boolean {

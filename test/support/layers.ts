@@ -202,6 +202,12 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   {
+    level: 9,
+    folders: ['internal.ts'],
+    purpose: 'what the command needs and the package does not export',
+    mayImport: ['metadata', 'protocol'],
+  },
+  {
     level: 10,
     folders: ['health'],
     purpose: 'the rules that assess a cluster, shared by the command and the console',
@@ -217,7 +223,7 @@ export const LAYERS: readonly Layer[] = [
     level: null,
     folders: ['cli'],
     purpose: 'the `millrace` command',
-    mayImport: ['index.ts', 'health', 'placement', 'base', 'cli/launch', 'bench/core'],
+    mayImport: ['index.ts', 'internal.ts', 'health', 'placement', 'base', 'cli/launch', 'bench/core'],
   },
   {
     level: null,
@@ -317,6 +323,7 @@ export const ENTRY_POINTS: readonly string[] = [
 /** Files that may re-export: the public surfaces, the ports, and the entry of each adapter. */
 export const RE_EXPORTING_FILES: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
+  'src/internal.ts',
   'src/env/index.ts',
   ...ADAPTERS.map((folder) => `src/${folder}/index.ts`),
 ]

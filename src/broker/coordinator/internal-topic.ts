@@ -13,12 +13,13 @@ import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
+import type { InternalTopicName } from '../../metadata/topic-name.ts'
 
 /** Time for the creation, in ms; below what clients wait for an answer, who then ask again. */
 const CREATION_MS = 10_000
 
 export interface InternalTopicSpec {
-  readonly name: string
+  readonly name: InternalTopicName
   readonly partitions: number
   /** Capped at the size of the cluster. */
   readonly replicationFactor: number

@@ -85,7 +85,7 @@ export interface RequestPart<K extends ClientApiName = ClientApiName> {
 
 /** Declares an API that any broker handles, from its own metadata or by calling the controller. */
 export function anyBroker<K extends ClientApiName, S = BrokerServices>(
-  authorize: Rule<K>,
+  authorize: Rule<K, S>,
   handle: Handler<K, S>,
   traits: ApiTraits<K, S>,
 ): ApiDeclaration<K, S> {

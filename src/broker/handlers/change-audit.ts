@@ -32,13 +32,13 @@ export function isAudited(
 }
 
 /** Returns `served`, and logs its changes once it has completed. */
-export function auditChanges(
+export function auditChanges<K extends ClientApiName>(
   audit: AuditLog,
-  { name: api, audit: listChanges }: { readonly name: ClientApiName; readonly audit: Audit<ClientApiName> },
-  request: RequestOf<ClientApiName>,
+  { name: api, audit: listChanges }: { readonly name: K; readonly audit: Audit<K> },
+  request: RequestOf<K>,
   { principal, clientHost, clientId }: Requester,
-  served: Served<ClientApiName>,
-): Served<ClientApiName> {
+  served: Served<K>,
+): Served<K> {
   if (typeof listChanges === 'string' || ('validateOnly' in request && request.validateOnly)) return served
   const requester = { principal: principalText(principal), host: clientHost.slice(1), clientId, api }
   return Promise.resolve(served).then((response) => {

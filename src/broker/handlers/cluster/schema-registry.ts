@@ -5,12 +5,13 @@ import { anyBroker } from '../api-declaration.ts'
 import { unrestricted } from '../rule.ts'
 import type { RegistryServer } from '../../schemas/registry-server.ts'
 import { BY_STATE } from '../api-limits.ts'
+import type { BrokerServices } from '../../services.ts'
 
 export interface RegistryParts {
   readonly schemas: RegistryServer
 }
 
-export const schemaRegistryApi = anyBroker<'SchemaRegistry', RegistryParts>(
+export const schemaRegistryApi = anyBroker<'SchemaRegistry', BrokerServices & RegistryParts>(
   unrestricted,
   async ({ schemas }, request, context) => {
     const { principal, clientHost, clientId } = context
