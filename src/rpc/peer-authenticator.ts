@@ -2,7 +2,7 @@
  * Authenticates inbound and outbound peer connections by running the handshake. No other code creates a peer session.
  *
  * A rejection, including one for a timeout, is sent to the peer before the connection closes. At most `handshakesMax`
- * inbound handshakes are in progress; one more aborts the oldest. Until the peer is authenticated, a frame has at most
+ * inbound handshakes are in progress; one more aborts the oldest. Until the peer is authenticated, a frame of an inbound connection has at most
  * `HANDSHAKE_BYTES_MAX` bytes.
  */
 import type { Cancel, Clock, Connection, Logger, Network, Random } from '../env/index.ts'
@@ -10,7 +10,12 @@ import { PeerError } from './peer-error.ts'
 import { AcceptorHandshake, DiallerHandshake } from './peer-handshake.ts'
 import type { Handshake, HandshakeContext, HandshakeStep, PeerIdentity, PeerSelf } from './peer-handshake.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
-import { encodePeerMessage, HANDSHAKE_BYTES_MAX, rejectionMessage } from './peer-messages.ts'
+import {
+  encodePeerMessage,
+  HANDSHAKE_BYTES_MAX,
+  rejectionMessage,
+  WELCOME_BYTES_MAX,
+} from './peer-messages.ts'
 import type { PeerPurpose, RejectionReason } from './peer-messages.ts'
 
 export interface PeerPorts {
@@ -168,7 +173,10 @@ class HandshakeDriver {
     this.#limits = limits
     this.#connection = connection
     this.#options = options
-    connection.setBounds({ messageBytesMax: HANDSHAKE_BYTES_MAX })
+    connection.setBounds({
+      messageBytesMax:
+        options.handshake instanceof DiallerHandshake ? WELCOME_BYTES_MAX : HANDSHAKE_BYTES_MAX,
+    })
     connection.onMessage = (frame) => this.advance(options.handshake.receive(frame))
     connection.onClose = (reason) =>
       this.#fail('PEER_LOST', `the connection closed during the handshake: ${reason}`)

@@ -31,6 +31,7 @@ import type {
 import { isSameProof, makeProof } from './peer-proof.ts'
 import type { ProverRole } from './peer-proof.ts'
 import type { ServedApi } from './peer-versions.ts'
+import { apisFor } from './peer-versions.ts'
 
 /** The levels of one feature that a node supports. */
 export type PeerFeature = Readonly<PeerHello['features'][number]>
@@ -252,7 +253,11 @@ export class AcceptorHandshake implements Handshake {
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
     const own = proofOf(prover, 'acceptor', frame, this.#challenge)
-    const welcome = encodePeerMessage({ kind: 'PeerWelcome', proof: own, apis: [...(this.#self.apis ?? [])] })
+    const welcome = encodePeerMessage({
+      kind: 'PeerWelcome',
+      proof: own,
+      apis: apisFor(peer.features ?? [], this.#self.apis ?? []),
+    })
     return { kind: 'done', frame: welcome, peer, purpose }
   }
 }

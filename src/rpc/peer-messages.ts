@@ -1,7 +1,7 @@
 /**
  * The messages of the peer handshake, declared in the schema language:
  *
- *   frame := 'M' | 'P' | kind: int8 (MESSAGES) | message          at most `HANDSHAKE_BYTES_MAX`
+ *   frame := 'M' | 'P' | kind: int8 (MESSAGES) | message          at most `HANDSHAKE_BYTES_MAX`, except `Welcome`
  *
  *   dialler               acceptor
  *   Hello      ------>              identity, target node, purpose, nonce
@@ -27,6 +27,8 @@ export const PEER_VERSIONS = { first: 1, last: 1 } as const
 
 /** The size limit of a frame before authentication. A `Hello` has about 120 bytes. */
 export const HANDSHAKE_BYTES_MAX = 512
+/** The size limit of a `Welcome` to a node that supports level 4. Only a dialler accepts one. */
+export const WELCOME_BYTES_MAX = 64 * 1024
 /** Keeps a rejection within `HANDSHAKE_BYTES_MAX` at 3 bytes per character. */
 const REASON_CHARACTERS_MAX = 160
 
@@ -69,7 +71,7 @@ const Challenge = message('PeerChallenge', FIRST, {
 const Proof = message('PeerProof', FIRST, { proof: bytes() })
 const Welcome = message('PeerWelcome', FIRST, {
   proof: bytes(),
-  /** The versions that the acceptor serves (peer-versions.ts), at 5 bytes each. Released nodes accept no more than `HANDSHAKE_BYTES_MAX`. */
+  /** The versions that the acceptor serves (peer-versions.ts), at 5 bytes each. Nodes before level 4 accept no more than `HANDSHAKE_BYTES_MAX`. */
   apis: array(struct({ key: int16(), first: int8(), last: int8() }), { tag: 0 }),
   /** On the wire only: those of `apis` from `SHORT_KEY_MIN` on that have just version 0, at 2 bytes each. */
   shortApis: array(int16(), { tag: 1 }),
@@ -220,15 +222,17 @@ export function encodePeerMessage(sent: PeerMessage): Uint8Array {
 
 /** @throws {DecodeError} `DECODE_FAILED` if the frame is not a handshake message. */
 export function decodePeerMessage(frame: Uint8Array): PeerMessage {
-  if (frame.length > HANDSHAKE_BYTES_MAX) {
-    const message = `Cannot decode a handshake message: ${frame.length} bytes, at most ${HANDSHAKE_BYTES_MAX} are allowed`
-    throw new DecodeError(message, 0)
-  }
   const reader = new ByteReader(frame)
   const isOurs = MAGIC.every((letter) => reader.remaining > 0 && reader.int8() === letter)
   const kind = isOurs && reader.remaining > 0 ? reader.int8() : 0
   const entry = MESSAGES.find((one) => one.kind === kind)
   if (entry === undefined) throw new DecodeError('Cannot decode a handshake message: unknown message type', 0)
+  const bytesMax = entry.declared === Welcome ? WELCOME_BYTES_MAX : HANDSHAKE_BYTES_MAX
+  if (frame.length > bytesMax)
+    throw new DecodeError(
+      `Cannot decode a handshake message: ${frame.length} bytes, at most ${bytesMax} are allowed`,
+      0,
+    )
   const body = decodeMessage<Shape>(entry.declared, VERSION, reader)
   if (reader.remaining > 0) {
     throw new DecodeError(

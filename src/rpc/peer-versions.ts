@@ -20,6 +20,21 @@ export const SERVED_APIS: readonly ServedApi[] = apiList.map(({ key, versions })
   last: versions.last,
 }))
 
+/** The ranges of API keys that 0.2.0 knows. Never change this table. */
+const LEVEL_3_KEYS = [[0, 3], [8, 33], [35, 37], [42, 51], [55, 57], [60, 69], [74, 81], [90, 92], [1000, 1006], [1010, 1018], [1020, 1021], [1030, 1040], [1045, 1045]] as const // prettier-ignore
+const LARGE_WELCOME_LEVEL = 4
+
+/** A dialler before level 4 refuses a long list, so it hears only of the APIs that it can know. */
+export function apisFor(
+  features: readonly { readonly name: string; readonly max: number }[],
+  served: readonly ServedApi[],
+): ServedApi[] {
+  const takesAll = features.some(({ name, max }) => name === 'millrace.version' && max >= LARGE_WELCOME_LEVEL)
+  return served.filter(
+    ({ key }) => takesAll || LEVEL_3_KEYS.some(([first, last]) => first <= key && key <= last),
+  )
+}
+
 /** What the first release serves; it sends no list. Never change this table. */
 const FIRST_RELEASE: Readonly<Partial<Record<ApiName, readonly [first: number, last: number]>>> = {
   Produce: [3, 13],

@@ -65,6 +65,7 @@ export interface NodeOptions {
   readonly secret?: string | null
   readonly directoryId?: string
   readonly apis?: PeersOptions['apis']
+  readonly features?: PeersOptions['features']
   readonly limits?: Partial<PeerLimits>
   /** Name in the world, where it is not that of the node id. */
   readonly name?: string
@@ -188,6 +189,7 @@ export class PeerCluster {
         addressesOf: (id) => [this.addresses.get(id) ?? []].flat(),
         onAttempt: (id, error) => attempts.set(id, error),
         apis: options.apis,
+        features: options.features,
         limits: options.limits ?? {},
       },
     )
