@@ -56,6 +56,11 @@ export default tseslint.config(
     files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
     extends: [tseslint.configs.disableTypeChecked],
   },
+  {
+    // They implement the members that are deprecated for programs.
+    files: ['src/server/broker.ts', 'src/node/test-*.ts', 'src/sim/**'],
+    rules: { '@typescript-eslint/no-deprecated': 'off' },
+  },
   { files: ['**/*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
   {
     files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**'],

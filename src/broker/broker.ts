@@ -69,6 +69,7 @@ export interface BrokerOptions {
   readonly signal?: AbortSignal
   /** The feature levels to announce to other nodes, for simulating an older release. Default: those of this release. */
   readonly features?: ReadonlyMap<string, FeatureRange> | undefined
+  /** @deprecated It exposes internal classes, which get no new members. */
   readonly observer?: BrokerObserver | undefined
 }
 
@@ -91,6 +92,7 @@ export class Broker {
    * stopped by itself has left no clean mark; the next start checks its logs.
    */
   readonly stopped: Promise<Error | null>
+  /** @deprecated It exposes internal classes, which get no new members. Use `metrics()` or an admin client. */
   readonly view: BrokerView
 
   /**
@@ -267,7 +269,11 @@ export class Broker {
     return this.#config.nodeId
   }
 
-  /** The cluster as it is in effect on this broker. */
+  /**
+   * The cluster as it is in effect on this broker.
+   *
+   * @deprecated It exposes internal classes, which get no new members. Use an admin client.
+   */
   get image(): ClusterImage {
     return this.#components.follower.image
   }

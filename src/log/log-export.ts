@@ -19,7 +19,7 @@ export class LogExport {
     this.#core.copiedEndOffset = this.#isCopyConfirmed ? offset : 0
   }
 
-  /** The copy counts only once the bucket has shown that it is this cluster's. A copied or old disk may point to deleted objects. */
+  /** The copy counts only once the bucket has shown that it is this cluster's. A copied or old disk may point to deleted objects. @internal */
   confirmCopy(isConfirmed: boolean): void {
     this.#isCopyConfirmed = isConfirmed
     this.copiedEndOffset = this.#copiedEndOffset

@@ -43,6 +43,7 @@ export class ClusterBroker {
   #broker: Broker | null = null
   #failure: Error | null = null
 
+  /** @deprecated Use `cluster.broker(id)`. */
   constructor(nodeId: number, ports: Ports, host: MachineHost) {
     this.nodeId = nodeId
     this.name = `b${nodeId}`
@@ -57,7 +58,11 @@ export class ClusterBroker {
     return this.#broker
   }
 
-  /** The in-memory disk, which also holds topics with `durability=memory`. */
+  /**
+   * The in-memory disk, which also holds topics with `durability=memory`.
+   *
+   * @deprecated It exposes internal classes, which get no new members.
+   */
   get files(): MemoryFileSystem {
     return this.#files
   }

@@ -20,6 +20,7 @@ export interface ProducerIdentity {
 /** The records of one `sendAll`, which may be spread over many batches. */
 export class SendGroup {
   readonly promise: Promise<readonly DeliveredRange[]>
+  /** @internal */
   onFailed: ((error: Error) => void) | null = null
   readonly #ranges: DeliveredRange[] = []
   /** Records without an outcome, and 1 more until all were handed to a batch. */
@@ -105,8 +106,9 @@ export class ProducerBatch {
   /** The offset that its first record must get, and the fencing token of all its records. */
   expectedOffset = NO_CONDITION
   token = NO_CONDITION
-  /** The keys of its records, if they have key conditions. */
+  /** The keys of its records, if they have key conditions. @internal */
   keys: Set<string> | null = null
+  /** @internal */
   keyUnchangedSinceMax = NO_CONDITION
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
