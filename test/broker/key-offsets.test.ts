@@ -3,7 +3,7 @@ import { KeyOffsets } from '../../src/broker/produce/key-offsets.ts'
 import { randomFrom } from '../records/support/samples.ts'
 
 it.each([1, 2, 3])(
-  'K7: never reports a bound below the last offset of a key, nor lowers one (seed %i)',
+  'K8: never reports a bound below the last offset of a key, nor lowers one (seed %i)',
   (seed) => {
     const random = { below: randomFrom(seed) }
     const hashes = Array.from({ length: 600 }, () => random.below(2 ** 21) * 2 ** 32 + random.below(2 ** 31))

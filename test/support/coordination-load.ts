@@ -13,7 +13,7 @@ export const LOAD_TOPICS = [
 
 /** Pairs of keys. Each pair has a history of its own, which keeps the search small. */
 const GROUPS = 4
-const INVARIANTS = { keys: 'K1, G9, K9, K10', append: 'K6', keyed: 'K7', lock: 'K2, K3' }
+const INVARIANTS = { keys: 'K1, G9, K9, K10', append: 'K6', keyed: 'K8', lock: 'K2, K3' }
 /** Drifting clocks see a TTL end a little early. */
 const TTL = { ttlMs: 1500, seenMsMin: 1490 }
 
@@ -100,10 +100,10 @@ export class CoordinationLoad {
     ).toEqual([...appends.keys()])
     // The log tells the offset of a write whose outcome its client never learned.
     const keyed = await valuesOf(client, 'keyed')
-    expect(new Set(keyed).size, 'K7: each record once').toBe(keyed.length)
+    expect(new Set(keyed).size, 'K8: each record once').toBe(keyed.length)
     for (const [value, write] of this.#keyedWrites) {
       const offset = keyed.indexOf(value)
-      if (write.return !== undefined) expect(offset, `K7: the outcome of ${value}`).toBe(write.offset)
+      if (write.return !== undefined) expect(offset, `K8: the outcome of ${value}`).toBe(write.offset)
       Object.assign(write, { offset, succeeded: offset >= 0 })
     }
     const tokens = fenced.map((value) => parseInt(value))

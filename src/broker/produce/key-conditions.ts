@@ -4,7 +4,7 @@
  * A leader stores nothing. Its table starts at the log end offset and assumes that every key has a record just below it, so the check
  * depends on nothing that a failover, compaction or tiering could lose. A table that has missed an append starts again.
  *
- * Invariant (docs/development/faults.md K7): a record with a key condition is appended only if no record with its key has an offset
+ * Invariant (docs/development/faults.md K8): a record with a key condition is appended only if no record with its key has an offset
  * from the condition's up to its own.
  *
  * Data plane: one bucket for each record.

@@ -20,7 +20,7 @@ const attempt = (producer, key, keyUnchangedSince, value = key) =>
 
 describe('A key condition', () => {
   it.each(['none', 'gzip'])(
-    'K7: has one winner for each key, and ignores other keys (%s)',
+    'K8: has one winner for each key, and ignores other keys (%s)',
     async (compression) => {
       const { run, client, values } = await withTopic(KEYED)
       const [a, b] = ['a', 'b'].map((name) => client(name).producer({ compression }))
@@ -74,7 +74,7 @@ describe('A key condition', () => {
     expect(await values()).toEqual(['y', '1', '2', '3'])
   })
 
-  it('K7: counts earlier records of the same batch, and refuses bad headers', async () => {
+  it('K8: counts earlier records of the same batch, and refuses bad headers', async () => {
     const { produce } = await withTopic(KEYED)
     const since = (offset) => [HEADER, offset]
     const conflict = 'INVALID_RECORD Cannot append the batch: key conflict: record 1, retry from offset 0'
@@ -86,7 +86,7 @@ describe('A key condition', () => {
     expect(await produce([[since('0')], []])).toBe(0)
   })
 
-  it('K7: holds through a failover, and its own retry succeeds', async () => {
+  it('K8: holds through a failover, and its own retry succeeds', async () => {
     const { cluster, run, client, values } = await withTopic(KEYED)
     const [a, b] = ['a', 'b'].map((name) => client(name).producer())
     await run(attempt(a, 'x', 0))
@@ -101,7 +101,7 @@ describe('A key condition', () => {
     expect(await values()).toEqual(['x', 'y', 'x'])
   })
 
-  it('K7: holds for records that were written while the setting was off', async () => {
+  it('K8: holds for records that were written while the setting was off', async () => {
     const { cluster, run, client } = await withTopic(KEYED)
     const app = client('a')
     const producer = app.producer()
@@ -119,7 +119,7 @@ describe('A key condition', () => {
     expect(await run(attempt(producer, 'y', 1))).toBe('retry from 2')
   })
 
-  it('K7: counts the records of an open transaction, and aborts a transaction with a conflict', async () => {
+  it('K8: counts the records of an open transaction, and aborts a transaction with a conflict', async () => {
     const { run, client } = await withTopic(KEYED)
     const app = client('a')
     const [plain, transactional] = [app.producer(), app.producer({ transactionalId: 'bank' })]
