@@ -106,6 +106,8 @@ export class ClientLimits {
         ? Math.max(derivedBytes, state.limitBytes)
         : config.producerBytesMax,
       config.userMemoryPercent,
+      // 0.2.0 had no budget for unrestricted clients, so by default they are rejected only when the heap is at risk.
+      config.producerBytesMax === DERIVED ? derivedBytes : 0,
     )
     this.fetchSessions = new FetchSessionShares(clock, sources.fetchSessions, {
       sessionsMax: slotsPerUser(config.fetchSessionsMax),

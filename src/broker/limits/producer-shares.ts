@@ -25,13 +25,19 @@ export class ProducerShares {
   #countedAtMs = -Infinity
   #trimmedAtMs = -Infinity
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, logs: Logs, limitBytes: number, userPercent: number) {
+  constructor(
+    clock: Pick<Clock, 'monotonicMs'>,
+    logs: Logs,
+    limitBytes: number,
+    userPercent: number,
+    overdraftBytes: number,
+  ) {
     this.#clock = clock
     this.#logs = logs
     this.#limitBytes = limitBytes
     this.#userPercent = userPercent
     this.#budget = new SharedBudget(limitBytes, userPercent)
-    logs.producerBudget.limitTo(limitBytes, this.#states())
+    logs.producerBudget.limitTo(limitBytes, this.#states(), overdraftBytes)
   }
 
   /** The limit that forbids the user to write with this producer, or null. A known producer can always write. */

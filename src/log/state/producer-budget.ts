@@ -44,6 +44,7 @@ export class ProducerBudget {
   #sharedCount = 0
   #startedAtMs = -Infinity
   #startupExtraCount = 0
+  #overdraftCount = 0
   #warnedAtMs = -Infinity
 
   constructor(ports: { readonly clock: Clock; readonly logger: Logger }, limits = LIMITS) {
@@ -52,9 +53,13 @@ export class ProducerBudget {
     this.#limits = limits
   }
 
-  /** @internal Call it at startup, with the state of every log. */
-  limitTo(bytes: number, loaded: readonly ProducerState[]): void {
+  /**
+   * @internal Call it at startup, with the state of every log.
+   * @param overdraftBytes - What active producers may take beyond the budget before new ones are rejected.
+   */
+  limitTo(bytes: number, loaded: readonly ProducerState[], overdraftBytes = 0): void {
     const countMax = Math.floor(bytes / PRODUCER_BYTES)
+    this.#overdraftCount = Math.floor(overdraftBytes / PRODUCER_BYTES)
     const loadedCount = loaded.reduce((sum, { count }) => sum + count, 0)
     const neededCount = Math.min(loadedCount + countMax * STARTUP_FREE_SHARE, countMax * STARTUP_FACTOR_MAX)
     this.#limits = { ...this.#limits, sharedCountMax: countMax }
@@ -77,7 +82,8 @@ export class ProducerBudget {
   admit({ count }: ProducerState, directory: string): boolean {
     const { baseCount, logCountMax, sharedCountMax } = this.#limits
     if (count < baseCount) return true
-    const hasRoom = this.#sharedCount < sharedCountMax + this.#startupExtraCount
+    const hasRoom =
+      this.#sharedCount < sharedCountMax + Math.max(this.#startupExtraCount, this.#overdraftCount)
     if (count < logCountMax && (hasRoom || count < this.assuredCount)) {
       this.#sharedCount++
       return true
