@@ -1,5 +1,5 @@
 /** What the handlers of the key store may use. */
-import type { KeyCoordination } from '../../broker/keys/key-coordination.ts'
+import type { KeyCoordination } from './key-coordination.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import type { BrokerServices } from '../../broker/services.ts'
 

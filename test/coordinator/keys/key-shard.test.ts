@@ -1,8 +1,8 @@
 /** The key store's state machine over a log that the test compacts. */
 import { expect, it } from 'vitest'
-import { KEY_CODEC } from '../../../src/coordinator/keys/key-record.ts'
-import { KeyShard } from '../../../src/coordinator/keys/key-shard.ts'
-import { SortedKeys } from '../../../src/coordinator/keys/sorted-keys.ts'
+import { KEY_CODEC } from '../../../src/services/keys/state/key-record.ts'
+import { KeyShard } from '../../../src/services/keys/state/key-shard.ts'
+import { SortedKeys } from '../../../src/services/keys/state/sorted-keys.ts'
 import { CoordinatorFailure } from '../../../src/coordinator/shard-context.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
 import { seedFromEnv } from '../../support/seed.ts'

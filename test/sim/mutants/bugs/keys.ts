@@ -65,7 +65,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'grant-to-expired-waiter',
-    file: 'src/coordinator/keys/key-shard.ts',
+    file: 'src/services/keys/state/key-shard.ts',
     find: "this.#findLease(claim.leaseId) === null) return 'lost'",
     replace: "this.#findLease(claim.leaseId) === null) return 'held'",
     what: 'a waiter whose lease has ended has no claim before it, and is granted the lock',
@@ -85,7 +85,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'token-falls',
-    file: 'src/coordinator/keys/key-store.ts',
+    file: 'src/services/keys/state/key-store.ts',
     find: "if (record.kind === 'revision') this.#revision = record.revision",
     replace: "if (record.kind === 'revision') this.#revision++",
     what: 'the revision is counted from the records, so it falls after compaction',
@@ -95,7 +95,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'watch-skips-event',
-    file: 'src/coordinator/keys/waiting-polls.ts',
+    file: 'src/services/keys/state/waiting-polls.ts',
     find: 'poll.end(this.#revision() - 1)',
     replace: 'poll.end(this.#revision())',
     what: 'a waiting watch resumes after the change that woke it',
@@ -105,7 +105,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'key-write-ignores-token',
-    file: 'src/coordinator/keys/key-shard.ts',
+    file: 'src/services/keys/state/key-shard.ts',
     find: "return claim !== null && this.#claimState(claim.key) === 'held'",
     replace: "return claim === null || this.#claimState(claim.key) === 'held'",
     what: 'the token of a former holder still writes keys',
@@ -115,7 +115,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'key-write-by-waiter',
-    file: 'src/coordinator/keys/key-shard.ts',
+    file: 'src/services/keys/state/key-shard.ts',
     find: "return claim !== null && this.#claimState(claim.key) === 'held'",
     replace: 'return claim !== null',
     what: 'the token of a waiter writes keys',
@@ -125,7 +125,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'key-expires-at-failover',
-    file: 'src/coordinator/keys/key-expiry.ts',
+    file: 'src/services/keys/state/key-expiry.ts',
     find: 'this.#offsetMs = timeMs - this.#clock.monotonicMs()',
     replace: 'this.#offsetMs = this.#clock.wallTimeMs() + 86_400_000 * Math.sign(timeMs)',
     what: 'a new coordinator does not continue the store time, and deletes keys early',
@@ -137,7 +137,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'key-expires-early',
-    file: 'src/coordinator/keys/decide-change.ts',
+    file: 'src/services/keys/state/decide-change.ts',
     find: 'inputs.nowMs + ttlMs',
     replace: 'inputs.nowMs + Math.floor(ttlMs / 2)',
     what: 'a key is deleted before its TTL is over',
@@ -157,7 +157,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'watch-history-with-gaps',
-    file: 'src/coordinator/keys/key-history.ts',
+    file: 'src/services/keys/state/key-history.ts',
     find: 'this.#missingCount > 0 || record.revision !== this.#newestRevision + 1',
     replace: 'record.revision !== this.#newestRevision + 1',
     what: 'a revision that compaction has thinned out counts as history',

@@ -2,15 +2,15 @@
  * Authorization of the key store. ACLs and scopes name a key as the topic `@keys/<key>`, because released clients and tools
  * know no other resource type.
  */
-import { apis } from '../../../protocol/apis.ts'
-import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorResponse } from '../../../protocol/error-response.ts'
-import type { RequestFailure } from '../../../protocol/error-response.ts'
-import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../../protocol/key-limits.ts'
-import type { KeyApi } from '../../../protocol/key-limits.ts'
-import type { Access } from '../../authorization/authorizer.ts'
-import type { Call, Rule, Rules } from '../rule.ts'
-import type { KeyServices } from '../../../services/keys/parts.ts'
+import { apis } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorResponse } from '../../protocol/error-response.ts'
+import type { RequestFailure } from '../../protocol/error-response.ts'
+import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
+import type { KeyApi } from '../../protocol/key-limits.ts'
+import type { Access } from '../../broker/authorization/authorizer.ts'
+import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
+import type { KeyServices } from './parts.ts'
 
 const KEY_DENIED: RequestFailure = {
   error: 'TOPIC_AUTHORIZATION_FAILED',

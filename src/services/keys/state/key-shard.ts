@@ -10,18 +10,18 @@
  * - The same holds for a lease from before a recovery, which may have ended in the writes that were lost. Its keys stay until it
  *   expires or is revoked, because its holder may still be running.
  */
-import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import {
   CHANGE_BYTES_MAX,
   lockNameOf,
   NO_LEASE,
   RAISED_REVISION_MAX,
   REQUEST_ITEMS_MAX,
-} from '../../protocol/key-limits.ts'
-import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { DeadlineQueue } from '../deadline-queue.ts'
-import { CoordinatorFailure, errorOf } from '../shard-context.ts'
-import type { ShardContext } from '../shard-context.ts'
+} from '../../../protocol/key-limits.ts'
+import { REVISION_MARGIN } from '../../../base/revision-margin.ts'
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
+import { CoordinatorFailure, errorOf } from '../../../coordinator/shard-context.ts'
+import type { ShardContext } from '../../../coordinator/shard-context.ts'
 import { checkChange } from './change-checks.ts'
 import { decideChange } from './decide-change.ts'
 import type { Writer } from './decide-change.ts'

@@ -5,8 +5,8 @@
  * Invariant: store time runs no faster than real time, so a key lasts at least its TTL. Wall clocks would let a broker with a
  * wrong one delete keys early, and starting each TTL again, as for leases, would let regular restarts keep a key for ever.
  */
-import type { Cancel, Clock } from '../../env/index.ts'
-import { DeadlineQueue } from '../deadline-queue.ts'
+import type { Cancel, Clock } from '../../../env/index.ts'
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 import type { Entry } from './key-record.ts'
 
 /** An idle store records its time this often while a key has a TTL. A failover adds at most this to the TTL, beside the outage. */

@@ -1,7 +1,7 @@
 /** The checks of a ChangeKeys request that need no state. */
-import { utf8Size } from '../../bytes/utf8.ts'
-import type { RequestOf } from '../../protocol/apis.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
+import { utf8Size } from '../../../bytes/utf8.ts'
+import type { RequestOf } from '../../../protocol/apis.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
 import {
   ANY_REVISION,
   CHANGE_BYTES_MAX,
@@ -14,8 +14,8 @@ import {
   NO_LEASE,
   OPERATIONS_MAX,
   VALUE_BYTES_MAX,
-} from '../../protocol/key-limits.ts'
-import { CoordinatorFailure } from '../shard-context.ts'
+} from '../../../protocol/key-limits.ts'
+import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
 
 /** @throws {CoordinatorFailure} */
 export function checkChange({ conditions, changes, grantedTtlMs }: RequestOf<'ChangeKeys'>): void {

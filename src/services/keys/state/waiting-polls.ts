@@ -4,9 +4,9 @@
  * A client has one poll for all its watches. To change them it sends the next poll on another connection, because responses
  * are ordered; that ends the earlier one, and frees its connection.
  */
-import { PrefixIndex } from '../../base/prefix-index.ts'
-import type { Clock } from '../../env/index.ts'
-import type { RequestOf } from '../../protocol/apis.ts'
+import { PrefixIndex } from '../../../base/prefix-index.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { RequestOf } from '../../../protocol/apis.ts'
 
 /** A client may ask for more, but then learns late that its coordinator was replaced. */
 export const POLL_WAIT_MS_MAX = 30_000

@@ -4,11 +4,11 @@
  *
  * A session holds no progress. Each poll says from which revision it reads, so a response may be lost or late.
  */
-import { PrefixIndex } from '../../base/prefix-index.ts'
-import type { Clock } from '../../env/index.ts'
-import type { RequestOf } from '../../protocol/apis.ts'
-import { NO_SESSION, REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
-import { DeadlineQueue } from '../deadline-queue.ts'
+import { PrefixIndex } from '../../../base/prefix-index.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { RequestOf } from '../../../protocol/apis.ts'
+import { NO_SESSION, REQUEST_ITEMS_MAX } from '../../../protocol/key-limits.ts'
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
 
 /** After this long the client sends everything again, which authorizes it again. */
 const AGE_MS_MAX = 30_000

@@ -1,7 +1,7 @@
 /** Serves WatchKeys: waits for a change that concerns a poll, and builds its response (docs/development/faults.md K4). */
-import type { Clock } from '../../env/index.ts'
-import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { ANY_REVISION } from '../../protocol/key-limits.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
+import { ANY_REVISION } from '../../../protocol/key-limits.ts'
 import type { KeyHistory } from './key-history.ts'
 import { POLL_WAIT_MS_MAX, WaitingPolls } from './waiting-polls.ts'
 import type { PollConnection } from './waiting-polls.ts'

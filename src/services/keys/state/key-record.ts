@@ -7,11 +7,11 @@
  * The revision record has one key and is never deleted, so compaction cannot lower the revision. Fields are in the flexible
  * encoding of the protocol; a later version may add tagged ones. Those of TTLs are written from level 4.
  */
-import { ByteReader } from '../../bytes/byte-reader.ts'
-import { bool, bytes, int32, int64, message, string, struct } from '../../protocol/schema/fields.ts'
-import type { Infer } from '../../protocol/schema/fields.ts'
-import type { RecordCodec } from '../record-codec.ts'
-import { decodeWhole, encodePrefixed } from '../prefixed-message.ts'
+import { ByteReader } from '../../../bytes/byte-reader.ts'
+import { bool, bytes, int32, int64, message, string, struct } from '../../../protocol/schema/fields.ts'
+import type { Infer } from '../../../protocol/schema/fields.ts'
+import type { RecordCodec } from '../../../coordinator/record-codec.ts'
+import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-message.ts'
 
 export interface Entry {
   readonly key: string

@@ -1,6 +1,6 @@
 /** Collects the events for a client's watches in one bounded pass over the history. Pure. */
-import { PrefixIndex } from '../../base/prefix-index.ts'
-import { CHANGE_BYTES_MAX } from '../../protocol/key-limits.ts'
+import { PrefixIndex } from '../../../base/prefix-index.ts'
+import { CHANGE_BYTES_MAX } from '../../../protocol/key-limits.ts'
 import { eventBytes } from './key-history.ts'
 import type { KeyEvent, KeyHistory } from './key-history.ts'
 
