@@ -2,17 +2,17 @@
 import {
   handleForwardedSchemaRequest,
   schemaRegistryApi,
-} from '../../broker/handlers/cluster/schema-registry.ts'
-import type { RegistryParts } from '../../broker/handlers/cluster/schema-registry.ts'
-import { respondAsRegistry } from '../../broker/http/registry-endpoint.ts'
-import { isRegistryPath } from '../../broker/schemas/registry-routes.ts'
-import { RegistryServer } from '../../broker/schemas/registry-server.ts'
-import { SchemaCoordination, schemasTopicSpec } from '../../broker/schemas/schema-coordination.ts'
-import { SchemaValidation } from '../../broker/schemas/schema-validation.ts'
+} from './registry-api.ts'
+import type { RegistryParts } from './registry-api.ts'
+import { respondAsRegistry } from './registry-endpoint.ts'
+import { isRegistryPath } from './registry-routes.ts'
+import { RegistryServer } from './registry-server.ts'
+import { SchemaCoordination, schemasTopicSpec } from './schema-coordination.ts'
+import { SchemaValidation } from './schema-validation.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
-import { registryShares } from '../../broker/schemas/registry-shares.ts'
+import { registryShares } from './registry-shares.ts'
 
 export const registryService: ServiceDefinition<
   RegistryParts & Pick<ServicePorts, 'schemaValidation'>,

@@ -1,6 +1,6 @@
 /** The schema registry under failovers, with the invariants SR1 to SR4 of docs/development/faults.md. */
 import { expect, it } from 'vitest'
-import { SchemaShard } from '../../../src/coordinator/schemas/schema-shard.ts'
+import { SchemaShard } from '../../../src/services/registry/state/schema-shard.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 

@@ -1,8 +1,8 @@
 /** Mutants of the schema registry. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const SHARD = 'src/coordinator/schemas/schema-shard.ts'
-const VALIDATION = 'src/broker/schemas/schema-validation.ts'
+const SHARD = 'src/services/registry/state/schema-shard.ts'
+const VALIDATION = 'src/services/registry/schema-validation.ts'
 
 function caughtBy(
   name: string,
@@ -18,7 +18,7 @@ function caughtBy(
 export const SCHEMA_BUGS: readonly PlantedBug[] = [
   {
     id: 'schema-id-follows-the-stored-ones',
-    file: 'src/coordinator/schemas/registration.ts',
+    file: 'src/services/registry/state/registration.ts',
     find: '?? state.highestId + 1',
     replace: '?? Math.max(0, ...state.schemas.keys()) + 1',
     what: 'a permanent deletion frees the highest ID',
@@ -26,7 +26,7 @@ export const SCHEMA_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'schema-id-reused-after-a-restore',
-    file: 'src/coordinator/schemas/registry-state.ts',
+    file: 'src/services/registry/state/registry-state.ts',
     find: 'id + skipped',
     replace: 'id',
     what: 'a restored registry issues the IDs that the lost cluster issued after its restore point',

@@ -1,11 +1,11 @@
 /** SchemaRegistry (API key 1020) and its forwarded form. The registry authorizes each route itself, as it does for HTTP. */
-import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { principalOf } from '../../authorization/forwarded-principal.ts'
-import { anyBroker } from '../api-declaration.ts'
-import { unrestricted } from '../rule.ts'
-import type { RegistryServer } from '../../schemas/registry-server.ts'
-import { BY_STATE } from '../api-limits.ts'
-import type { BrokerServices } from '../../services.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { principalOf } from '../../broker/authorization/forwarded-principal.ts'
+import { anyBroker } from '../../broker/handlers/api-declaration.ts'
+import { unrestricted } from '../../broker/handlers/rule.ts'
+import type { RegistryServer } from './registry-server.ts'
+import { BY_STATE } from '../../broker/handlers/api-limits.ts'
+import type { BrokerServices } from '../../broker/services.ts'
 
 export interface RegistryParts {
   readonly schemas: RegistryServer

@@ -1,7 +1,7 @@
 /** Reads the parameters and the body of a request to the registry. Invalid input throws a `RegistryError`. */
-import type { AssumedVersion, VersionSelector } from '../../coordinator/schemas/registry-queries.ts'
-import { invalidSchema } from '../../coordinator/schemas/candidate.ts'
-import type { SchemaInput } from '../../coordinator/schemas/candidate.ts'
+import type { AssumedVersion, VersionSelector } from './state/registry-queries.ts'
+import { invalidSchema } from './state/candidate.ts'
+import type { SchemaInput } from './state/candidate.ts'
 import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { JsonObject } from '../../schemas/core/exact-json.ts'
 import {

@@ -3,8 +3,8 @@
  *
  * Invariant: every reference of a stored schema names a stored version, and that of a live version names a live one unless it was imported.
  */
-import { RegistryError } from '../../schemas/core/registry-error.ts'
-import { quote } from '../../schemas/core/schema-fault.ts'
+import { RegistryError } from '../../../schemas/core/registry-error.ts'
+import { quote } from '../../../schemas/core/schema-fault.ts'
 import { checkWritable, getVersion, getVersions, liveVersions } from './registry-queries.ts'
 import type { VersionSelector } from './registry-queries.ts'
 import { keyOf } from './registry-state.ts'

@@ -5,9 +5,9 @@ import {
   effectiveConfig,
   effectiveMode,
   liveVersions,
-} from '../../coordinator/schemas/registry-queries.ts'
-import type { RegistryState } from '../../coordinator/schemas/registry-state.ts'
-import type { RegistryConfig } from '../../coordinator/schemas/schema-record.ts'
+} from './state/registry-queries.ts'
+import type { RegistryState } from './state/registry-state.ts'
+import type { RegistryConfig } from './state/schema-record.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import {
   COMPATIBILITY_LEVELS,

@@ -1,9 +1,9 @@
 /** Charges the schema registry's state, request bodies and responses to the budgets that all other APIs use. */
 import type { RegistryBudgets, Release } from './registry-budgets.ts'
-import { NEW_PARTS_FRACTION } from '../limits/ledger.ts'
-import type { Ledger, StateKind } from '../limits/ledger.ts'
-import type { SharedBudget } from '../limits/shared-budget.ts'
-import type { UnsentResponses } from '../limits/unsent-responses.ts'
+import { NEW_PARTS_FRACTION } from '../../broker/limits/ledger.ts'
+import type { Ledger, StateKind } from '../../broker/limits/ledger.ts'
+import type { SharedBudget } from '../../broker/limits/shared-budget.ts'
+import type { UnsentResponses } from '../../broker/limits/unsent-responses.ts'
 
 export interface RegistryShareParts {
   readonly state: Ledger

@@ -1,7 +1,7 @@
 /** The form of a route of the registry. */
-import type { RunJob } from '../../coordinator/schemas/candidate.ts'
-import type { SchemaShard } from '../../coordinator/schemas/schema-shard.ts'
-import type { Route } from '../route-table.ts'
+import type { RunJob } from './state/candidate.ts'
+import type { SchemaShard } from './state/schema-shard.ts'
+import type { Route } from '../../broker/route-table.ts'
 import type { RegistryInput } from './registry-input.ts'
 import type { SubjectAccess } from './subject-access.ts'
 

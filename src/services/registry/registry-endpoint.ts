@@ -7,13 +7,13 @@
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import type { Principal } from '../../security/principal.ts'
-import { restrictedUser } from '../authorization/restricted-user.ts'
-import type { BrokerConfig } from '../config/broker-config.ts'
-import { clientHostOf } from '../config/client-addresses.ts'
-import { BODY_BYTES_MAX, errorReply, NO_BODY, REGISTRY_TIMEOUT_MS } from '../schemas/registry-call.ts'
-import type { RegistryReply } from '../schemas/registry-call.ts'
-import { bodyTooLarge, replying } from '../schemas/registry-server.ts'
-import type { RegistryServer } from '../schemas/registry-server.ts'
+import { restrictedUser } from '../../broker/authorization/restricted-user.ts'
+import type { BrokerConfig } from '../../broker/config/broker-config.ts'
+import { clientHostOf } from '../../broker/config/client-addresses.ts'
+import { BODY_BYTES_MAX, errorReply, NO_BODY, REGISTRY_TIMEOUT_MS } from './registry-call.ts'
+import type { RegistryReply } from './registry-call.ts'
+import { bodyTooLarge, replying } from './registry-server.ts'
+import type { RegistryServer } from './registry-server.ts'
 
 /** A schema's text is served as it is, and must not be taken for a page. */
 const HEADERS = {

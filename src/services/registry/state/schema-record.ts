@@ -10,17 +10,17 @@
  *
  * A later release may add fields to a value. A new kind of key needs a feature level.
  */
-import { DecodeError } from '../../bytes/decode-error.ts'
-import { isList, isObject } from '../../schemas/core/exact-json.ts'
+import { DecodeError } from '../../../bytes/decode-error.ts'
+import { isList, isObject } from '../../../schemas/core/exact-json.ts'
 import type {
   CompatibilityLevel,
   CompatibilityPolicy,
   RegistryMode,
   SchemaReference,
   SchemaType,
-} from '../../schemas/core/schema-types.ts'
-import type { ParsedSchema } from '../../schemas/schema-job.ts'
-import type { RecordCodec } from '../record-codec.ts'
+} from '../../../schemas/core/schema-types.ts'
+import type { ParsedSchema } from '../../../schemas/schema-job.ts'
+import type { RecordCodec } from '../../../coordinator/record-codec.ts'
 
 export interface Owned {
   /** The restricted user whose share of the registry's memory it counts against. */

@@ -4,9 +4,9 @@
  * Invariant: only `replay` changes it, and no record depends on another one being there, since compaction removes any prefix of
  * a key's history.
  */
-import { assertNever } from '../../base/assert.ts'
-import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
-import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import { assertNever } from '../../../base/assert.ts'
+import { SCHEMA_ID_MAX } from '../../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../../schemas/core/subject-contexts.ts'
 import { schemaKey, splitKey } from './schema-record.ts'
 import type {
   Owned,

@@ -3,7 +3,7 @@ import { SUBJECT_RESOURCE_PREFIX } from '../../base/subject-names.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import type { OperationName } from '../../security/acl.ts'
-import type { Access } from '../authorization/authorizer.ts'
+import type { Access } from '../../broker/authorization/authorizer.ts'
 
 export class SubjectAccess {
   /** Null: nothing restricts the client. */

@@ -1,7 +1,7 @@
 /** A request to the registry and its response, whether it came over HTTP, in a Kafka request or from another broker. */
 import { SCHEMA_BYTES_MAX } from '../../schemas/core/limits.ts'
 import type { RegistryError } from '../../schemas/core/registry-error.ts'
-import type { Requester } from '../authorization/authorizer.ts'
+import type { Requester } from '../../broker/authorization/authorizer.ts'
 
 export interface RegistryCall {
   readonly method: string

@@ -1,6 +1,6 @@
 /** Confluent's REST API, route by route. The routes below /millrace are ours. */
-import { deleteSubject, deleteVersion } from '../../coordinator/schemas/deletion.ts'
-import { RouteTable } from '../route-table.ts'
+import { deleteSubject, deleteVersion } from './state/deletion.ts'
+import { RouteTable } from '../../broker/route-table.ts'
 import { SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
 import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import type { OperationName } from '../../security/acl.ts'

@@ -1,11 +1,11 @@
 /** Parses the schema of a request with its references, and finds the stored ones that equal it. */
-import { utf8Size } from '../../bytes/utf8.ts'
-import { SCHEMA_BYTES_MAX } from '../../schemas/core/limits.ts'
-import { REGISTRY_ERRORS, RegistryError } from '../../schemas/core/registry-error.ts'
-import { quote } from '../../schemas/core/schema-fault.ts'
-import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/core/schema-types.ts'
-import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
-import type { JobResults, ParseJob, SchemaJob } from '../../schemas/schema-job.ts'
+import { utf8Size } from '../../../bytes/utf8.ts'
+import { SCHEMA_BYTES_MAX } from '../../../schemas/core/limits.ts'
+import { REGISTRY_ERRORS, RegistryError } from '../../../schemas/core/registry-error.ts'
+import { quote } from '../../../schemas/core/schema-fault.ts'
+import type { SchemaReference, SchemaSource, SchemaType } from '../../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../../schemas/core/subject-contexts.ts'
+import type { JobResults, ParseJob, SchemaJob } from '../../../schemas/schema-job.ts'
 import {
   effectiveConfig,
   findTarget,

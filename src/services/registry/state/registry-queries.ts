@@ -1,14 +1,14 @@
 /** Lookups in the registry's state. A `get…` throws the `RegistryError` that the REST API reports. */
-import { IMPORT_BYTES_MAX, IMPORTS_MAX } from '../../schemas/core/limits.ts'
-import { RegistryError } from '../../schemas/core/registry-error.ts'
-import { quote } from '../../schemas/core/schema-fault.ts'
+import { IMPORT_BYTES_MAX, IMPORTS_MAX } from '../../../schemas/core/limits.ts'
+import { RegistryError } from '../../../schemas/core/registry-error.ts'
+import { quote } from '../../../schemas/core/schema-fault.ts'
 import type {
   CompatibilityLevel,
   RegistryMode,
   SchemaReference,
   SchemaSource,
-} from '../../schemas/core/schema-types.ts'
-import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+} from '../../../schemas/core/schema-types.ts'
+import { contextOf, inContext } from '../../../schemas/core/subject-contexts.ts'
 import { keyOf } from './registry-state.ts'
 import type { RegistryState, SubjectVersion } from './registry-state.ts'
 import type { RegistryConfig, SchemaKey, StoredSchema } from './schema-record.ts'

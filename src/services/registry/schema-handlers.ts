@@ -1,6 +1,6 @@
 /** The routes for subjects, versions and schemas, in the JSON shapes of Confluent's REST API. */
-import { findSame, parseCandidate } from '../../coordinator/schemas/candidate.ts'
-import { compare, planComparison, register } from '../../coordinator/schemas/registration.ts'
+import { findSame, parseCandidate } from './state/candidate.ts'
+import { compare, planComparison, register } from './state/registration.ts'
 import {
   getSchema,
   getSource,
@@ -8,11 +8,11 @@ import {
   getVersions,
   liveVersions,
   schemaOf,
-} from '../../coordinator/schemas/registry-queries.ts'
-import { keyOf } from '../../coordinator/schemas/registry-state.ts'
-import type { RegistryState, SubjectVersion } from '../../coordinator/schemas/registry-state.ts'
-import { schemaKey, splitKey } from '../../coordinator/schemas/schema-record.ts'
-import type { SchemaKey, SchemaRecord, StoredSchema } from '../../coordinator/schemas/schema-record.ts'
+} from './state/registry-queries.ts'
+import { keyOf } from './state/registry-state.ts'
+import type { RegistryState, SubjectVersion } from './state/registry-state.ts'
+import { schemaKey, splitKey } from './state/schema-record.ts'
+import type { SchemaKey, SchemaRecord, StoredSchema } from './state/schema-record.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'

@@ -5,12 +5,12 @@
  * Invariants (docs/development/faults.md SR1, SR2): a new ID is above every ID that was ever stored, and is written in one batch with
  * the new highest ID. A version is compatible with the versions that were live when it was written.
  */
-import { SCHEMA_BYTES_MAX } from '../../schemas/core/limits.ts'
-import { RegistryError } from '../../schemas/core/registry-error.ts'
-import { quote } from '../../schemas/core/schema-fault.ts'
-import { SCHEMA_ID_MAX } from '../../schemas/core/schema-types.ts'
-import { contextOf } from '../../schemas/core/subject-contexts.ts'
-import type { CompareJob } from '../../schemas/schema-job.ts'
+import { SCHEMA_BYTES_MAX } from '../../../schemas/core/limits.ts'
+import { RegistryError } from '../../../schemas/core/registry-error.ts'
+import { quote } from '../../../schemas/core/schema-fault.ts'
+import { SCHEMA_ID_MAX } from '../../../schemas/core/schema-types.ts'
+import { contextOf } from '../../../schemas/core/subject-contexts.ts'
+import type { CompareJob } from '../../../schemas/schema-job.ts'
 import { findSame, isSame, parseCandidate } from './candidate.ts'
 import type { Candidate, RunJob, SchemaInput } from './candidate.ts'
 import {

@@ -1,5 +1,5 @@
 /** The broker's memory budgets (docs/reference/limits.md), as the registry uses them. */
-import type { StateBudget } from '../../coordinator/schemas/schema-shard.ts'
+import type { StateBudget } from './state/schema-shard.ts'
 
 /** Returns what was taken. */
 export type Release = () => void

@@ -5,10 +5,10 @@
  * - One change is decided at a time, so the state does not move under a decision that waits for a job. Commits overlap.
  * - Every outcome that was taken from the state, errors included, leaves only after a commit or the read barrier.
  */
-import { SerialQueue } from '../../base/serial-queue.ts'
-import { RegistryError } from '../../schemas/core/registry-error.ts'
-import type { Shard } from '../runtime.ts'
-import type { ShardRead, ShardWrite } from '../shard-context.ts'
+import { SerialQueue } from '../../../base/serial-queue.ts'
+import { RegistryError } from '../../../schemas/core/registry-error.ts'
+import type { Shard } from '../../../coordinator/runtime.ts'
+import type { ShardRead, ShardWrite } from '../../../coordinator/shard-context.ts'
 import { RegistryState } from './registry-state.ts'
 import type { SchemaRecord } from './schema-record.ts'
 
