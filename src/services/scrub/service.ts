@@ -1,6 +1,6 @@
 /** The background scrub, which finds corrupt segments and repairs them from other replicas. */
-import { handleReadReplica } from '../../broker/scrub/replica-reads.ts'
-import { Scrubber } from '../../broker/scrub/scrubber.ts'
+import { handleReadReplica } from './replica-reads.ts'
+import { Scrubber } from './scrubber.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 
 export const scrubService: ServiceDefinition<object, unknown, never> = {

@@ -3,7 +3,7 @@ import type { PlantedBug } from '../planted-bug.ts'
 
 const CURSOR = 'src/log/scrub/segment-cursor.ts'
 const REPAIR = 'src/log/scrub/segment-repair.ts'
-const DECISION = 'src/broker/scrub/partition-scrub.ts'
+const DECISION = 'src/services/scrub/partition-scrub.ts'
 
 function caughtBy(name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
   return {
@@ -64,7 +64,7 @@ export const SCRUB_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'scrub-without-throttle',
-    file: 'src/broker/scrub/scrubber.ts',
+    file: 'src/services/scrub/scrubber.ts',
     find: 'this.#sleep(seconds * 1000, signal)',
     replace: 'this.#sleep(0, signal)',
     what: 'the scrub reads at full speed',

@@ -12,12 +12,12 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Peers } from '../../rpc/peers.ts'
-import type { BrokerConfig } from '../config/broker-config.ts'
-import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { BrokerConfig } from '../../broker/config/broker-config.ts'
+import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 import { type PartitionScrubPorts, scrubPartition } from './partition-scrub.ts'
 import { RemoteReplica } from './replica-reads.ts'
 import { scrubFamilies, ScrubCounters } from './scrub-metrics.ts'
-import type { MetricFamily } from '../metric-family.ts'
+import type { MetricFamily } from '../../broker/metric-family.ts'
 
 /** Leaves the disk to recovery and catch-up after a restart. */
 const FIRST_PASS_MS = 10 * 60_000

@@ -9,8 +9,8 @@ import type {
 import type { Partition } from '../../replication/partition.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { PeerChannel } from '../../rpc/peer-channel.ts'
-import { storageErrorOf } from '../storage-error.ts'
-import type { BrokerServices } from '../services.ts'
+import { storageErrorOf } from '../../broker/storage-error.ts'
+import type { BrokerServices } from '../../broker/services.ts'
 
 /** One read of a cold segment, in ms. A replica that takes longer is tried again with the next attempt. */
 const READ_TIMEOUT_MS = 10_000
