@@ -1,5 +1,5 @@
 /** Verification of a real bucket, for `millrace verify`. */
-import type { BucketReport, VerifiedCopy, VerifyStoreOptions } from '../tiered/verify-bucket.ts'
+import type { BucketReport, VerifiedCopy, VerifyStoreOptions } from '../services/tiered/store/verify-bucket.ts'
 
 export type { BucketReport, VerifiedCopy }
 
@@ -18,7 +18,7 @@ export interface VerifyBucketOptions extends VerifyStoreOptions {
 export async function verifyBucket(url: string, options: VerifyBucketOptions = {}): Promise<BucketReport> {
   // Loaded here, so that programs that use only the client do not pay for it.
   const { nodeEnv } = await import('../env/node/index.ts')
-  const { verifyStore } = await import('../tiered/verify-bucket.ts')
+  const { verifyStore } = await import('../services/tiered/store/verify-bucket.ts')
   const store = nodeEnv({ logLevel: 'warn' }).openObjectStore({
     url,
     endpoint: options.endpoint,

@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest'
 import { BufferPool } from '../../src/base/buffer-pool.ts'
 import { fillerBatch } from '../../src/records/batch-filter.ts'
-import { ObjectNames } from '../../src/tiered/layout.ts'
-import { uploadSegment } from '../../src/tiered/segment-upload.ts'
+import { ObjectNames } from '../../src/services/tiered/store/layout.ts'
+import { uploadSegment } from '../../src/services/tiered/store/segment-upload.ts'
 
 it('an upload reuses the buffers of a finished one, and none that a store may still read', async () => {
   const buffers = new BufferPool()

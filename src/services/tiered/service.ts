@@ -1,8 +1,8 @@
 /** Tiered storage: uploads, reads from the bucket, restore points and restores. The controller handles its client APIs. */
 import type { CutParts } from '../../broker/handlers/backup/take-cut.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
-import { remoteFamilies } from '../../broker/tiered/remote-metrics.ts'
-import { RemoteStorage } from '../../broker/tiered/remote-storage.ts'
+import { remoteFamilies } from './remote-metrics.ts'
+import { RemoteStorage } from './remote-storage.ts'
 import { bucketApis } from './bucket-apis.ts'
 
 export const tieredService: ServiceDefinition<

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { GROUP_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import { encodeMetadataRecord } from '../../../src/metadata/records.ts'
-import { readRestorePoint, writeRestorePoint } from '../../../src/tiered/restore-points.ts'
+import { readRestorePoint, writeRestorePoint } from '../../../src/services/tiered/store/restore-points.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld } from '../support/tiered-world.ts'
 import { startBroker } from '../support/sim-cluster.ts'
 

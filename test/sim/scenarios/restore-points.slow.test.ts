@@ -1,7 +1,7 @@
 /** Kept, pinned, late and damaged restore points. The invariants are O5 to O7 of docs/development/faults.md. */
 import { describe, expect, it } from 'vitest'
 import { findBucketNotes, findBucketProblems } from '../../../src/health/bucket-findings.ts'
-import { verifyStore } from '../../../src/tiered/verify-bucket.ts'
+import { verifyStore } from '../../../src/services/tiered/store/verify-bucket.ts'
 import { BUCKET, damageIn, DELAY_MS, range, TIERED, TieredWorld, valueOf } from '../support/tiered-world.ts'
 
 const SINGLE = { 'default.replication.factor': 1, 'min.insync.replicas': 1 }

@@ -24,7 +24,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'copy-counts-before-its-commit',
-    file: 'src/broker/tiered/partition-uploader.ts',
+    file: 'src/services/tiered/partition-uploader.ts',
     find: 'await this.#commit(RemoteLogStep.UPDATE, { ...log, version: previous.version + 1 })',
     replace: `this.partition.log.export.copiedEndOffset = log.endOffset
     await this.#commit(RemoteLogStep.UPDATE, { ...log, version: previous.version + 1 })`,
@@ -55,7 +55,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'remote-read-repeats-a-batch',
-    file: 'src/tiered/remote-reader.ts',
+    file: 'src/services/tiered/store/remote-reader.ts',
     find: 'lastOffsetAt(bytes, start) < offset) start',
     replace: 'lastOffsetAt(bytes, start) < offset - 1) start',
     what: 'a read from the bucket starts one batch early',
@@ -65,7 +65,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'object-lacks-later-aborts',
-    file: 'src/tiered/segment-upload.ts',
+    file: 'src/services/tiered/store/segment-upload.ts',
     find: '({ firstOffset }) => firstOffset < offset',
     replace: '({ lastOffset }) => lastOffset < offset',
     what: 'an object lists only the aborted transactions whose markers it holds',
@@ -75,7 +75,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'block-is-not-verified',
-    file: 'src/tiered/segment-object.ts',
+    file: 'src/services/tiered/store/segment-object.ts',
     find: 'bytes.length !== sizeBytes || crc32c(bytes) !== crc',
     replace: 'bytes.length !== sizeBytes',
     what: 'a block from the bucket is served without a check of its CRC',
@@ -95,7 +95,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'sweep-deletes-newer-objects',
-    file: 'src/tiered/directory-users.ts',
+    file: 'src/services/tiered/store/directory-users.ts',
     find: '!this.#isSettled(version)',
     replace: 'false',
     what: 'the sweep deletes objects that were uploaded after its restore point',
@@ -105,7 +105,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'writes-without-ownership',
-    file: 'src/broker/tiered/bucket.ts',
+    file: 'src/services/tiered/bucket.ts',
     find: "return isRecent && this.standing === 'owner'",
     replace: 'return isRecent && this.#image().bucketClaim !== null',
     what: 'a broker writes to its bucket once the cluster has claimed any',
@@ -115,7 +115,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'restore-point-ends-at-the-stable-offset',
-    file: 'src/broker/tiered/partition-uploader.ts',
+    file: 'src/services/tiered/partition-uploader.ts',
     find: 'isCopying && remote.endOffset < mark.endOffset &&',
     replace: 'false &&',
     what: 'a restore point lacks the committed records behind an open transaction',
@@ -125,7 +125,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'history-is-not-compared',
-    file: 'src/tiered/ownership.ts',
+    file: 'src/services/tiered/store/ownership.ts',
     find: 'owner.generation === claim.generation && isInHistory(heartbeat?.place ?? null, claim)',
     replace: 'owner.generation === claim.generation',
     what: 'a cluster takes the heartbeat of its copy for its own',
@@ -135,7 +135,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'copy-shares-the-running-run',
-    file: 'src/tiered/ownership.ts',
+    file: 'src/services/tiered/store/ownership.ts',
     find: 'index >= 0 && place.tick < (runs[index + 1]?.firstTick ?? tick + 1)',
     replace: 'index >= 0',
     what: 'an old disk takes the later ticks of a run that it knows for its own',
@@ -145,7 +145,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'newest-point-is-not-compared',
-    file: 'src/broker/tiered/claimant.ts',
+    file: 'src/services/tiered/claimant.ts',
     find: 'isInHistory(point?.place ?? null, claim)',
     replace: 'true',
     what: 'a new controller checks the heartbeat, but not the newest restore point',
@@ -155,7 +155,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'new-controller-deletes-at-once',
-    file: 'src/broker/tiered/claimant.ts',
+    file: 'src/services/tiered/claimant.ts',
     find: 'this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION',
     replace: 'true',
     what: 'a copy deletes before its original can have noticed it',
@@ -165,7 +165,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'conflict-is-ignored',
-    file: 'src/tiered/ownership.ts',
+    file: 'src/services/tiered/store/ownership.ts',
     find: "if (owner.hasConflict) return 'conflict'",
     replace: '',
     what: 'a recorded conflict stops no claimant',
@@ -175,7 +175,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'loser-claims-again',
-    file: 'src/tiered/ownership.ts',
+    file: 'src/services/tiered/store/ownership.ts',
     find: 'claim.generation < owner.chosenGeneration',
     replace: 'false',
     what: 'the cluster that an operator did not choose renews the conflict',
@@ -185,7 +185,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'conflict-frees-local-segments',
-    file: 'src/broker/tiered/remote-storage.ts',
+    file: 'src/services/tiered/remote-storage.ts',
     find: 'this.#isConfirmed && !isInherited(remoteLog)',
     replace: '!isInherited(remoteLog)',
     what: 'local retention continues during a conflict',
@@ -195,7 +195,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'inherited-copy-frees-local-segments',
-    file: 'src/broker/tiered/remote-storage.ts',
+    file: 'src/services/tiered/remote-storage.ts',
     find: 'this.#isConfirmed && !isInherited(remoteLog)',
     replace: 'this.#isConfirmed',
     what: 'an old disk deletes segments whose objects the other history has deleted',
@@ -205,7 +205,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'branch-is-not-kept',
-    file: 'src/broker/tiered/claimant.ts',
+    file: 'src/services/tiered/claimant.ts',
     find: 'await keepBranch(bucket.unguarded, generation - 1, clock.wallTimeMs())',
     replace: '',
     what: 'a new generation sweeps the other history',
@@ -215,7 +215,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'branch-keeps-only-its-points',
-    file: 'src/tiered/directory-users.ts',
+    file: 'src/services/tiered/store/directory-users.ts',
     find: 'version === null || version < this.#users.firstVersion',
     replace: 'version === null',
     what: 'the uploads of the other history after its last restore point are swept',
@@ -225,7 +225,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'pin-is-ignored',
-    file: 'src/tiered/kept-points.ts',
+    file: 'src/services/tiered/store/kept-points.ts',
     find: "keep('pin', points.filter(isPinned))",
     replace: '',
     what: 'a pinned restore point expires',
@@ -235,7 +235,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'older-points-keep-no-objects',
-    file: 'src/tiered/sweeper.ts',
+    file: 'src/services/tiered/store/sweeper.ts',
     find: 'older: rootsIn(older)',
     replace: 'older: []',
     what: 'only the newest two restore points keep their objects',
@@ -245,7 +245,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'restore-sweeps-newer-points',
-    file: 'src/broker/tiered/restorer.ts',
+    file: 'src/services/tiered/restorer.ts',
     find: 'if (keepsRest) await keepBranch(bucket.store, source.generation, clock.wallTimeMs())',
     replace: '',
     what: 'a restore from an earlier point deletes what only a later one has',
@@ -255,7 +255,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'gap-loses-its-objects',
-    file: 'src/tiered/directory-users.ts',
+    file: 'src/services/tiered/store/directory-users.ts',
     find: 'part.name === name || isGap(part)',
     replace: 'part.name === name',
     what: 'an object that is put back after a rebuild is swept as an orphan',
@@ -265,7 +265,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rehearsal-takes-the-bucket',
-    file: 'src/broker/tiered/restorer.ts',
+    file: 'src/services/tiered/restorer.ts',
     find: 'this.#beginRehearsal() :',
     replace: 'this.#takeOver(owner, true) :',
     what: 'a rehearsal takes the bucket from its cluster',
@@ -275,7 +275,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'late-partition-splits-transactions',
-    file: 'src/broker/tiered/consistent-copies.ts',
+    file: 'src/services/tiered/consistent-copies.ts',
     find: 'for (const { node } of byProducer.get(id) ?? []) held.add(node)',
     replace: '',
     what: 'a restore point has the newest records of partitions that transactions link to a late one',
@@ -285,7 +285,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'positions-pass-a-late-partition',
-    file: 'src/broker/tiered/consistent-copies.ts',
+    file: 'src/services/tiered/consistent-copies.ts',
     find: 'node.entry.copy === null || isPositions(node)',
     replace: 'node.entry.copy === null',
     what: 'a restore point has positions that are ahead of a late partition',
@@ -295,7 +295,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rebuild-takes-objects-of-another-copy',
-    file: 'src/tiered/lineage.ts',
+    file: 'src/services/tiered/store/lineage.ts',
     find: 'return version < lineage[0]!.version',
     replace: 'return true',
     what: 'a rebuilt manifest lists the objects of another log in its directory',
@@ -305,7 +305,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rebuild-takes-objects-of-a-restore-point',
-    file: 'src/tiered/lineage.ts',
+    file: 'src/services/tiered/store/lineage.ts',
     find: "(version === last.version ? last.cut : '')",
     replace: 'cutOf(segment)',
     what: 'a rebuilt manifest lists an object that lacks a committed transaction',
@@ -315,7 +315,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rebuild-passes-its-restore-point',
-    file: 'src/tiered/lineage.ts',
+    file: 'src/services/tiered/store/lineage.ts',
     find: 'return version <= last.version &&',
     replace: "return cutOf(segment) === '' ||",
     what: 'a restored log gets the records of a transaction that was open at its restore point',
@@ -325,7 +325,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'rebuild-adopts-an-orphan',
-    file: 'src/broker/tiered/manifest-rebuild.ts',
+    file: 'src/services/tiered/manifest-rebuild.ts',
     find: 'found.possibleOrphans.has(segment)',
     replace: 'false',
     what: 'a rebuilt manifest lists an object that a sweep is deleting',
@@ -335,7 +335,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'lost-heartbeat-counts-as-silence',
-    file: 'src/broker/tiered/bucket.ts',
+    file: 'src/services/tiered/bucket.ts',
     find: 'heartbeat?.periodMs ?? Infinity',
     replace: 'heartbeat?.periodMs ?? 0',
     what: 'a restore takes the bucket from a running cluster whose heartbeat was deleted',
@@ -345,7 +345,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'slow-commit-counts-as-silence',
-    file: 'src/broker/tiered/claimant.ts',
+    file: 'src/services/tiered/claimant.ts',
     find: 'view.startMs +',
     replace: 'clock.monotonicMs() +',
     what: 'a copy starts a generation after a single read of the heartbeat',
@@ -355,7 +355,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'conflict-keeps-no-branch',
-    file: 'src/broker/tiered/claimant.ts',
+    file: 'src/services/tiered/claimant.ts',
     find: 'await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())',
     replace: '',
     what: "a restore from a copy's point sweeps the topics of the original",

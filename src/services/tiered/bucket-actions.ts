@@ -1,0 +1,133 @@
+/** Serves ManageBucket on the active controller: lists and pins restore points, ends a conflict, and releases earlier generations. */
+import type { Controller } from '../../controller/controller.ts'
+import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
+import type { Clock } from '../../env/index.ts'
+import { ObjectStoreError } from '../../env/object-store.ts'
+import { quote } from '../../metadata/config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { BucketAction } from '../../protocol/messages/remote-logs.ts'
+import { findKept } from './store/kept-points.ts'
+import type { ListedPoint, Points } from './store/kept-points.ts'
+import { PIN } from './store/layout.ts'
+import { writeMarker } from './store/ownership.ts'
+import { branchKey } from './store/restore-points.ts'
+import { REHEARSAL } from './bucket-keeper.ts'
+import type { BucketKeeper } from './bucket-keeper.ts'
+import type { Bucket } from './bucket.ts'
+
+const PINS_MAX = 100
+
+type Request = RequestOf<'ManageBucket'>
+type Described = ResponseOf<'ManageBucket'>['points']
+
+export interface ActionParts {
+  readonly clock: Clock
+  readonly controller: Controller
+  readonly bucket: Bucket
+  readonly keeper: BucketKeeper
+}
+
+export async function manageBucket(
+  parts: ActionParts,
+  request: Request,
+): Promise<ResponseOf<'ManageBucket'>> {
+  const { controller, keeper } = parts
+  try {
+    const refusal = keeper.findRefusal()
+    if (refusal !== null) throw new Rejection(refusal.error, refusal.message)
+    if (!isVersionFinalized(controller.image, VersionLevel.BUCKET_HISTORY)) {
+      const cause = upgradeRequired(controller.image, VersionLevel.BUCKET_HISTORY)
+      throw new Rejection('UNSUPPORTED_VERSION', `Cannot choose among restore points: ${cause}`)
+    }
+    const points = await (request.action === BucketAction.LIST
+      ? list(parts)
+      : keeper.runExclusively(() => change(parts, request)))
+    return { ...SUCCESS, points }
+  } catch (error) {
+    if (error instanceof Rejection) return { ...outcomeOf(error.error, error.message), points: [] }
+    if (error instanceof ObjectStoreError)
+      return { ...outcomeOf('INVALID_CONFIG', error.message), points: [] }
+    throw error
+  }
+}
+
+async function list(parts: ActionParts): Promise<Described> {
+  const found = await parts.keeper.sweeper.catalog.read()
+  return describe(parts, found, found.points)
+}
+
+async function change(parts: ActionParts, { action, pointId }: Request): Promise<Described> {
+  const { bucket, keeper } = parts
+  const { owner } = await bucket.check()
+  const { standing } = bucket
+  if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
+    if (await keeper.claimant.branch(owner!, true)) return []
+    throw invalid(
+      'Cannot claim the bucket: another cluster has just claimed it, or the controller has changed',
+    )
+  }
+  if (standing === 'rehearsal') throw invalid(REHEARSAL)
+  if (standing !== 'owner')
+    throw invalid(bucket.findProblem() ?? 'Cannot use the bucket: it is not claimed yet')
+  if (action === BucketAction.CLAIM) return []
+  const found = await keeper.sweeper.catalog.read()
+  if (action === BucketAction.RELEASE) return release(parts, found)
+  if (action !== BucketAction.PIN && action !== BucketAction.UNPIN)
+    throw invalid(`Cannot manage the bucket: action ${action} is unknown`)
+  return setPin(parts, found, pointId, action === BucketAction.PIN)
+}
+
+async function setPin(parts: ActionParts, found: Points, id: string, isPinned: boolean): Promise<Described> {
+  const { bucket, clock } = parts
+  const attempted = `Cannot ${isPinned ? 'pin' : 'unpin'} ${id === '' ? 'the newest restore point' : `restore point ${quote(id)}`}`
+  const point = id === '' ? found.points.at(-1) : found.points.find((each) => each.id === id)
+  if (point === undefined)
+    throw new Rejection(
+      'RESOURCE_NOT_FOUND',
+      `${attempted}: it does not exist, or has expired. "millrace cluster restore-points" lists them`,
+    )
+  const pinned = new Set(found.pinned)
+  if (isPinned) {
+    if (point.summary === null) throw invalid(`${attempted}: it is damaged`)
+    if (pinned.add(point.key).size > PINS_MAX)
+      throw invalid(`${attempted}: ${PINS_MAX} are pinned. Unpin one`)
+    await writeMarker(bucket.store, point.key + PIN, clock.wallTimeMs())
+  } else {
+    pinned.delete(point.key)
+    await bucket.store.remove([point.key + PIN])
+  }
+  return describe(parts, { ...found, pinned }, [point])
+}
+
+/** Removes the branch markers and the points that only they or unrestored topics keep. The next sweeps delete their objects. */
+async function release({ bucket, controller, keeper }: ActionParts, found: Points): Promise<Described> {
+  const { generation } = controller.image.bucketClaim!
+  if (!found.points.some((point) => point.generation === generation && point.summary !== null))
+    throw invalid(
+      'Cannot release earlier generations: this one has no restore point yet. Run "millrace cluster restore-point" first',
+    )
+  const kept = findKept({ ...found, branches: [] }, keeper.keepRules(generation))
+  const released = found.points.filter(
+    (point) => point.generation < generation && (kept.get(point.key) ?? 'unrestored') === 'unrestored',
+  )
+  await bucket.store.remove(released.map(({ key }) => key))
+  await bucket.store.remove(found.branches.map(branchKey))
+  keeper.sweeper.keepsBranches = false
+  keeper.sweeper.listAll()
+  return released.map((point) => describeOne(point, null))
+}
+
+function describe({ keeper }: ActionParts, found: Points, points: readonly ListedPoint[]): Described {
+  const kept = findKept(found, keeper.keepRules(found.points.at(-1)?.generation ?? 0))
+  return points.map((point) => describeOne(point, kept.get(point.key) ?? null))
+}
+
+function describeOne({ id, timestampMs, summary }: ListedPoint, keptFor: string | null): Described[number] {
+  const topicCount = summary?.topicIds.size ?? -1
+  return { id, timestampMs, keptFor, topicCount, behindCount: summary?.behindCount ?? 0 }
+}
+
+function invalid(message: string): Rejection {
+  return new Rejection('INVALID_REQUEST', message)
+}

@@ -1,0 +1,242 @@
+/** The work on the bucket that the active controller does for the cluster: claim, heartbeat, restore points and deletion. Control plane. */
+import { backoffMs } from '../../base/backoff.ts'
+import { SerialQueue } from '../../base/serial-queue.ts'
+import type { Controller } from '../../controller/controller.ts'
+import { outcomeOf, Rejection, SUCCESS } from '../../controller/operation.ts'
+import type { Env } from '../../env/index.ts'
+import { ObjectStoreError } from '../../env/object-store.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { KeepRules } from './store/kept-points.ts'
+import { Sweeper } from './store/sweeper.ts'
+import { CutError } from '../../broker/cut/cuts.ts'
+import { NOT_ENABLED } from './bucket.ts'
+import type { TimedView } from './bucket.ts'
+import { Claimant } from './claimant.ts'
+import type { ProblemKind, RemoteProblems } from './problems.ts'
+import { completeToOf, describeLag, readNewestPoint, storeRestorePoint } from './restore-point-writer.ts'
+import type { StoredPoint, WriterParts } from './restore-point-writer.ts'
+
+const RETRY = { initialMs: 500, maxMs: 10_000 }
+const FULL_SWEEP_MS = 86_400_000
+/** A client that waits for a restore point asks again well within this time. */
+const REQUEST_MS = 5000
+const OPERATIONS_MAX = 8
+
+export interface KeeperParts extends Pick<
+  WriterParts,
+  'config' | 'clusterId' | 'bucket' | 'cuts' | 'image' | 'poll'
+> {
+  readonly controller: Controller
+  readonly problems: RemoteProblems
+  /** The wall clock as retention trusts it. */
+  readonly nowMs: () => number
+  readonly onDefect: (error: Error) => void
+}
+
+export const REHEARSAL = 'Cannot write to the bucket: this cluster is a rehearsal, which only reads it'
+
+/** A restore point was stored, but partitions are behind in it. */
+class Lag extends Error {}
+
+export class BucketKeeper {
+  readonly claimant: Claimant
+  readonly sweeper: Sweeper
+  /** The time of the newest restore point in which nothing is behind; null if there is none or this node is not the active controller. */
+  restorePointMs: number | null = null
+  readonly #env: Env
+  readonly #parts: KeeperParts
+  /** Orders claims, sweeps and the operations of clients. */
+  readonly #queue = new SerialQueue(OPERATIONS_MAX + 2)
+  #operationCount = 0
+  readonly #running = new Set<ProblemKind>()
+  /** The controller epoch that the fields below belong to. */
+  #epoch = -1
+  /** The newest point of the generation. Partitions that are behind keep their entries from it. */
+  #previous: StoredPoint | null = null
+  /** The last two points that this controller stored in one generation. */
+  #own: { readonly key: string; readonly generation: number }[] = []
+  /** Monotonic. */
+  #requestEndMs = 0
+  #nextPointMs = 0
+  #nextFullSweepMs = 0
+  #failureCount = 0
+  #failure: string | null = null
+  /** A restore point from this wall time on was requested. */
+  #wantedMs = -1
+
+  constructor(env: Env, parts: KeeperParts) {
+    this.#env = env
+    this.#parts = parts
+    this.sweeper = new Sweeper(parts.bucket.manifests, () => parts.controller.image)
+    this.claimant = new Claimant(env, { ...parts, queue: this.#queue })
+  }
+
+  get keepsBranches(): boolean {
+    return this.#parts.controller.isActive && this.sweeper.keepsBranches
+  }
+
+  keepRules(generation: number): KeepRules {
+    const { config, nowMs } = this.#parts
+    const { restorePointRetentionMs: retentionMs, remoteUploadDelayMs: intervalMs } = config
+    return { generation, retentionMs, intervalMs, nowMs: nowMs() }
+  }
+
+  /** Runs an operation while nothing is deleted. A sweep in progress ends early. @throws {Rejection} */
+  async runExclusively<T>(operation: () => Promise<T>): Promise<T> {
+    if (this.#operationCount >= OPERATIONS_MAX)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        'Cannot use the bucket: too many requests wait for it. Try again',
+      )
+    this.#operationCount++
+    try {
+      return await this.#queue.run(operation)
+    } finally {
+      this.#operationCount--
+    }
+  }
+
+  /** Why this node cannot serve a request for the bucket, or null. */
+  findRefusal(): { readonly error: ErrorName; readonly message: string } | null {
+    const { controller, config } = this.#parts
+    if (!controller.isActive)
+      return { error: 'NOT_CONTROLLER', message: 'This node is not the active controller' }
+    if (!config.isRemoteStorageEnabled) return { error: 'INVALID_CONFIG', message: NOT_ENABLED }
+    if (isVersionFinalized(controller.image, VersionLevel.TIERED_STORAGE)) return null
+    const cause = upgradeRequired(controller.image, VersionLevel.TIERED_STORAGE)
+    return { error: 'UNSUPPORTED_VERSION', message: `Cannot use the bucket: ${cause}` }
+  }
+
+  /** Call after each read of the owner object. */
+  onView(view: TimedView): void {
+    if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))
+  }
+
+  /** Starts a restore point if one is due. Call it periodically. */
+  review(): void {
+    const { controller, bucket } = this.#parts
+    const epoch = controller.isActive ? controller.epoch : -1
+    if (epoch !== this.#epoch) {
+      this.#epoch = epoch
+      this.restorePointMs = this.#failure = this.#previous = null
+      this.#own = []
+      this.#nextPointMs = this.#nextFullSweepMs = this.#failureCount = 0
+    }
+    const isRequested = this.#failureCount === 0 && this.#wantedMs > (this.restorePointMs ?? -1)
+    const isDue = isRequested || this.#env.clock.monotonicMs() >= this.#nextPointMs
+    if (isDue && this.findRefusal() === null && bucket.isOwned && this.claimant.isCurrent)
+      this.#inBackground('restore-point', () => this.#storePoint(epoch))
+  }
+
+  createRestorePoint(request: RequestOf<'CreateRestorePoint'>): ResponseOf<'CreateRestorePoint'> {
+    const nowMs = Math.ceil(this.#env.clock.wallTimeMs()) + 1
+    const sinceMs = request.sinceMs < 0 ? nowMs : Math.min(request.sinceMs, nowMs)
+    const refusal = this.findRefusal()
+    const status = { sinceMs, timestampMs: -1, problem: null, keepsBranches: this.keepsBranches }
+    if (refusal !== null) return { ...outcomeOf(refusal.error, refusal.message), ...status }
+    if (this.#parts.bucket.standing === 'rehearsal' && sinceMs > 0)
+      return { ...outcomeOf('INVALID_REQUEST', REHEARSAL), ...status }
+    if (sinceMs > 0) this.#noteRequest(sinceMs)
+    this.review()
+    const problem =
+      this.#parts.problems.list().find(({ kind }) => kind === 'bucket')?.message ?? this.#failure
+    return { ...SUCCESS, ...status, timestampMs: this.restorePointMs ?? -1, problem }
+  }
+
+  #noteRequest(sinceMs: number): void {
+    const nowMs = this.#env.clock.monotonicMs()
+    this.#wantedMs = Math.max(this.#wantedMs, sinceMs)
+    if (sinceMs <= (this.restorePointMs ?? -1)) return
+    if (nowMs >= this.#requestEndMs) this.#nextPointMs = Math.min(this.#nextPointMs, nowMs)
+    this.#requestEndMs = nowMs + REQUEST_MS
+  }
+
+  async #storePoint(epoch: number): Promise<void> {
+    const { clock, random } = this.#env
+    const { controller, config, bucket } = this.#parts
+    const { generation } = controller.image.bucketClaim!
+    const startMs = clock.monotonicMs()
+    const isWanted = (): boolean => controller.isActive && controller.epoch === epoch
+    const retryAtMs = (maxMs = RETRY.maxMs): number =>
+      clock.monotonicMs() + backoffMs({ ...RETRY, maxMs }, ++this.#failureCount, random)
+    let stored: StoredPoint
+    try {
+      const isKnown = this.#previous?.generation === generation
+      const previous = isKnown ? this.#previous : await readNewestPoint(bucket.store, generation)
+      if (isWanted() && previous !== null) this.restorePointMs ??= completeToOf(previous)
+      stored = await storeRestorePoint({
+        ...{ ...this.#parts, clock, generation, previous, isWanted },
+        nextTick: () => (isWanted() ? this.claimant.advance(generation) : Promise.resolve(null)),
+        onReplaced: (directory, name) => this.sweeper.consider(directory, name),
+      })
+    } catch (error) {
+      this.#failure = (error as Error).message
+      this.#nextPointMs = retryAtMs()
+      throw error
+    }
+    if (!isWanted()) return
+    this.#previous = stored
+    this.#own = [
+      ...this.#own.filter((own) => own.generation === generation),
+      { key: stored.key, generation },
+    ].slice(-2)
+    this.#nextPointMs = startMs + config.remoteUploadDelayMs
+    this.#inBackground('cleanup', () => this.#queue.run(() => this.#sweep(isWanted)))
+    this.#failure = describeLag(stored, controller.image)
+    if (this.#failure !== null) {
+      // A leader change is soon over. A backlog is not, and each point costs uploads.
+      const isRequested = clock.monotonicMs() < this.#requestEndMs
+      const maxMs = isRequested ? RETRY.maxMs : 2 * config.remoteUploadDelayMs
+      this.#nextPointMs = Math.min(this.#nextPointMs, retryAtMs(maxMs))
+      throw new Lag(this.#failure)
+    }
+    this.restorePointMs = stored.timestampMs
+    // The wall clock may have stepped back since the request.
+    if (this.#wantedMs > clock.wallTimeMs() + 1) this.#wantedMs = -1
+    this.#failureCount = 0
+  }
+
+  async #sweep(isWanted: () => boolean): Promise<void> {
+    const { bucket, controller } = this.#parts
+    const [basis, newest] = this.#own
+    if (basis === undefined || newest === undefined || !this.claimant.mayDelete) return
+    const nowMs = this.#env.clock.monotonicMs()
+    if (nowMs >= this.#nextFullSweepMs) {
+      this.sweeper.listAll()
+      this.#nextFullSweepMs = nowMs + FULL_SWEEP_MS
+    }
+    const { generation } = basis
+    const mayContinue = (): boolean =>
+      isWanted() &&
+      this.#operationCount === 0 &&
+      this.claimant.mayDelete &&
+      controller.image.bucketClaim?.generation === generation
+    // After a takeover, the new owner may have read any restore point that was stored before this check.
+    await bucket.check()
+    if (bucket.standing !== 'owner') return
+    const keys = { basisKey: basis.key, newestKey: newest.key }
+    await this.sweeper.sweep({ ...this.keepRules(generation), ...keys, mayContinue })
+  }
+
+  /** Runs one task of each kind at a time. */
+  #inBackground(kind: ProblemKind, task: () => Promise<void>): void {
+    const { problems, controller, onDefect } = this.#parts
+    if (this.#running.has(kind)) return
+    this.#running.add(kind)
+    task()
+      .then(
+        () => problems.clear(kind, 'controller'),
+        (error: unknown) => {
+          if (!(error instanceof ObjectStoreError || error instanceof CutError || error instanceof Lag))
+            throw error
+          const message =
+            error instanceof CutError ? `Cannot store a restore point: ${error.reason}` : error.message
+          if (controller.isActive) problems.report(kind, 'controller', message, () => !controller.isActive)
+        },
+      )
+      .catch(onDefect)
+      .finally(() => this.#running.delete(kind))
+  }
+}

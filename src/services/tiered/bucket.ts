@@ -1,0 +1,169 @@
+/**
+ * This broker's connection to the bucket. It reads the owner object and the heartbeat periodically, and writes only while a recent
+ * read named this cluster (docs/development/faults.md O6). That also stops a broker that was given another bucket than the rest.
+ */
+import type { Env } from '../../env/index.ts'
+import { ObjectStoreError } from '../../env/object-store.ts'
+import type { ObjectStore } from '../../env/object-store.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { Manifests } from './store/manifests.ts'
+import { guardWrites, readHeartbeat, readOwner, standingOf } from './store/ownership.ts'
+import type { BucketView, Heartbeat, Standing } from './store/ownership.ts'
+import type { RemoteSettings } from '../../broker/config/remote-settings.ts'
+import type { RemoteProblems } from './problems.ts'
+
+const PERIOD_MS = { min: 500, max: 5000 }
+/** A read of the owner object allows writes for this many periods from its start. */
+const LEASE_PERIODS = 3
+export const DEFAULT_DIRECTORY = 'remote-storage'
+
+export interface TimedView extends BucketView {
+  /** The monotonic time at which its reads began. */
+  readonly startMs: number
+}
+
+export class Bucket {
+  /** Writes to it need no ownership. */
+  readonly unguarded: ObjectStore
+  readonly store: ObjectStore
+  readonly manifests: Manifests
+  readonly periodMs: number
+  readonly #env: Env
+  readonly #image: () => ClusterImage
+  readonly #problems: RemoteProblems
+  #view: BucketView = { owner: null, heartbeat: null }
+  #readAtMs = -Infinity
+  /** The newest run when a read last showed that the bucket is this cluster's. */
+  #confirmedRunId: string | undefined
+
+  /** @param directory - The data directory. */
+  constructor(
+    env: Env,
+    settings: RemoteSettings,
+    directory: string,
+    image: () => ClusterImage,
+    problems: RemoteProblems,
+  ) {
+    this.#env = env
+    this.#image = image
+    this.#problems = problems
+    this.periodMs = Math.min(PERIOD_MS.max, Math.max(PERIOD_MS.min, settings.remoteUploadDelayMs))
+    this.unguarded = openStore(env, settings, directory)
+    this.store = guardWrites(this.unguarded, () => {
+      if (!this.isOwned)
+        throw new ObjectStoreError(
+          'STORE_UNAVAILABLE',
+          `Cannot write to ${this.store.url}: its owner is not confirmed`,
+        )
+    })
+    this.manifests = new Manifests(this.store)
+  }
+
+  get isOwned(): boolean {
+    const isRecent = this.#env.clock.monotonicMs() - this.#readAtMs < LEASE_PERIODS * this.periodMs
+    return isRecent && this.standing === 'owner'
+  }
+
+  /** As of the last read that succeeded. */
+  get standing(): Standing {
+    const claim = this.#image().bucketClaim
+    // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
+    const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs?.at(-1)?.id === this.#confirmedRunId
+    return standingOf(this.#view, isConfirmed ? { ...claim, tick: Infinity } : claim)
+  }
+
+  /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
+  async check(): Promise<TimedView> {
+    const startMs = this.#env.clock.monotonicMs()
+    try {
+      const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
+      if (startMs >= this.#readAtMs) [this.#view, this.#readAtMs] = [{ owner, heartbeat }, startMs]
+      if (this.standing === 'owner') this.#confirmedRunId = this.#image().bucketClaim!.runs?.at(-1)?.id
+      const problem = this.findProblem()
+      if (problem === null) this.#problems.clear('bucket', '')
+      else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
+      return { owner, heartbeat, startMs }
+    } catch (error) {
+      if (error instanceof ObjectStoreError) this.#problems.report('bucket', '', error.message)
+      throw error
+    }
+  }
+
+  /** Why this cluster may not write, as of the last read. */
+  findProblem(): string | null {
+    const image = this.#image()
+    const { owner } = this.#view
+    const hasOwned = (image.bucketClaim?.generation ?? 0) > 0
+    const claim = 'run "millrace cluster claim-bucket"'
+    const causes: Record<Standing, string | null> = {
+      owner: null,
+      rehearsal: null,
+      unclaimed: hasOwned
+        ? "it does not hold this cluster's data. Give every broker the remote.log.storage.url that the cluster used before"
+        : null,
+      foreign: hasOwned
+        ? `cluster ${owner?.clusterId} owns it now. Stop this cluster, or check remote.log.storage.url`
+        : owner?.ownerId === image.bucketClaim?.ownerId
+          ? null
+          : `it holds the data of an earlier or another cluster (${owner?.clusterId}). Run "millrace restore --from-bucket", or set another prefix`,
+      behind: isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
+        ? BEHIND
+        : `a later state of this cluster has used it. To continue, ${upgradeRequired(image, VersionLevel.BUCKET_HISTORY)}`,
+      conflict: `two clusters with copies of the same disks are in conflict over it, so neither uploads or deletes anything. Stop the copy, and ${claim} on the cluster that keeps the bucket`,
+      displaced: `it was given to another cluster with a copy of the same disks. Stop this cluster; to take the bucket back, ${claim}`,
+      ahead: `it lacks this cluster's newest owner object. Check remote.log.storage.url and put the objects back, or ${claim}`,
+    }
+    const cause = causes[this.standing]
+    return cause === null ? null : `Cannot use ${this.store.url}: ${cause}`
+  }
+}
+
+/**
+ * How long the heartbeat must stay unchanged to show that its writer has stopped. Neither its timestamp nor its absence shortens
+ * that: clocks can differ by any amount, and an object can be lost.
+ */
+export function silenceMsFor(heartbeat: Heartbeat | null): number {
+  return LEASE_PERIODS * Math.min(heartbeat?.periodMs ?? Infinity, PERIOD_MS.max)
+}
+
+export const BEHIND =
+  'a copy or a later state of this cluster has used it. If that has stopped, this cluster continues by itself within 20 seconds'
+
+function openStore({ openObjectStore }: Env, settings: RemoteSettings, directory: string): ObjectStore {
+  if (!settings.isRemoteStorageEnabled || openObjectStore === undefined) return NO_STORE
+  const given = (text: string): string | undefined => (text === '' ? undefined : text)
+  const path = `${directory}/${DEFAULT_DIRECTORY}`
+    .replace(/^\/?/, '/')
+    .split('/')
+    .map(encodeURIComponent)
+    .join('/')
+  const { remoteEncryption: encryption, remotePathStyle: pathStyle } = settings
+  return openObjectStore({
+    url: given(settings.remoteUrl) ?? `file://${path}`,
+    timeoutMs: settings.remoteTimeoutMs,
+    endpoint: given(settings.remoteEndpoint),
+    region: given(settings.remoteRegion),
+    usesPathStyle: pathStyle === '' ? undefined : pathStyle.toLowerCase() === 'true',
+    accessKeyId: given(settings.remoteAccessKeyId),
+    secretAccessKey: given(settings.remoteSecretAccessKey),
+    serverSideEncryption: encryption === 'AES256' || encryption === 'aws:kms' ? encryption : undefined,
+    kmsKeyId: given(settings.remoteKmsKeyId),
+  })
+}
+
+export const NOT_ENABLED =
+  'Cannot use the bucket: tiered storage is off on this node. Set remote.log.storage.system.enable=true and remote.log.storage.url on every broker and controller'
+
+function refuse(): Promise<never> {
+  return Promise.reject(new ObjectStoreError('STORE_NOT_FOUND', NOT_ENABLED))
+}
+
+const NO_STORE: ObjectStore = {
+  url: '',
+  put: refuse,
+  get: refuse,
+  remove: refuse,
+  list: () => ({ [Symbol.asyncIterator]: () => ({ next: refuse }) }),
+  close: () => undefined,
+}

@@ -1,0 +1,221 @@
+/**
+ * Claims the bucket for the cluster, and proves with each heartbeat that no copy of the cluster uses it (docs/development/faults.md
+ * O6, O8). Runs on the active controller. Control plane.
+ *
+ * Two copies that start from the same state both pass the first check. They then overwrite each other's heartbeat, so at least one
+ * reads a place that its history lacks. That one stops writing and watches: if the heartbeat goes on it records a conflict, and
+ * otherwise it continues alone in a new generation. The other deletes nothing during its first heartbeats, which covers that time.
+ */
+import type { SerialQueue } from '../../base/serial-queue.ts'
+import type { Controller } from '../../controller/controller.ts'
+import { advanceClaim, branchClaim, changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
+import type { Tick } from '../../controller/remote-logs.ts'
+import type { Env } from '../../env/index.ts'
+import { ObjectStoreError } from '../../env/object-store.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { newClaim } from '../../metadata/remote-logs.ts'
+import type { BucketClaim } from '../../metadata/remote-logs.ts'
+import { CONFLICT, OWNERS, padded } from './store/layout.ts'
+import {
+  claimPrefix,
+  isInHistory,
+  placeOf,
+  standingOf,
+  writeHeartbeat,
+  writeMarker,
+} from './store/ownership.ts'
+import type { Owner } from './store/ownership.ts'
+import { keepBranch, listRestorePoints } from './store/restore-points.ts'
+import { BEHIND, silenceMsFor } from './bucket.ts'
+import type { Bucket, TimedView } from './bucket.ts'
+import { readNewestPoint } from './restore-point-writer.ts'
+
+/** A rival needs two heartbeats to see that this cluster runs, and one more period to record it. */
+const HEARTBEATS_BEFORE_DELETION = 5
+
+export interface ClaimantParts {
+  readonly clusterId: string
+  readonly controller: Controller
+  readonly bucket: Bucket
+  readonly queue: SerialQueue
+}
+
+/** One controller epoch of this process. */
+interface Run {
+  readonly epoch: number
+  readonly id: string
+  heartbeatCount: number
+  /** Set when the bucket was ahead of that generation. It stays set even if a late write of this cluster hides the evidence. */
+  watch: {
+    readonly generation: number
+    readonly heartbeatId: string | undefined
+    readonly endMs: number
+  } | null
+}
+
+export class Claimant {
+  readonly #env: Env
+  readonly #parts: ClaimantParts
+  #lastRun: Run | null = null
+
+  constructor(env: Env, parts: ClaimantParts) {
+    this.#env = env
+    this.#parts = parts
+  }
+
+  /** Whether the newest heartbeat and restore point were found in this cluster's history. */
+  get isCurrent(): boolean {
+    return !this.#hasHistory || (this.#run.heartbeatCount > 0 && this.#run.watch === null)
+  }
+
+  get mayDelete(): boolean {
+    return !this.#hasHistory || (this.isCurrent && this.#run.heartbeatCount >= HEARTBEATS_BEFORE_DELETION)
+  }
+
+  /** Call it with each read of the bucket, one call at a time. @throws {ObjectStoreError} */
+  async review(view: TimedView): Promise<void> {
+    const { controller, bucket, queue } = this.#parts
+    const run = this.#run
+    const claim = controller.image.bucketClaim
+    const standing = standingOf(view, claim)
+    if (standing === 'unclaimed' || standing === 'foreign') return queue.run(() => this.#claim())
+    if (claim === null || standing === 'rehearsal' || standing === 'displaced' || standing === 'ahead') return
+    if (!this.#hasHistory) return standing === 'owner' ? this.#beat(claim) : undefined
+    if (run.watch?.generation !== claim.generation) run.watch = null
+    if (standing === 'owner' && run.watch === null) {
+      // The newest point can be later than the last heartbeat.
+      const point = run.heartbeatCount === 0 ? await readNewestPoint(bucket.store, claim.generation) : null
+      if (isInHistory(point?.place ?? null, claim)) return this.#prove(run, claim)
+    }
+    // A restore elsewhere must still see that this cluster runs.
+    if (standing === 'conflict') return this.#beat(claim)
+    await this.#watch(run, view, claim)
+  }
+
+  /** @returns Null if this controller is no longer active, or the generation has ended. */
+  advance(generation: number): Promise<Tick | null> {
+    return this.#parts.controller.decide(advanceClaim, { runId: this.#run.id, generation })
+  }
+
+  /** Makes this cluster the owner of a generation, with a new owner ID. Call it on the queue. @returns Whether it is. @throws {ObjectStoreError} */
+  async takeOver(generation: number): Promise<boolean> {
+    const { controller, bucket, clusterId } = this.#parts
+    const from = controller.image.bucketClaim
+    const claim = from?.generation === 0 ? from : newClaim(this.#env.random.uuid())
+    if (claim !== from && (await controller.decide(changeClaim, { from, to: claim })) === null) return false
+    const { ownerId } = claim
+    return this.#confirm(claim, await claimPrefix(bucket.unguarded, { ownerId, generation, clusterId }))
+  }
+
+  /**
+   * Continues in the generation after `owner`, and keeps every earlier object for the other history. Call it on the queue.
+   *
+   * @param isChosen - By an operator. The other claimants then give up. @returns Whether it succeeded. @throws {ObjectStoreError}
+   */
+  async branch(owner: Owner, isChosen: boolean): Promise<boolean> {
+    const { controller, bucket, clusterId } = this.#parts
+    const { clock, logger } = this.#env
+    const run = this.#run
+    const { ownerId, generation: from } = controller.image.bucketClaim!
+    if ((await this.advance(from)) === null) return false
+    const generation = Math.max(owner.generation, from) + 1
+    const chosenGeneration = isChosen ? generation : owner.chosenGeneration
+    await keepBranch(bucket.unguarded, generation - 1, clock.wallTimeMs())
+    const next = { ownerId, generation, clusterId, runId: run.id, chosenGeneration }
+    const winner = await claimPrefix(bucket.unguarded, next)
+    if (winner?.runId !== run.id || !(await controller.decide(branchClaim, { from, generation, isChosen })))
+      return false
+    run.watch = null
+    run.heartbeatCount = 0
+    logger.warn(
+      'Continuing in a new generation of the bucket; earlier objects stay until they are released',
+      {
+        ...{ event: 'remote.generation_started', url: bucket.store.url, generation, isChosen },
+      },
+    )
+    await bucket.check()
+    await this.#prove(run, controller.image.bucketClaim!)
+    return true
+  }
+
+  /** The highest generation that has a restore point, or 0. */
+  async lastGeneration(): Promise<number> {
+    return (await listRestorePoints(this.#parts.bucket.store)).names.at(-1)?.generation ?? 0
+  }
+
+  get #hasHistory(): boolean {
+    return isVersionFinalized(this.#parts.controller.image, VersionLevel.BUCKET_HISTORY)
+  }
+
+  get #run(): Run {
+    const { epoch } = this.#parts.controller
+    if (this.#lastRun?.epoch !== epoch)
+      this.#lastRun = { epoch, id: this.#env.random.uuid(), heartbeatCount: 0, watch: null }
+    return this.#lastRun
+  }
+
+  async #prove(run: Run, claim: BucketClaim): Promise<void> {
+    const { controller } = this.#parts
+    if (controller.epoch !== run.epoch) return
+    const tick = await this.advance(claim.generation)
+    // A controller whose disk is full commits nothing, but its cluster runs.
+    if (tick === null && !(controller.isActive && controller.epoch === run.epoch)) return
+    await this.#beat(tick?.claim ?? claim)
+    if (tick !== null) run.heartbeatCount++
+  }
+
+  #beat(claim: BucketClaim): Promise<void> {
+    const { clock, random } = this.#env
+    const { unguarded, periodMs } = this.#parts.bucket
+    const timestampMs = Math.floor(clock.wallTimeMs())
+    return writeHeartbeat(unguarded, { id: random.uuid(), timestampMs, periodMs, place: placeOf(claim) })
+  }
+
+  async #watch(run: Run, view: TimedView, { generation }: BucketClaim): Promise<void> {
+    const { controller, bucket, queue } = this.#parts
+    const { clock } = this.#env
+    const { heartbeat, owner } = view
+    const endMs = clock.monotonicMs() + silenceMsFor(heartbeat)
+    const watch = (run.watch ??= { generation, heartbeatId: heartbeat?.id, endMs })
+    // A deposed controller sees its successor's heartbeats, and must not take them for a rival's.
+    const tick = await this.advance(generation)
+    if (tick === null || controller.epoch !== run.epoch) return
+    if (heartbeat?.id !== watch.heartbeatId && !isInHistory(heartbeat?.place ?? null, tick.claim)) {
+      // The conflict may end with a restore, whose newest point can be either cluster's.
+      await keepBranch(bucket.unguarded, owner!.generation, clock.wallTimeMs())
+      await writeMarker(bucket.unguarded, OWNERS + padded(owner!.generation) + CONFLICT, clock.wallTimeMs())
+      await bucket.check()
+      return
+    }
+    // Only a read shows silence, however long the commit took. Half a period early, because the reads are a period apart.
+    const isSilent = view.startMs + bucket.periodMs / 2 >= watch.endMs
+    const branch = async (): Promise<boolean> =>
+      controller.image.bucketClaim?.generation !== generation || this.branch(owner!, false)
+    if (isSilent && (await queue.run(branch))) return
+    throw new ObjectStoreError('STORE_UNAVAILABLE', `Cannot use ${bucket.store.url}: ${BEHIND}`)
+  }
+
+  async #claim(): Promise<void> {
+    const { controller, bucket } = this.#parts
+    const { owner } = await bucket.check()
+    const claim = controller.image.bucketClaim
+    if (claim?.isRehearsal === true) return
+    if (owner !== null) {
+      if (claim?.generation === 0) await this.#confirm(claim, owner)
+    } else if ((await this.lastGeneration()) > 0) {
+      // Claiming it would delete everything in it as unused.
+      const message = `Cannot use ${bucket.store.url}: it has restore points but no owner object. Put the objects in owners/ back, or run "millrace restore --from-bucket" on a new cluster`
+      throw new ObjectStoreError('OBJECT_NOT_FOUND', message)
+    } else if (!dependsOnBucket(controller.image)) await this.takeOver(1)
+  }
+
+  async #confirm(claim: BucketClaim, owner: Owner | null): Promise<boolean> {
+    if (owner?.ownerId !== claim.ownerId) return false
+    const { controller, bucket } = this.#parts
+    const to = { ...claim, generation: owner.generation }
+    if ((await controller.decide(changeClaim, { from: claim, to })) === null) return false
+    await bucket.check()
+    if (this.#hasHistory) await this.#prove(this.#run, to)
+    return true
+  }
+}

@@ -1,0 +1,79 @@
+/** Finds the entries for a new manifest of a tiered log, from its objects and the leader's disk. Control plane. */
+import { ObjectStoreError } from '../../env/object-store.ts'
+import type { ObjectStore } from '../../env/object-store.ts'
+import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
+import { findSegments, isGap, overlaps, withGaps } from './store/find-segments.ts'
+import type { Gap } from './store/find-segments.ts'
+import { isInherited } from './store/layout.ts'
+import type { Part } from './store/manifests.ts'
+import { unlessLost } from './store/object-format.ts'
+
+export interface RebuildPorts {
+  readonly store: ObjectStore
+  /** The wall clock as retention trusts it. */
+  readonly nowMs: () => number
+  readonly localStartOffset: () => number
+  /** Uploads from the disk what it still has of these offsets. */
+  readonly upload: (gap: Gap) => Promise<readonly Part[]>
+  /** Stores a segment again, under a name of the new manifest's version. */
+  readonly duplicate: (segment: Part) => Promise<Part>
+}
+
+export interface Rebuilt {
+  readonly segments: readonly Part[]
+  /** What neither the bucket nor the disk had. */
+  readonly gaps: readonly Gap[]
+  /** Whether nothing was lost or found since the known manifest was written. */
+  readonly isSame: boolean
+}
+
+/** @param known - The entries of the manifest, or null if it is lost. @returns Null if it can stay. @throws {ObjectStoreError} */
+export async function rebuildManifest(
+  ports: RebuildPorts,
+  remote: RemoteLogImage,
+  known: readonly Part[] | null,
+): Promise<Rebuilt | null> {
+  const { store, nowMs } = ports
+  const found = await findSegments(store, remote, { nowMs: nowMs(), ...(known && { known }) })
+  const segments: Part[] = []
+  // A sweep that judges by the earlier manifest may be deleting an orphan now. It leaves objects of later versions alone.
+  for (const segment of found.segments)
+    segments.push(found.possibleOrphans.has(segment) ? await duplicate(ports, segment) : segment)
+  const gaps: Gap[] = []
+  for (const { baseOffset, endOffset } of found.gaps) {
+    const localOffset = Math.min(endOffset, Math.max(baseOffset, ports.localStartOffset()))
+    if (baseOffset < localOffset) gaps.push({ baseOffset, endOffset: localOffset })
+    if (localOffset === endOffset) continue
+    const filled = await ports.upload({ baseOffset: localOffset, endOffset })
+    // Local retention may have advanced meanwhile.
+    if ((filled[0]?.baseOffset ?? endOffset) > localOffset || filled.at(-1)!.endOffset < endOffset)
+      throw changed('the log')
+    segments.push(...filled)
+  }
+  const sizeOf = (some: readonly Gap[]): number =>
+    some.reduce(
+      (sum, gap) => sum + Math.max(0, gap.endOffset - Math.max(gap.baseOffset, remote.startOffset)),
+      0,
+    )
+  const isSame =
+    known !== null &&
+    found.possibleOrphans.size === 0 &&
+    sizeOf(found.gaps) === sizeOf(known.filter(isGap)) &&
+    sizeOf(gaps) === sizeOf(found.gaps)
+  if (isSame && !isInherited(remote)) return null
+  if (known === null || known.some(isGap))
+    return { segments: withGaps(segments, gaps, nowMs()), gaps, isSame }
+  // An entry that is known stays, so that its object can be read as soon as it is put back.
+  const absent = known.filter((part) => gaps.some((gap) => overlaps(gap, part)))
+  return { segments: withGaps([...segments, ...absent], [], nowMs()), gaps, isSame }
+}
+
+async function duplicate(ports: RebuildPorts, segment: Part): Promise<Part> {
+  const stored = await unlessLost(ports.duplicate(segment))
+  if (stored === null) throw changed('the bucket')
+  return stored
+}
+
+function changed(what: string): ObjectStoreError {
+  return new ObjectStoreError('STORE_UNAVAILABLE', `${what} changed while the manifest was rebuilt`)
+}

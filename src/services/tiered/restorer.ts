@@ -1,0 +1,233 @@
+/**
+ * Serves RestoreFromBucket on the active controller: checks the request, takes the bucket over unless this cluster owns it, and
+ * commits the topics. A request that is refused leaves the bucket to its owner, and so does a rehearsal.
+ */
+import { rejectRestore, restoreFromBucket } from '../../controller/bucket-restore.ts'
+import type { BucketRestore } from '../../controller/bucket-restore.ts'
+import type { Controller } from '../../controller/controller.ts'
+import { Rejection, SUCCESS } from '../../controller/operation.ts'
+import { changeClaim, dependsOnBucket } from '../../controller/remote-logs.ts'
+import type { Clock, Logger, Random } from '../../env/index.ts'
+import { ObjectStoreError } from '../../env/object-store.ts'
+import { quote } from '../../metadata/config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { newClaim } from '../../metadata/remote-logs.ts'
+import { CONSUMER_OFFSETS_TOPIC, isInternalTopic } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import { isObjectLost } from './store/object-format.ts'
+import { readHeartbeat } from './store/ownership.ts'
+import type { Owner } from './store/ownership.ts'
+import { pause } from './store/pacer.ts'
+import { keepBranch } from './store/restore-points.ts'
+import type { BucketKeeper } from './bucket-keeper.ts'
+import { silenceMsFor } from './bucket.ts'
+import type { Bucket } from './bucket.ts'
+import { chooseSource, storeManifests } from './restore-damage.ts'
+import { listAlternatives, listRemaining } from './restore-source.ts'
+import type { RestoreSource, SavedTopic } from './restore-source.ts'
+import { readSavedPositions } from './saved-positions.ts'
+
+type Request = RequestOf<'RestoreFromBucket'>
+type Response = ResponseOf<'RestoreFromBucket'>
+
+export interface RestorerParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly random: Random
+  readonly controller: Controller
+  readonly bucket: Bucket
+  readonly keeper: BucketKeeper
+}
+
+export class Restorer {
+  readonly #parts: RestorerParts
+  /** The saved IDs of the topics that this node has restored. They may have been deleted since. */
+  readonly #restoredIds = new Set<string>()
+  #isBusy = false
+
+  constructor(parts: RestorerParts) {
+    this.#parts = parts
+  }
+
+  async restore(request: Request): Promise<Response> {
+    const { keeper } = this.#parts
+    const refusal = keeper.findRefusal()
+    if (refusal !== null) return rejectRestore(refusal.error, refusal.message)
+    if (this.#isBusy)
+      return rejectRestore('INVALID_REQUEST', 'Cannot restore: another restore is in progress')
+    this.#isBusy = true
+    try {
+      return await keeper.runExclusively(() => this.#restore(request))
+    } catch (error) {
+      if (error instanceof Rejection) return rejectRestore(error.error, error.message)
+      if (error instanceof ObjectStoreError) return rejectRestore('INVALID_CONFIG', error.message)
+      throw error
+    } finally {
+      this.#isBusy = false
+    }
+  }
+
+  async #restore(request: Request): Promise<Response> {
+    const { bucket, controller, logger, clock, random } = this.#parts
+    const { url } = bucket.store
+    if (request.url !== '' && request.url.replace(/\/+$/, '') !== url)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        `Cannot restore from ${quote(request.url)}: the brokers use ${url}. A cluster restores from its own remote.log.storage.url`,
+      )
+    if (request.topics?.length === 0 || (request.topics === null && request.prefix !== ''))
+      throw new Rejection(
+        'INVALID_REQUEST',
+        'Cannot restore: name the topics. A whole cluster is restored under its own names',
+      )
+    const { owner } = await bucket.check()
+    const isOwner = bucket.standing === 'owner'
+    this.#checkStanding(request)
+    const choose = (checked?: RestoreSource): Promise<RestoreSource> =>
+      chooseSource(
+        bucket.manifests,
+        request,
+        { image: controller.image, isOwner, nowMs: clock.wallTimeMs() },
+        checked,
+      )
+    let source = await choose()
+    await this.#decide(source, { ...request, validateOnly: true })
+    if (!request.validateOnly && !isOwner) {
+      await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
+      // The previous owner may have stored a newer restore point, and deleted what the older one used.
+      source = await choose(source)
+    }
+    const notes = [...source.notes]
+    const keepsRest = source.leavesNewer && !source.isOwn && !request.isRehearsal
+    if (keepsRest)
+      notes.push(
+        'Everything that the earlier cluster stored stays in the bucket until "millrace cluster restore-points release"',
+      )
+    if (owner?.hasConflict === true && owner.generation === source.generation)
+      notes.push(
+        `Two clusters were in conflict over the bucket, and restore point ${source.id} can be that of either. The others stay: "millrace cluster restore-points" lists them, and --point chooses one`,
+      )
+    if (request.topics !== null && request.pointId === '' && request.atMs < 0 && !request.isRehearsal)
+      notes.push(...(await listAlternatives(bucket.store, source)))
+    if (request.topics === null && !request.isRehearsal)
+      notes.push(...(await listRemaining(bucket.store, source, controller.image)))
+    const positions = await this.#readPositions(source, request)
+    if (!request.validateOnly) {
+      if (keepsRest) await keepBranch(bucket.store, source.generation, clock.wallTimeMs())
+      source = await storeManifests(bucket.manifests, source, { nowMs: clock.wallTimeMs(), random })
+      await this.#decide(source, request)
+      for (const { saved } of source.topics) this.#restoredIds.add(saved.id)
+      const fields = { url, timestampMs: source.timestampMs, topics: source.topics.length }
+      logger.info('Restored topics from the bucket', { event: 'remote.restored', ...fields })
+    }
+    const { image, timestampMs, id: pointId, topics } = source
+    const [userCount, aclCount] =
+      request.topics === null ? [image.scramCredentials.size, image.acls.byId.size] : [0, 0]
+    const described = topics.map((topic) => describe(topic, request.prefix))
+    return { ...SUCCESS, url, timestampMs, pointId, notes, userCount, aclCount, positions, topics: described }
+  }
+
+  #checkStanding({ isRehearsal, isForced, pointId, atMs }: Request): void {
+    const { bucket, controller } = this.#parts
+    const { image } = controller
+    const { standing } = bucket
+    const refuse = (cause: string): never => {
+      throw new Rejection('INVALID_REQUEST', `Cannot restore from ${bucket.store.url}: ${cause}`)
+    }
+    if (
+      (isRehearsal || pointId !== '' || atMs >= 0) &&
+      !isVersionFinalized(image, VersionLevel.BUCKET_HISTORY)
+    )
+      refuse(upgradeRequired(image, VersionLevel.BUCKET_HISTORY))
+    if (pointId !== '' && atMs >= 0) refuse('both a restore point and a time are given')
+    if (standing === 'rehearsal' && !isRehearsal)
+      refuse('this cluster is a rehearsal. Add --rehearse, or restore into a new cluster')
+    if (standing === 'owner' && isRehearsal)
+      refuse('this cluster owns it. Rehearse in another cluster that has the same remote.log.storage.url')
+    if (standing === 'owner' || standing === 'rehearsal') return
+    if (standing !== 'foreign' && standing !== 'unclaimed' && !(isForced && !dependsOnBucket(image)))
+      throw new Rejection('INVALID_REQUEST', bucket.findProblem()!)
+    if (dependsOnBucket(image))
+      refuse('this cluster has tiered topics in another bucket. Restore into a new cluster')
+  }
+
+  /** From this record on, the cluster never writes to the bucket, whatever its credentials allow. */
+  async #beginRehearsal(): Promise<void> {
+    const { controller, random } = this.#parts
+    const from = controller.image.bucketClaim
+    if (from?.isRehearsal === true) return
+    const to = { ...newClaim(random.uuid()), isRehearsal: true }
+    if ((await controller.decide(changeClaim, { from, to })) === null)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        'Cannot begin the rehearsal: the controller has changed. Try again',
+      )
+  }
+
+  async #decide({ image: saved, topics, mayHaveUsedIds }: RestoreSource, request: Request): Promise<void> {
+    const restore: BucketRestore = {
+      ...request,
+      saved,
+      isWholeCluster: request.topics === null,
+      topics: topics.map((topic) => ({
+        saved: topic.saved,
+        name: request.prefix + topic.saved.name,
+        keepsId: !mayHaveUsedIds && request.prefix === '' && !this.#restoredIds.has(topic.saved.id),
+        logs: topic.copies.map(({ log }) => log),
+      })),
+    }
+    const { errorCode, errorMessage } = await this.#parts.controller.decide(restoreFromBucket, restore)
+    if (errorCode !== 0) throw new Rejection(errorByCode(errorCode).name, errorMessage ?? 'Cannot restore')
+  }
+
+  async #takeOver(owner: Owner | null, isForced: boolean): Promise<void> {
+    const { bucket, clock, keeper } = this.#parts
+    const { url } = bucket.store
+    const heartbeat = await readHeartbeat(bucket.store)
+    const leaseMs = silenceMsFor(heartbeat)
+    if (!isForced) {
+      await pause(clock, leaseMs)
+      if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
+        throw new Rejection(
+          'INVALID_REQUEST',
+          `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it for good`,
+        )
+    }
+    // Without an owner object, the restore points still show which generations were used.
+    const generation = Math.max(owner?.generation ?? 0, await keeper.claimant.lastGeneration()) + 1
+    if (!(await keeper.claimant.takeOver(generation)))
+      throw new Rejection(
+        'INVALID_REQUEST',
+        `Cannot restore from ${url}: another cluster has just taken it over, or the controller has changed`,
+      )
+    if (isForced) await pause(clock, leaseMs)
+  }
+
+  async #readPositions({ all, topics }: RestoreSource, request: Request): Promise<Response['positions']> {
+    const offsets = all.find(({ saved }) => saved.name === CONSUMER_OFFSETS_TOPIC)
+    if (request.topics === null || !request.withGroups || offsets === undefined) return []
+    const topicIds = new Map(topics.map(({ saved }) => [saved.name, saved.id]))
+    const positions = await readSavedPositions(this.#parts.bucket.manifests, offsets.copies, topicIds).catch(
+      (error: unknown) => {
+        if (!isObjectLost(error)) throw error
+        const remedy = 'Put the object back, choose another point, or add --no-groups'
+        throw new Rejection('INVALID_CONFIG', `Cannot restore group positions: ${error.message}. ${remedy}`)
+      },
+    )
+    return positions.map((position) => ({ ...position, topic: request.prefix + position.topic }))
+  }
+}
+
+function describe({ saved, copies }: SavedTopic, prefix: string): Response['topics'][number] {
+  return {
+    name: prefix + saved.name,
+    isInternal: isInternalTopic(saved.name),
+    isCopied: copies.some(({ log }) => log.directory !== ''),
+    partitions: copies.map(
+      ({ log: { startOffset, endOffset, sizeBytes }, newestTimestampMs, completeToMs }) => {
+        return { startOffset, endOffset, sizeBytes, newestTimestampMs, completeToMs }
+      },
+    ),
+  }
+}

@@ -1,0 +1,50 @@
+/** Reads the committed offsets of consumer groups in some topics from the copy of the offsets topic. */
+import { ZERO_UUID } from '../../bytes/uuid.ts'
+import { decodeCoordinatorRecord } from '../../coordinator/records/coordinator-record.ts'
+import { forEachInParallel } from '../../log/fs/parallel.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { attributesAt, isControl } from '../../records/batch-header.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { droppedBatchTest } from '../../records/dropped-transactions.ts'
+import { decodeRecords } from '../../records/record-reader.ts'
+import type { Manifests } from './store/manifests.ts'
+import { batchesIn, blocksOf } from './store/remote-lookup.ts'
+import type { PartitionCopy } from './store/restore-points.ts'
+
+type Position = ResponseOf<'RestoreFromBucket'>['positions'][number]
+
+const PARALLEL_MAX = 8
+
+/** @param topicIds - By name. @throws {ObjectStoreError} */
+export async function readSavedPositions(
+  manifests: Manifests,
+  offsetsTopic: readonly PartitionCopy[],
+  topicIds: ReadonlyMap<string, string>,
+): Promise<Position[]> {
+  const positions = new Map<string, Position>()
+  const codecs = new CodecSet()
+  const apply = (key: Uint8Array, value: Uint8Array | null): void => {
+    const record = decodeCoordinatorRecord(key, value)
+    if (record?.kind !== 'OffsetCommit' || !topicIds.has(record.key.topic)) return
+    const { group: groupId, topic, partition } = record.key
+    const id = `${topic} ${partition} ${groupId}`
+    const commit = record.value
+    if (commit === null || ![ZERO_UUID, topicIds.get(topic)].includes(commit.topicId)) positions.delete(id)
+    else if (Number.isSafeInteger(commit.offset))
+      positions.set(id, { groupId, topic, partition, offset: commit.offset, metadata: commit.metadata })
+  }
+  const read = async ({ log }: PartitionCopy): Promise<void> => {
+    for await (const block of blocksOf(manifests, log)) {
+      const { bytes, aborted } = await block.read()
+      const isAborted = droppedBatchTest(aborted)
+      for (const batch of batchesIn(bytes)) {
+        if (isControl(attributesAt(batch, 0)) || isAborted(batch)) continue
+        const missing = codecs.findMissing(attributesAt(batch, 0))
+        if (missing !== null) await codecs.load(missing)
+        for (const { key, value } of decodeRecords(batch, codecs)) if (key !== null) apply(key, value)
+      }
+    }
+  }
+  await forEachInParallel(offsetsTopic, read, PARALLEL_MAX)
+  return [...positions.values()]
+}

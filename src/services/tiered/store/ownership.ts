@@ -1,0 +1,143 @@
+/**
+ * Which cluster may write to a prefix. Owner objects are numbered and created with a conditional write, so of two clusters that
+ * claim a prefix at once, one wins. The highest number counts. A restore takes a prefix over by creating the next.
+ *
+ * A copy of a cluster's disks has the same owner ID. Heartbeats and restore points therefore name their place in the writer's
+ * history, and a cluster whose metadata lacks that place knows that another has used the bucket since the two parted.
+ */
+import { ObjectStoreError } from '../../../env/object-store.ts'
+import type { ObjectStore } from '../../../env/object-store.ts'
+import type { BucketClaim } from '../../../metadata/remote-logs.ts'
+import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
+import { int32, int64, message, string, struct, uuid } from '../../../protocol/schema/fields.ts'
+import type { Infer } from '../../../protocol/schema/fields.ts'
+import { CONFLICT, HEARTBEAT, OWNERS, padded } from './layout.ts'
+import { encodeObject, FORMAT, readObject, unlessLost } from './object-format.ts'
+
+export const historyShape = { generation: int32(), runId: uuid(), tick: int64() }
+/** A place in a cluster's history. Objects that were written below level 4 have none. */
+export type HistoryPlace = Infer<{ readonly shape: typeof historyShape }>
+
+const OwnerObject = message('BucketOwner', FORMAT, {
+  ownerId: uuid(),
+  clusterId: string(),
+  runId: uuid({ tag: OWN_TAG_FIRST }), // of a generation that keeps the owner ID: the run that began it
+  chosenGeneration: int32({ tag: OWN_TAG_FIRST + 1 }), // the last one that an operator gave to one of several claimants
+})
+const HeartbeatObject = message('BucketHeartbeat', FORMAT, {
+  id: uuid(),
+  timestampMs: int64(),
+  periodMs: int32(),
+  place: struct(historyShape, { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
+})
+const MarkerObject = message('BucketMarker', FORMAT, { timestampMs: int64() })
+
+export interface Owner extends Readonly<Infer<typeof OwnerObject>> {
+  readonly generation: number
+  readonly hasConflict: boolean
+}
+
+export interface Heartbeat {
+  /** Differs each time. */
+  readonly id: string
+  readonly timestampMs: number
+  readonly periodMs: number
+  readonly place: HistoryPlace | null
+}
+
+export interface BucketView {
+  readonly owner: Owner | null
+  readonly heartbeat: Heartbeat | null
+}
+
+/**
+ * - `foreign`: another cluster owns the prefix, or this one has not committed its claim yet.
+ * - `behind`: a cluster with the same origin has used it, and may still run.
+ * - `conflict`: it does run. `displaced`: an operator chose it.
+ * - `ahead`: the bucket lacks this cluster's newest owner object.
+ */
+export type Standing =
+  'owner' | 'unclaimed' | 'foreign' | 'behind' | 'conflict' | 'displaced' | 'ahead' | 'rehearsal'
+
+export function standingOf({ owner, heartbeat }: BucketView, claim: BucketClaim | null): Standing {
+  if (claim?.isRehearsal === true) return 'rehearsal'
+  if (owner === null) return 'unclaimed'
+  if (owner.ownerId !== claim?.ownerId || claim.generation === 0) return 'foreign'
+  if (owner.generation < claim.generation) return 'ahead'
+  if (claim.generation < owner.chosenGeneration) return 'displaced'
+  if (owner.hasConflict) return 'conflict'
+  const isCurrent = owner.generation === claim.generation && isInHistory(heartbeat?.place ?? null, claim)
+  return isCurrent ? 'owner' : 'behind'
+}
+
+/** Places of earlier generations count as own, because nothing depends on them any more. */
+export function isInHistory(
+  place: HistoryPlace | null,
+  { generation, runs = [], tick = 0 }: BucketClaim,
+): boolean {
+  if (place === null || place.generation < generation) return true
+  const index = runs.findIndex(({ id }) => id === place.runId)
+  return index >= 0 && place.tick < (runs[index + 1]?.firstTick ?? tick + 1)
+}
+
+export function placeOf({ generation, runs = [], tick = 0 }: BucketClaim): HistoryPlace | null {
+  const run = runs.at(-1)
+  return run === undefined ? null : { generation, runId: run.id, tick }
+}
+
+/** @returns Null if no cluster has claimed the prefix. @throws {ObjectStoreError} */
+export async function readOwner(store: ObjectStore): Promise<Owner | null> {
+  let generation = 0
+  let hasConflict = false
+  for await (const { name } of store.list(OWNERS)) {
+    if (/^\d{16}$/.test(name)) [generation, hasConflict] = [Number(name), false]
+    else if (name === padded(generation) + CONFLICT) hasConflict = true
+  }
+  if (generation === 0) return null
+  return { ...(await readObject(store, OWNERS + padded(generation), OwnerObject)), generation, hasConflict }
+}
+
+/** Tries to become the owner. @returns The owner afterwards, who may be another. @throws {ObjectStoreError} */
+export async function claimPrefix(
+  store: ObjectStore,
+  { generation, ...owner }: Pick<Owner, 'generation' | 'ownerId' | 'clusterId'> & Partial<Owner>,
+): Promise<Owner | null> {
+  const bytes = encodeObject(OwnerObject, owner)
+  try {
+    await store.put(OWNERS + padded(generation), [bytes], { ifAbsent: true })
+  } catch (error) {
+    if (!(error instanceof ObjectStoreError && error.code === 'OBJECT_EXISTS')) throw error
+  }
+  return readOwner(store)
+}
+
+/** Stores an object whose name is all that counts: a conflict, a pin or a branch. */
+export function writeMarker(store: ObjectStore, key: string, nowMs: number): Promise<void> {
+  return store.put(key, [encodeObject(MarkerObject, { timestampMs: Math.floor(nowMs) })])
+}
+
+export function writeHeartbeat(store: ObjectStore, heartbeat: Heartbeat): Promise<void> {
+  return store.put(HEARTBEAT, [encodeObject(HeartbeatObject, heartbeat)])
+}
+
+export function readHeartbeat(store: ObjectStore): Promise<Heartbeat | null> {
+  return unlessLost(readObject(store, HEARTBEAT, HeartbeatObject))
+}
+
+/** A view of `store` whose writes first call `checkOwner`, which throws unless this cluster owns the prefix. */
+export function guardWrites(store: ObjectStore, checkOwner: () => void): ObjectStore {
+  return {
+    url: store.url,
+    get: (key, range) => store.get(key, range),
+    list: (directory, startAfter) => store.list(directory, startAfter),
+    close: () => store.close(),
+    async put(key, chunks, options) {
+      checkOwner()
+      await store.put(key, chunks, options)
+    },
+    async remove(keys) {
+      checkOwner()
+      await store.remove(keys)
+    },
+  }
+}
