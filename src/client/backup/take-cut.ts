@@ -1,4 +1,4 @@
-/** The client's side of a consistent cut (src/broker/cut/cuts.ts): it reads group positions while commits are held, and retries. */
+/** The client's side of a consistent cut (src/services/cuts/cuts.ts): it reads group positions while commits are held, and retries. */
 import { backoffMs } from '../../base/backoff.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'

@@ -1,4 +1,4 @@
-/** The Millrace-specific APIs that take a consistent cut across partitions: see src/broker/cut/cuts.ts. */
+/** The Millrace-specific APIs that take a consistent cut across partitions: see src/services/cuts/cuts.ts. */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
 

@@ -1,8 +1,8 @@
 /** Consistent cuts across partitions, for backups and restore points, and the writes of a restore. */
-import { Cuts } from '../../broker/cut/cuts.ts'
-import { restoreBatchesApi } from '../../broker/handlers/backup/restore-batches.ts'
-import { takeCutApi } from '../../broker/handlers/backup/take-cut.ts'
-import type { CutParts } from '../../broker/handlers/backup/take-cut.ts'
+import { Cuts } from './cuts.ts'
+import { restoreBatchesApi } from './restore-batches.ts'
+import { takeCutApi } from './take-cut.ts'
+import type { CutParts } from './take-cut.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { TransactionParts } from '../transactions/parts.ts'
 

@@ -1,5 +1,5 @@
 /** Tiered storage: uploads, reads from the bucket, restore points and restores. The controller handles its client APIs. */
-import type { CutParts } from '../../broker/handlers/backup/take-cut.ts'
+import type { CutParts } from '../cuts/take-cut.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { remoteFamilies } from './remote-metrics.ts'
 import { RemoteStorage } from './remote-storage.ts'

@@ -1,4 +1,4 @@
-/** The consistent cut (src/broker/cut/), under one fault at a time. */
+/** The consistent cut (src/services/cuts/), under one fault at a time. */
 import { describe, expect, it, vi } from 'vitest'
 import { BrokerComponents } from '../../../src/broker/broker-components.ts'
 import { BackupClient } from '../../../src/client/backup/backup-client.ts'

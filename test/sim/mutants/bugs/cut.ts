@@ -35,7 +35,7 @@ const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
   },
   {
     id: 'cut-marked-by-deposed-leader',
-    file: 'src/broker/cut/cut-participant.ts',
+    file: 'src/services/cuts/cut-participant.ts',
     find: 'return mayBeReplaced(this.#parts, found) ?',
     replace: 'return false ?',
     what: 'a leader that was replaced marks its old high watermark',
@@ -44,7 +44,7 @@ const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
   },
   {
     id: 'cut-ends-at-stable-offset',
-    file: 'src/broker/cut/mark.ts',
+    file: 'src/services/cuts/mark.ts',
     find: 'this.endOffset = partition.highWatermark',
     replace: 'this.endOffset = partition.lastStableOffset',
     what: 'a cut leaves out what was committed behind an open transaction',
@@ -53,7 +53,7 @@ const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
   },
   {
     id: 'cut-keeps-open-transaction',
-    file: 'src/broker/cut/mark.ts',
+    file: 'src/services/cuts/mark.ts',
     find: 'if (firstOffset >= 0 && firstOffset < endOffset)',
     replace: 'if (false)',
     what: 'a cut includes the records of an open transaction',

@@ -1,16 +1,16 @@
 /** TakeCut (API key 1032): the steps of a consistent cut, for a client that may read its topics. */
-import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
-import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { CutStep } from '../../../protocol/messages/cut.ts'
-import { operationBit } from '../../../security/permissions.ts'
-import { principalText } from '../../../security/principal.ts'
-import { CutError } from '../../cut/cuts.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
-import { anyBroker } from '../api-declaration.ts'
-import type { Cuts } from '../../cut/cuts.ts'
-import { BY_STATE } from '../api-limits.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
+import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { CutStep } from '../../protocol/messages/cut.ts'
+import { operationBit } from '../../security/permissions.ts'
+import { principalText } from '../../security/principal.ts'
+import { CutError } from './cuts.ts'
+import type { BrokerServices, RequestContext } from '../../broker/services.ts'
+import { anyBroker } from '../../broker/handlers/api-declaration.ts'
+import type { Cuts } from './cuts.ts'
+import { BY_STATE } from '../../broker/handlers/api-limits.ts'
 
 type Request = RequestOf<'TakeCut'>
 type Response = ResponseInputOf<'TakeCut'>
@@ -44,7 +44,7 @@ export const takeCutApi = anyBroker<'TakeCut', CutServices>(
   },
   handleTakeCut,
   {
-    // Holds and pins have budgets of their own (src/broker/cut/).
+    // Holds and pins have budgets of their own (src/services/cuts/).
     limits: BY_STATE,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,

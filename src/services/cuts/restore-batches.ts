@@ -7,12 +7,12 @@
  * It needs ALTER_CONFIGS besides WRITE, because it bypasses the topic's timestamp and compression rules and can raise the
  * log start offset. Control plane.
  */
-import { outcomeOf, SUCCESS } from '../../../controller/operation.ts'
-import type { Outcome } from '../../../controller/operation.ts'
-import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
-import { isInternalTopic } from '../../../metadata/topic-name.ts'
-import type { RequestOf } from '../../../protocol/apis.ts'
-import { RESTORED_OFFSET_MAX } from '../../../protocol/messages/restore-batches.ts'
+import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
+import type { Outcome } from '../../controller/operation.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { isInternalTopic } from '../../metadata/topic-name.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+import { RESTORED_OFFSET_MAX } from '../../protocol/messages/restore-batches.ts'
 import {
   attributesOf,
   baseOffsetAt,
@@ -21,18 +21,18 @@ import {
   lastOffsetAt,
   NO_PRODUCER_ID,
   readBatchHeader,
-} from '../../../records/batch-header.ts'
-import { splitBatches } from '../../../records/fetched-batches.ts'
-import { finishBatch } from '../../../records/produced-header.ts'
-import { withFillers } from '../../../records/restored-batches.ts'
-import type { Partition } from '../../../replication/partition.ts'
-import type { AckFailure } from '../../../replication/waiting-acks.ts'
-import type { BrokerServices, RequestContext } from '../../services.ts'
-import { storageErrorOf } from '../../storage-error.ts'
-import type { ApiDeclaration } from '../api-declaration.ts'
-import { toLeader } from '../routes.ts'
-import { TOPIC_DENIED } from '../rule.ts'
-import { FIXED } from '../api-limits.ts'
+} from '../../records/batch-header.ts'
+import { splitBatches } from '../../records/fetched-batches.ts'
+import { finishBatch } from '../../records/produced-header.ts'
+import { withFillers } from '../../records/restored-batches.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { AckFailure } from '../../replication/waiting-acks.ts'
+import type { BrokerServices, RequestContext } from '../../broker/services.ts'
+import { storageErrorOf } from '../../broker/storage-error.ts'
+import type { ApiDeclaration } from '../../broker/handlers/api-declaration.ts'
+import { toLeader } from '../../broker/handlers/routes.ts'
+import { TOPIC_DENIED } from '../../broker/handlers/rule.ts'
+import { FIXED } from '../../broker/handlers/api-limits.ts'
 
 type Request = RequestOf<'RestoreBatches'>
 
