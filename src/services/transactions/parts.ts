@@ -1,6 +1,6 @@
 /** What the handlers of transactions may use. */
 import type { StateKind } from '../../broker/limits/ledger.ts'
-import type { TransactionCoordination } from '../../broker/transactions/transaction-coordination.ts'
+import type { TransactionCoordination } from './transaction-coordination.ts'
 import type { GroupServices } from '../groups/parts.ts'
 
 export interface TransactionParts {

@@ -1,16 +1,16 @@
 /** Transactions: their coordinator, and the markers that end them. */
 import { TRANSACTION_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import { TRANSACTION_DENIED } from '../../broker/handlers/rule.ts'
-import { transactionApis } from '../../broker/handlers/transactions/transaction-apis.ts'
-import { handleAddPartitionsToTxn } from '../../broker/handlers/transactions/transaction-requests.ts'
-import { transactionFamilies } from '../../broker/http/transaction-metrics.ts'
+import { transactionApis } from './transaction-apis.ts'
+import { handleAddPartitionsToTxn } from './transaction-requests.ts'
+import { transactionFamilies } from './transaction-metrics.ts'
 import { coordinatedBy } from '../../broker/limits/coordinated-state.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
-import { writeMarkers } from '../../broker/transactions/marker-writes.ts'
+import { writeMarkers } from './marker-writes.ts'
 import {
   TransactionCoordination,
   transactionTopicSpec,
-} from '../../broker/transactions/transaction-coordination.ts'
+} from './transaction-coordination.ts'
 import { outcomeOf } from '../../controller/operation.ts'
 import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'

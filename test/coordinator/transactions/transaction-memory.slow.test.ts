@@ -1,7 +1,7 @@
 /** The memory of a transaction coordinator with many ids. */
 import { expect, it } from 'vitest'
-import { TRANSACTION_CODEC } from '../../../src/coordinator/transactions/transaction-record.ts'
-import { TransactionShard } from '../../../src/coordinator/transactions/transaction-shard.ts'
+import { TRANSACTION_CODEC } from '../../../src/services/transactions/state/transaction-record.ts'
+import { TransactionShard } from '../../../src/services/transactions/state/transaction-shard.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
 import { heldBytes } from '../../support/held-memory.ts'
 

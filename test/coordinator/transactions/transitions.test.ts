@@ -1,6 +1,6 @@
 /** Explores every short sequence of requests, from every identity handed out so far, at the first and the last epochs. */
 import { expect, it } from 'vitest'
-import { TRANSACTION_CODEC } from '../../../src/coordinator/transactions/transaction-record.ts'
+import { TRANSACTION_CODEC } from '../../../src/services/transactions/state/transaction-record.ts'
 import {
   addPartitions,
   complete,
@@ -11,7 +11,7 @@ import {
   initialize,
   isPrepared,
   nextIdentity,
-} from '../../../src/coordinator/transactions/transitions.ts'
+} from '../../../src/services/transactions/state/transitions.ts'
 
 const NEW_INSTANCE = { producerId: -1, producerEpoch: -1 }
 const TOPICS = [{ name: 't', partitions: [0] }]

@@ -1,7 +1,7 @@
 /** Mistakes in consistent cuts. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const SHARD = 'src/coordinator/transactions/transaction-shard.ts'
+const SHARD = 'src/services/transactions/state/transaction-shard.ts'
 const randomRuns = { test: { file: 'test/sim/scenarios/backup.slow.test.ts', name: 'every backup is exact' } }
 const scenario = (name: string) => ({ test: { file: 'test/sim/scenarios/cut.test.ts', name } })
 

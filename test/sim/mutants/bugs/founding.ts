@@ -81,7 +81,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'producer-epoch-reused-after-recovery',
-    file: 'src/coordinator/transactions/transitions.ts',
+    file: 'src/services/transactions/state/transitions.ts',
     find: ' || producerId < firstProducerId',
     replace: '',
     what: 'a transactional ID continues from its stale epoch after a recovery',

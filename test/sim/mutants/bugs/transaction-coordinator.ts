@@ -6,7 +6,7 @@ const file = 'test/sim/scenarios/transaction-coordinator.test.ts'
 export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   {
     id: 'marker-before-decision-commits',
-    file: 'src/coordinator/transactions/transaction-shard.ts',
+    file: 'src/services/transactions/state/transaction-shard.ts',
     find: 'await this.#context.write([])\n    if (!this.#isActive) return',
     replace: 'if (!this.#isActive) return',
     what: 'markers are sent before the decision is committed',
@@ -16,7 +16,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'failed-marker-dropped',
-    file: 'src/broker/transactions/marker-delivery.ts',
+    file: 'src/services/transactions/marker-delivery.ts',
     find: "return error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'",
     replace: 'return true',
     what: 'a marker that could not be written is not retried',
@@ -26,7 +26,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'loaded-transactions-not-resumed',
-    file: 'src/coordinator/transactions/transaction-shard.ts',
+    file: 'src/services/transactions/state/transaction-shard.ts',
     find: 'if (!isIdle(transaction)) this.#enter(',
     replace: 'if (false) this.#enter(',
     what: 'a new coordinator neither completes nor times out the transactions that it loads',
@@ -36,7 +36,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'added-partition-replaces-others',
-    file: 'src/coordinator/transactions/transitions.ts',
+    file: 'src/services/transactions/state/transitions.ts',
     find: '[...current.topics, ...added]',
     replace: 'added',
     what: 'adding a partition drops those that were added before',
@@ -46,7 +46,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'timeout-commits',
-    file: 'src/coordinator/transactions/transitions.ts',
+    file: 'src/services/transactions/state/transitions.ts',
     find: '{ isCommit: false, bumpsEpoch: true }',
     replace: '{ isCommit: true, bumpsEpoch: true }',
     what: 'a transaction that times out or is taken over is committed',
@@ -56,7 +56,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'opposite-decision-acknowledged',
-    file: 'src/coordinator/transactions/transitions.ts',
+    file: 'src/services/transactions/state/transitions.ts',
     find: "current.state === (isCommit ? 'CompleteCommit' : 'CompleteAbort')",
     replace: 'isIdle(current)',
     what: 'the commit of an aborted transaction is acknowledged as a retry',
@@ -66,7 +66,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'old-epoch-accepted',
-    file: 'src/coordinator/transactions/transitions.ts',
+    file: 'src/services/transactions/state/transitions.ts',
     find: 'claimed.producerEpoch === current.producerEpoch ?',
     replace: 'claimed.producerEpoch <= current.producerEpoch ?',
     what: 'the coordinator accepts requests of an earlier producer epoch',
@@ -96,7 +96,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'open-transaction-expires',
-    file: 'src/coordinator/transactions/transaction-shard.ts',
+    file: 'src/services/transactions/state/transaction-shard.ts',
     find: 'isIdle(transaction) && expiryMs',
     replace: 'expiryMs',
     what: 'a transactional id expires with its transaction open',

@@ -2,13 +2,13 @@
  * The records of `__transaction_state`, in Kafka's format. Each holds the whole state of one transactional id, and a
  * tombstone removes the id.
  */
-import { ByteReader } from '../../bytes/byte-reader.ts'
-import { OWN_TAG_FIRST } from '../../protocol/schema/check.ts'
-import { array, int16, int32, int64, int8, message, string, struct } from '../../protocol/schema/fields.ts'
-import type { Infer } from '../../protocol/schema/fields.ts'
-import { hasVersion } from '../../protocol/schema/versions.ts'
-import type { RecordCodec } from '../record-codec.ts'
-import { decodeWhole, encodePrefixed } from '../prefixed-message.ts'
+import { ByteReader } from '../../../bytes/byte-reader.ts'
+import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
+import { array, int16, int32, int64, int8, message, string, struct } from '../../../protocol/schema/fields.ts'
+import type { Infer } from '../../../protocol/schema/fields.ts'
+import { hasVersion } from '../../../protocol/schema/versions.ts'
+import type { RecordCodec } from '../../../coordinator/record-codec.ts'
+import { decodeWhole, encodePrefixed } from '../../../coordinator/prefixed-message.ts'
 
 /** Indexed by the stored status. */
 export const TRANSACTION_STATES = [

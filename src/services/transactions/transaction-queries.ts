@@ -1,15 +1,15 @@
 /** What tools read about transactions (KIP-664): DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66). */
-import { SubscriptionPattern } from '../../../coordinator/groups/subscription-pattern.ts'
-import { TRANSACTION_STATES } from '../../../coordinator/transactions/transaction-record.ts'
-import type { Transaction } from '../../../coordinator/transactions/transaction-record.ts'
-import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
-import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
-import { partitionSets } from '../../../coordinator/transactions/transitions.ts'
-import type { RequestContext } from '../../services.ts'
-import { answerOr } from '../groups/group-requests.ts'
-import type { TransactionServices } from '../../../services/transactions/parts.ts'
+import { SubscriptionPattern } from '../../coordinator/groups/subscription-pattern.ts'
+import { TRANSACTION_STATES } from './state/transaction-record.ts'
+import type { Transaction } from './state/transaction-record.ts'
+import { findTopicNameProblem } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { partitionSets } from './state/transitions.ts'
+import type { RequestContext } from '../../broker/services.ts'
+import { answerOr } from '../../broker/handlers/groups/group-requests.ts'
+import type { TransactionServices } from './parts.ts'
 
 type Description = ResponseOf<'DescribeTransactions'>['transactionStates'][number]
 type Listing = ResponseInputOf<'ListTransactions'>

@@ -8,8 +8,8 @@ import { CONSUMER_OFFSETS_TOPIC, isInternalIn } from '../../metadata/topic-name.
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import type { GroupCoordination } from '../coordinator/group-coordination.ts'
-import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { GroupCoordination } from '../../broker/coordinator/group-coordination.ts'
+import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 
 /** How long a marker or a coordinator record may take to be committed. */
 export const WRITE_TIMEOUT_MS = 5000

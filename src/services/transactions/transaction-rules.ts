@@ -1,7 +1,7 @@
 /** Authorization of producer ids and the transaction APIs. */
-import { errorCode } from '../../../protocol/errors.ts'
-import type { Outcome } from '../../../controller/operation.ts'
-import type { Access } from '../../authorization/authorizer.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { Outcome } from '../../controller/operation.ts'
+import type { Access } from '../../broker/authorization/authorizer.ts'
 import {
   checkTopic,
   CLUSTER_DENIED,
@@ -10,8 +10,8 @@ import {
   perItem,
   TOPIC_DENIED,
   TRANSACTION_DENIED,
-} from '../rule.ts'
-import type { Rules } from '../rule.ts'
+} from '../../broker/handlers/rule.ts'
+import type { Rules } from '../../broker/handlers/rule.ts'
 
 /** From this version on, AddPartitionsToTxn is meant for brokers. */
 const BROKERS_ONLY_SINCE_VERSION = 4

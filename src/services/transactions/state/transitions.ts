@@ -3,7 +3,7 @@
  *
  * Invariant T5: the state moves only along `SUCCESSORS`, so a decision is final.
  */
-import type { ErrorName } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
 import { NO_TOPICS, NONE } from './transaction-record.ts'
 import type {
   ProducerIdentity,

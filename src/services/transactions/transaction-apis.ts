@@ -1,14 +1,14 @@
 /** Declarations of the transaction APIs. A forwarded request without a response gets an error that clients retry. */
-import type { ClientApiName, RequestOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import { writeMarkers } from '../../transactions/marker-writes.ts'
-import { partitionResults } from '../../transactions/transaction-coordination.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
-import type { ApiDeclarations, FanOut, Forwarding } from '../api-declaration.ts'
-import { byCoordinator } from '../fan-out.ts'
+import type { ClientApiName, RequestOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { writeMarkers } from './marker-writes.ts'
+import { partitionResults } from './transaction-coordination.ts'
+import { HANDLE_LOCALLY, READ_ONLY } from '../../broker/handlers/api-declaration.ts'
+import type { ApiDeclarations, FanOut, Forwarding } from '../../broker/handlers/api-declaration.ts'
+import { byCoordinator } from '../../broker/handlers/fan-out.ts'
 import { handleInitProducerId, rejectInitProducerId } from './init-producer-id.ts'
-import { toBroker, toCoordinator, toLeader } from '../routes.ts'
-import type { RoutePorts } from '../routes.ts'
+import { toBroker, toCoordinator, toLeader } from '../../broker/handlers/routes.ts'
+import type { RoutePorts } from '../../broker/handlers/routes.ts'
 import {
   failedDescription,
   failedListing,
@@ -25,12 +25,12 @@ import {
   rejectTxnOffsetCommit,
 } from './transaction-requests.ts'
 import { transactionRules } from './transaction-rules.ts'
-import { TRANSACTION_KEY_TYPE } from '../../coordinator/coordinator-kind.ts'
-import type { TransactionServices } from '../../../services/transactions/parts.ts'
-import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../api-limits.ts'
-import type { RetainedItem } from '../api-limits.ts'
-import { partitionChanges } from '../change-audit.ts'
-import { groupItems } from '../groups/group-limits.ts'
+import { TRANSACTION_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
+import type { TransactionServices } from './parts.ts'
+import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limits.ts'
+import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+import { partitionChanges } from '../../broker/handlers/change-audit.ts'
+import { groupItems } from '../../broker/handlers/groups/group-limits.ts'
 
 type TransactionApi =
   | 'InitProducerId'

@@ -9,13 +9,13 @@
  *
  * The request methods report every error by rejecting with `CoordinatorFailure`.
  */
-import { assert } from '../../base/assert.ts'
-import type { Cancel } from '../../env/index.ts'
-import type { ErrorName } from '../../protocol/errors.ts'
-import { DeadlineQueue } from '../deadline-queue.ts'
-import { RetentionClock } from '../retention-clock.ts'
-import { CoordinatorFailure } from '../shard-context.ts'
-import type { ShardContext } from '../shard-context.ts'
+import { assert } from '../../../base/assert.ts'
+import type { Cancel } from '../../../env/index.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
+import { RetentionClock } from '../../../coordinator/retention-clock.ts'
+import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
+import type { ShardContext } from '../../../coordinator/shard-context.ts'
 import { CommitHolds, findHeldTopic } from './commit-holds.ts'
 import type { HeldTopics } from './commit-holds.ts'
 import type {

@@ -7,7 +7,7 @@
  * - Holds delay commits for at most `HOLD_MS_MAX` in a row, and for a fifth of the time in the long run. Time in which no
  *   commit waits is free.
  */
-import type { Cancel, Clock } from '../../env/index.ts'
+import type { Cancel, Clock } from '../../../env/index.ts'
 import type { Transaction } from './transaction-record.ts'
 
 export const HOLD_MS_MAX = 5000

@@ -4,8 +4,8 @@
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { BackoffOptions } from '../../base/backoff.ts'
-import type { Transaction } from '../../coordinator/transactions/transaction-record.ts'
-import type { TransactionCounters } from '../../coordinator/transactions/transaction-shard.ts'
+import type { Transaction } from './state/transaction-record.ts'
+import type { TransactionCounters } from './state/transaction-shard.ts'
 import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'

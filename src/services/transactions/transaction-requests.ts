@@ -1,13 +1,13 @@
 /** Requests of a transactional producer: AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26) and TxnOffsetCommit (28). */
-import { errorOf } from '../../../coordinator/shard-context.ts'
-import { CONSUMER_OFFSETS_TOPIC } from '../../../metadata/topic-name.ts'
-import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
-import { errorCode } from '../../../protocol/errors.ts'
-import type { ErrorName } from '../../../protocol/errors.ts'
-import type { RequestContext } from '../../services.ts'
-import { UNVERIFIED } from '../../produce/partition-verifier.ts'
-import { answerOr } from '../groups/group-requests.ts'
-import type { TransactionServices } from '../../../services/transactions/parts.ts'
+import { errorOf } from '../../coordinator/shard-context.ts'
+import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import type { RequestContext } from '../../broker/services.ts'
+import { UNVERIFIED } from '../../broker/produce/partition-verifier.ts'
+import { answerOr } from '../../broker/handlers/groups/group-requests.ts'
+import type { TransactionServices } from './parts.ts'
 
 /** The first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that has PRODUCER_FENCED. */
 const FENCED_ERROR_VERSION = 2
