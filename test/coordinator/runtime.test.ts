@@ -3,8 +3,8 @@
  * loses its log or its leadership.
  */
 import { describe, expect, it } from 'vitest'
-import { GROUP_CODEC } from '../../src/coordinator/groups/group-codec.ts'
-import type { CoordinatorRecord } from '../../src/coordinator/records/coordinator-record.ts'
+import { GROUP_CODEC } from '../../src/services/groups/state/group-codec.ts'
+import type { CoordinatorRecord } from '../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorRuntime, LOADS_MAX } from '../../src/coordinator/runtime.ts'
 import type { Shard } from '../../src/coordinator/runtime.ts'
 import { CoordinatorFailure } from '../../src/coordinator/shard-context.ts'

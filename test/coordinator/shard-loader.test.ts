@@ -1,6 +1,6 @@
 /** A shard either replays every record of its log or does not serve. */
 import { describe, expect, it } from 'vitest'
-import { GROUP_CODEC } from '../../src/coordinator/groups/group-codec.ts'
+import { GROUP_CODEC } from '../../src/services/groups/state/group-codec.ts'
 import { CoordinatorRuntime } from '../../src/coordinator/runtime.ts'
 import { silentLogger } from '../../src/env/index.ts'
 import { Simulation } from '../../src/env/sim/simulation.ts'

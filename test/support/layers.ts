@@ -264,7 +264,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   '@peculiar/x509': ['src/env/node/'],
   'properties-file': ['src/broker/config/', 'cli/server/', 'cli/command-config.ts'],
   'string-width': ['cli/terminal/'],
-  re2js: ['src/coordinator/groups/subscription-pattern.ts'],
+  re2js: ['src/services/groups/state/subscription-pattern.ts'],
   pako: ['src/records/compression/'],
   zstddec: ['src/records/compression/'],
   '@hpcc-js/wasm-zstd': ['src/records/compression/'],

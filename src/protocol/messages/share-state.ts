@@ -19,7 +19,7 @@ export const recordRanges = array(
   }),
 )
 
-/** Delayed records that are tracked together; see src/coordinator/share/delay-spans.ts. Needs `millrace.version` 3. */
+/** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. Needs `millrace.version` 3. */
 export const delaySpans = array(
   struct({
     startOffset: int64(),

@@ -2,11 +2,11 @@
 import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import { DERIVED } from '../../broker/config/limit-settings.ts'
-import type { GroupCoordination } from '../../broker/coordinator/group-coordination.ts'
+import type { GroupCoordination } from './group-coordination.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import { coordinatedBy } from '../../broker/limits/coordinated-state.ts'
 import type { BrokerServices } from '../../broker/services.ts'
-import type { ShareCoordination } from '../../broker/share/share-coordination.ts'
+import type { ShareCoordination } from './share/share-coordination.ts'
 
 /** A share partition that its leader has loaded, without its record ranges. */
 const SHARE_PARTITION_BYTES = 4096

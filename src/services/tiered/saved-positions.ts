@@ -1,6 +1,6 @@
 /** Reads the committed offsets of consumer groups in some topics from the copy of the offsets topic. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
-import { decodeCoordinatorRecord } from '../../coordinator/records/coordinator-record.ts'
+import { decodeCoordinatorRecord } from '../groups/state/records/coordinator-record.ts'
 import { forEachInParallel } from '../../log/fs/parallel.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { attributesAt, isControl } from '../../records/batch-header.ts'

@@ -10,7 +10,7 @@ import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { RequestContext } from '../../broker/services.ts'
-import { answerOr } from '../../broker/handlers/groups/group-requests.ts'
+import { answerOr } from '../groups/group-requests.ts'
 import type { TransactionServices } from './parts.ts'
 
 type Response = ResponseInputOf<'InitProducerId'>

@@ -8,7 +8,7 @@ import { CONSUMER_OFFSETS_TOPIC, isInternalIn } from '../../metadata/topic-name.
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import type { GroupCoordination } from '../../broker/coordinator/group-coordination.ts'
+import type { GroupCoordination } from '../groups/group-coordination.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
 
 /** How long a marker or a coordinator record may take to be committed. */

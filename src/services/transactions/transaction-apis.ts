@@ -30,7 +30,7 @@ import type { TransactionServices } from './parts.ts'
 import { FIXED, BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limits.ts'
 import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'
-import { groupItems } from '../../broker/handlers/groups/group-limits.ts'
+import { groupItems } from '../groups/group-limits.ts'
 
 type TransactionApi =
   | 'InitProducerId'

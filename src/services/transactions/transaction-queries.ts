@@ -1,5 +1,5 @@
 /** What tools read about transactions (KIP-664): DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66). */
-import { SubscriptionPattern } from '../../coordinator/groups/subscription-pattern.ts'
+import { SubscriptionPattern } from '../groups/state/subscription-pattern.ts'
 import { TRANSACTION_STATES } from './state/transaction-record.ts'
 import type { Transaction } from './state/transaction-record.ts'
 import { findTopicNameProblem } from '../../metadata/topic-name.ts'
@@ -8,7 +8,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { partitionSets } from './state/transitions.ts'
 import type { RequestContext } from '../../broker/services.ts'
-import { answerOr } from '../../broker/handlers/groups/group-requests.ts'
+import { answerOr } from '../groups/group-requests.ts'
 import type { TransactionServices } from './parts.ts'
 
 type Description = ResponseOf<'DescribeTransactions'>['transactionStates'][number]

@@ -6,7 +6,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { RequestContext } from '../../broker/services.ts'
 import { UNVERIFIED } from '../../broker/produce/partition-verifier.ts'
-import { answerOr } from '../../broker/handlers/groups/group-requests.ts'
+import { answerOr } from '../groups/group-requests.ts'
 import type { TransactionServices } from './parts.ts'
 
 /** The first version of AddPartitionsToTxn, AddOffsetsToTxn and EndTxn that has PRODUCER_FENCED. */

@@ -4,8 +4,8 @@ import {
   GROUP_NAME_LENGTH_MAX,
   GROUP_OFFSETS_MAX,
   groupFamilies,
-} from '../../../src/broker/coordinator/group-metrics.ts'
-import type { GroupCensus } from '../../../src/broker/coordinator/group-metrics.ts'
+} from '../../../src/services/groups/group-metrics.ts'
+import type { GroupCensus } from '../../../src/services/groups/group-metrics.ts'
 import { renderFamily } from '../../../src/broker/metric-family.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 import { SimBroker } from '../support/sim-broker.ts'

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
-import { GROUPS_MAX } from '../../../src/coordinator/groups/group-registry.ts'
+import { GROUPS_MAX } from '../../../src/services/groups/state/group-registry.ts'
 import { idOf, imageWith } from '../support/topics-image.ts'
 import { client, commitRequest, joinRequest, nameOf, subscription, TestShard } from '../support/test-shard.ts'
 

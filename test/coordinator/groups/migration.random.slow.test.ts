@@ -7,9 +7,9 @@ import { describe, expect, it } from 'vitest'
 import {
   readSubscription,
   writeAssignment,
-} from '../../../src/coordinator/groups/classic/consumer-protocol.ts'
-import { ClassicGroup } from '../../../src/coordinator/groups/classic/classic-group.ts'
-import { ConsumerGroup } from '../../../src/coordinator/groups/consumer/consumer-group.ts'
+} from '../../../src/services/groups/state/classic/consumer-protocol.ts'
+import { ClassicGroup } from '../../../src/services/groups/state/classic/classic-group.ts'
+import { ConsumerGroup } from '../../../src/services/groups/state/consumer/consumer-group.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { assignmentOf, subscriptionWith } from '../support/classic-words.ts'

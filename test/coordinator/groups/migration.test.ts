@@ -1,6 +1,6 @@
 /** Groups that change their protocol while members are online (KIP-848), and G1 on the way (docs/development/faults.md). */
 import { describe, expect, test } from 'vitest'
-import { writeAssignment } from '../../../src/coordinator/groups/classic/consumer-protocol.ts'
+import { writeAssignment } from '../../../src/services/groups/state/classic/consumer-protocol.ts'
 import { idOf } from '../support/topics-image.ts'
 import { assignmentOf, subscriptionWith } from '../support/classic-words.ts'
 import { TestShard, client, joinRequest, nameOf } from '../support/test-shard.ts'

@@ -4,7 +4,7 @@ import {
   PATTERN_LENGTH_MAX,
   PATTERN_PROGRAM_SIZE_MAX,
   SubscriptionPattern,
-} from '../../../src/coordinator/groups/subscription-pattern.ts'
+} from '../../../src/services/groups/state/subscription-pattern.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 

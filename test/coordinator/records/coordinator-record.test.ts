@@ -12,11 +12,11 @@ import {
   coordinatorRecordKinds,
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../src/coordinator/records/coordinator-record.ts'
+} from '../../../src/services/groups/state/records/coordinator-record.ts'
 import type {
   CoordinatorRecord,
   CoordinatorRecordKind,
-} from '../../../src/coordinator/records/coordinator-record.ts'
+} from '../../../src/services/groups/state/records/coordinator-record.ts'
 import { encodeMessage } from '../../../src/protocol/schema/codec.ts'
 import type { Message } from '../../../src/protocol/schema/fields.ts'
 import { arbitraryValue, fixedValue, STYLES } from '../../support/protocol-values.ts'

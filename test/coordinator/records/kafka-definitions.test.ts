@@ -3,7 +3,7 @@
  * skipped, and says so.
  */
 import { describe, test } from 'vitest'
-import { coordinatorRecordKinds } from '../../../src/coordinator/records/coordinator-record.ts'
+import { coordinatorRecordKinds } from '../../../src/services/groups/state/records/coordinator-record.ts'
 import { compare, notCompared } from '../../support/kafka-definitions.ts'
 import { withReason } from '../../support/programs.ts'
 

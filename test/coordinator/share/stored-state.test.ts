@@ -4,11 +4,11 @@ import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../src/coordinator/records/coordinator-record.ts'
-import { DeliveryWindow } from '../../../src/coordinator/share/delivery-window.ts'
-import { plainRange, RecordRanges, RecordState } from '../../../src/coordinator/share/record-ranges.ts'
-import { assignShares } from '../../../src/coordinator/groups/share/share-assignor.ts'
-import { StoredState } from '../../../src/coordinator/groups/share/stored-state.ts'
+} from '../../../src/services/groups/state/records/coordinator-record.ts'
+import { DeliveryWindow } from '../../../src/services/groups/state/delivery/delivery-window.ts'
+import { plainRange, RecordRanges, RecordState } from '../../../src/services/groups/state/delivery/record-ranges.ts'
+import { assignShares } from '../../../src/services/groups/state/share/share-assignor.ts'
+import { StoredState } from '../../../src/services/groups/state/share/stored-state.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { resolveConfigs } from '../../../src/metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../src/metadata/config-share.ts'

@@ -11,15 +11,15 @@ import type { JoinGroupRequest, JoinGroupResponse } from '../../../src/protocol/
 import type { SyncGroupResponse } from '../../../src/protocol/messages/sync-group.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../src/coordinator/group-config.ts'
 import type { GroupConfig } from '../../../src/coordinator/group-config.ts'
-import { ClassicGroup } from '../../../src/coordinator/groups/classic/classic-group.ts'
-import type { GroupRecordValue } from '../../../src/coordinator/groups/classic/group-record.ts'
+import { ClassicGroup } from '../../../src/services/groups/state/classic/classic-group.ts'
+import type { GroupRecordValue } from '../../../src/services/groups/state/classic/group-record.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../src/coordinator/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../src/coordinator/records/coordinator-record.ts'
+} from '../../../src/services/groups/state/records/coordinator-record.ts'
+import type { CoordinatorRecord } from '../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../src/coordinator/shard-context.ts'
-import type { GroupContext } from '../../../src/coordinator/groups/group-context.ts'
+import type { GroupContext } from '../../../src/services/groups/state/group-context.ts'
 
 export const GROUP = 'g'
 

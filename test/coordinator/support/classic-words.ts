@@ -1,5 +1,5 @@
 /** What consumers of the classic protocol say of themselves, and how their assignments read. */
-import { readAssignment } from '../../../src/coordinator/groups/classic/consumer-protocol.ts'
+import { readAssignment } from '../../../src/services/groups/state/classic/consumer-protocol.ts'
 import { utf8 } from './classic-bench.ts'
 
 /** A subscription of version 1, with what its member has, as `topic: partitions`. */

@@ -3,15 +3,15 @@
  * successor can read anew; and requests as clients send them.
  */
 import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
-import { batchBytesOf } from '../../../src/coordinator/groups/group-codec.ts'
+import { batchBytesOf } from '../../../src/services/groups/state/group-codec.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../src/coordinator/group-config.ts'
 import type { GroupConfig } from '../../../src/coordinator/group-config.ts'
-import { GroupShard } from '../../../src/coordinator/groups/group-shard.ts'
+import { GroupShard } from '../../../src/services/groups/state/group-shard.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../src/coordinator/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../src/coordinator/records/coordinator-record.ts'
+} from '../../../src/services/groups/state/records/coordinator-record.ts'
+import type { CoordinatorRecord } from '../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../src/coordinator/shard-context.ts'
 import { silentLogger } from '../../../src/env/index.ts'
 import type { Clock } from '../../../src/env/index.ts'

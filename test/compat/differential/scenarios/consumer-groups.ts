@@ -12,7 +12,7 @@ import {
   toCoordinator,
 } from './requests.ts'
 
-/** As in src/coordinator/groups/consumer/group-timing.ts. */
+/** As in src/services/groups/state/consumer/group-timing.ts. */
 const PAUSE_PER_ASSIGNMENT = 19
 
 /**

@@ -1,6 +1,6 @@
 /** G2 of faults.md and co-partitioning of the `range` assignor. */
 import { describe, expect, it } from 'vitest'
-import { assignByRange } from '../../../../src/coordinator/groups/assignors/range.ts'
+import { assignByRange } from '../../../../src/services/groups/state/assignors/range.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
 import { checkComplete, member } from './support.ts'

@@ -4,8 +4,8 @@ import type {
   Assignment,
   AssignorInput,
   AssignorMember,
-} from '../../../../src/coordinator/groups/assignors/assignor.ts'
-import { EMPTY_ASSIGNMENT } from '../../../../src/coordinator/groups/assignors/assignor.ts'
+} from '../../../../src/services/groups/state/assignors/assignor.ts'
+import { EMPTY_ASSIGNMENT } from '../../../../src/services/groups/state/assignors/assignor.ts'
 
 export function member(
   memberId: string,

@@ -1,7 +1,7 @@
 /** G2 of faults.md, balance and stickiness of the `uniform` assignor. */
 import { describe, expect, it } from 'vitest'
-import type { AssignorInput } from '../../../../src/coordinator/groups/assignors/assignor.ts'
-import { assignUniformly } from '../../../../src/coordinator/groups/assignors/uniform.ts'
+import type { AssignorInput } from '../../../../src/services/groups/state/assignors/assignor.ts'
+import { assignUniformly } from '../../../../src/services/groups/state/assignors/uniform.ts'
 import { NodeClock } from '../../../../src/env/node/node-clock.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../../support/seed.ts'

@@ -1,12 +1,12 @@
 /** How much the log of groups holds of the largest ones. */
 import { expect, test } from 'vitest'
-import { OFFSETS_BATCH_BYTES_MAX } from '../../../../src/broker/coordinator/offsets-topic.ts'
-import { batchBytesOf } from '../../../../src/coordinator/groups/group-codec.ts'
+import { OFFSETS_BATCH_BYTES_MAX } from '../../../../src/services/groups/offsets-topic.ts'
+import { batchBytesOf } from '../../../../src/services/groups/state/group-codec.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../../src/coordinator/group-config.ts'
-import { ClassicMember } from '../../../../src/coordinator/groups/classic/classic-member.ts'
-import { groupRecord, groupRecordValue } from '../../../../src/coordinator/groups/classic/group-record.ts'
-import { MemberTable } from '../../../../src/coordinator/groups/classic/member-table.ts'
-import { RecordRoom } from '../../../../src/coordinator/groups/classic/record-room.ts'
+import { ClassicMember } from '../../../../src/services/groups/state/classic/classic-member.ts'
+import { groupRecord, groupRecordValue } from '../../../../src/services/groups/state/classic/group-record.ts'
+import { MemberTable } from '../../../../src/services/groups/state/classic/member-table.ts'
+import { RecordRoom } from '../../../../src/services/groups/state/classic/record-room.ts'
 import { UNCOMMITTED_BYTES_MAX } from '../../../../src/coordinator/shard-writer.ts'
 
 const ASSIGNED_BYTES = 100

@@ -4,7 +4,7 @@
  * G1, G2 and G3 of faults.md after each event, G8 at the end; CG-3, CG-4 and CG-7 happen on the way.
  */
 import { describe, expect, it } from 'vitest'
-import type { Assignment } from '../../../../src/coordinator/groups/assignors/assignor.ts'
+import type { Assignment } from '../../../../src/services/groups/state/assignors/assignor.ts'
 import { Prng } from '../../../../src/env/sim/prng.ts'
 import { seedFromEnv } from '../../../support/seed.ts'
 import { ModelClient } from './model-client.ts'

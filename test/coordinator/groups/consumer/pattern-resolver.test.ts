@@ -1,6 +1,6 @@
 /** Regular expressions of a shard's groups: what they match, and that matching leaves the event loop to others (S5). */
 import { describe, expect, it } from 'vitest'
-import { PatternResolver } from '../../../../src/coordinator/groups/consumer/pattern-resolver.ts'
+import { PatternResolver } from '../../../../src/services/groups/state/consumer/pattern-resolver.ts'
 import type { Clock } from '../../../../src/env/index.ts'
 import { imageWith } from '../../support/topics-image.ts'
 import { TestShard, assignedBy } from './support.ts'

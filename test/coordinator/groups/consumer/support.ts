@@ -5,20 +5,20 @@
 import { Simulation } from '../../../../src/env/sim/simulation.ts'
 import { DEFAULT_GROUP_CONFIG } from '../../../../src/coordinator/group-config.ts'
 import type { GroupConfig } from '../../../../src/coordinator/group-config.ts'
-import { ConsumerGroup } from '../../../../src/coordinator/groups/consumer/consumer-group.ts'
-import type { Successor } from '../../../../src/coordinator/groups/consumer/consumer-group.ts'
+import { ConsumerGroup } from '../../../../src/services/groups/state/consumer/consumer-group.ts'
+import type { Successor } from '../../../../src/services/groups/state/consumer/consumer-group.ts'
 import type {
   ConsumerGroupRecord,
   GroupState,
-} from '../../../../src/coordinator/groups/consumer/group-state.ts'
-import { PatternResolver } from '../../../../src/coordinator/groups/consumer/pattern-resolver.ts'
+} from '../../../../src/services/groups/state/consumer/group-state.ts'
+import { PatternResolver } from '../../../../src/services/groups/state/consumer/pattern-resolver.ts'
 import {
   decodeCoordinatorRecord,
   encodeCoordinatorRecord,
-} from '../../../../src/coordinator/records/coordinator-record.ts'
-import type { CoordinatorRecord } from '../../../../src/coordinator/records/coordinator-record.ts'
+} from '../../../../src/services/groups/state/records/coordinator-record.ts'
+import type { CoordinatorRecord } from '../../../../src/services/groups/state/records/coordinator-record.ts'
 import { CoordinatorFailure } from '../../../../src/coordinator/shard-context.ts'
-import type { GroupContext } from '../../../../src/coordinator/groups/group-context.ts'
+import type { GroupContext } from '../../../../src/services/groups/state/group-context.ts'
 import { silentLogger } from '../../../../src/env/index.ts'
 import type { Clock } from '../../../../src/env/index.ts'
 import { errorByCode } from '../../../../src/protocol/errors.ts'

@@ -56,7 +56,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acl-regex-sees-all',
-    file: 'src/coordinator/groups/consumer/pattern-visibility.ts',
+    file: 'src/services/groups/state/consumer/pattern-visibility.ts',
     find: 'topics.filter(visible.includes)',
     replace: 'topics',
     what: 'a regular expression matches hidden topics',

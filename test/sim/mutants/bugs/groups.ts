@@ -66,7 +66,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'stale-members-commit',
-    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
+    file: 'src/services/groups/state/consumer/offset-fencing.ts',
     find: 'return findEpochMismatch(known, epoch)',
     replace: 'return null',
     what: 'an offset commit is taken from a member of whatever epoch',
@@ -82,7 +82,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'commit-from-an-earlier-assignment',
-    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
+    file: 'src/services/groups/state/consumer/offset-fencing.ts',
     find: 'assignmentEpoch === undefined || assignmentEpoch > epoch',
     replace: 'assignmentEpoch === undefined',
     what: 'a delayed commit is accepted although another member owned the partition in between',
@@ -97,7 +97,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'removed-members-commit',
-    file: 'src/coordinator/groups/consumer/offset-fencing.ts',
+    file: 'src/services/groups/state/consumer/offset-fencing.ts',
     find: `    if (known === undefined) return 'UNKNOWN_MEMBER_ID'
     const isClassic`,
     replace: `    if (known === undefined) return null
@@ -115,7 +115,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'given-before-it-is-given-back',
-    file: 'src/coordinator/groups/consumer/reconciler.ts',
+    file: 'src/services/groups/state/consumer/reconciler.ts',
     find: 'const gained = [...wanted].filter((partition) => input.isFree(topicId, partition))',
     replace: 'const gained = [...wanted]',
     what: 'a partition is assigned while another member still has it',
@@ -131,7 +131,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'silence-is-giving-back',
-    file: 'src/coordinator/groups/consumer/reconciler.ts',
+    file: 'src/services/groups/state/consumer/reconciler.ts',
     find: 'return owned === null || namesAnyOf(owned, revoking)',
     replace: 'return owned !== null && namesAnyOf(owned, revoking)',
     what: 'a heartbeat that does not say what the member owns counts as its having given everything back',
@@ -147,7 +147,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'dead-members-stay',
-    file: 'src/coordinator/groups/consumer/consumer-group.ts',
+    file: 'src/services/groups/state/consumer/consumer-group.ts',
     find: `      this.#deadlines.set(member.memberId, 'session', this.#timing.sessionMs(member))
       if (member.state === 'unrevoked') {`,
     replace: "      if (member.state === 'unrevoked') {",
@@ -164,7 +164,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'offsets-of-the-living-expire',
-    file: 'src/coordinator/groups/offset-store.ts',
+    file: 'src/services/groups/state/offset-store.ts',
     find: 'if (!isOf(current, offset) || (!isRead && isOld(offset)))',
     replace: 'if (!isOf(current, offset) || isOld(offset))',
     what: 'offsets expire although the group has members that read the topic',
@@ -179,7 +179,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'offsets-of-a-former-topic',
-    file: 'src/coordinator/groups/offset-store.ts',
+    file: 'src/services/groups/state/offset-store.ts',
     find: 'return topic !== undefined && (offset.topicId === topic.id || offset.topicId === ZERO_UUID)',
     replace: 'return topic !== undefined',
     what: 'offsets that were committed for a topic count for another one made under its name',
@@ -210,7 +210,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'last-partition-for-nobody',
-    file: 'src/coordinator/groups/assignors/uniform.ts',
+    file: 'src/services/groups/state/assignors/uniform.ts',
     find: 'for (let partition = 0; partition < owners.length; partition++) {\n        if (owners[partition] !== NOBODY) continue\n        if (turn >= takers.length) {',
     replace:
       'for (let partition = 0; partition < owners.length - 1; partition++) {\n        if (owners[partition] !== NOBODY) continue\n        if (turn >= takers.length) {',

@@ -1,7 +1,7 @@
 /** Mistakes in share groups. The invariants are those of docs/development/share-design.md. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const WINDOW = 'src/coordinator/share/delivery-window.ts'
+const WINDOW = 'src/services/groups/state/delivery/delivery-window.ts'
 const FAILOVER = 'test/sim/scenarios/share-failover.test.ts'
 const randomRuns = {
   test: { file: 'test/sim/scenarios/share-faults.slow.test.ts', name: 'keeps its invariants' },
@@ -10,7 +10,7 @@ const randomRuns = {
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-archived-without-copy',
-    file: 'src/broker/share/dead-letters.ts',
+    file: 'src/services/groups/share/dead-letters.ts',
     find: "if (error === 'NONE') {\n      for (const span",
     replace: 'if (true) {\n      for (const span',
     what: 'a record is archived although its dead letter was not written',
@@ -77,7 +77,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-confirmed-before-commit',
-    file: 'src/broker/handlers/share/share-acknowledge.ts',
+    file: 'src/services/groups/share-acknowledge.ts',
     find: 'const error = await outcome.commit()',
     replace: "const error = (outcome.commit(), 'NONE')",
     what: 'an acknowledgement is confirmed before it is stored',
@@ -87,7 +87,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-delivered-before-commit',
-    file: 'src/broker/handlers/share/share-fetch.ts',
+    file: 'src/services/groups/share-fetch.ts',
     find: "(await source.commit()) === 'NONE'",
     replace: '(source.commit(), true)',
     what: 'records are delivered before their locks are stored, so a replaced leader still delivers',
@@ -97,7 +97,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-failed-write-not-repeated',
-    file: 'src/broker/share/state-writer.ts',
+    file: 'src/services/groups/share/state-writer.ts',
     find: 'this.#window.restoreChanges(ranges)',
     replace: '',
     what: 'the retry of a failed state write omits its changes',
@@ -107,7 +107,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-owner-not-fenced',
-    file: 'src/coordinator/groups/share/share-states.ts',
+    file: 'src/services/groups/state/share/share-states.ts',
     find: 'state?.head.ownerId !== update.ownerId',
     replace: 'state === undefined',
     what: 'the coordinator accepts writes from a replaced owner',
@@ -117,7 +117,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-updates-share-a-key',
-    file: 'src/coordinator/groups/share/stored-state.ts',
+    file: 'src/services/groups/state/share/stored-state.ts',
     find: 'this.#record(this.#lastSlot + 1, value)',
     replace: 'this.#record(1, value)',
     what: 'all updates have one key, so compaction removes some that are needed',
@@ -147,7 +147,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-span-cut-not-moved',
-    file: 'src/coordinator/share/delay-spans.ts',
+    file: 'src/services/groups/state/delivery/delay-spans.ts',
     find: '{ ...moved, recordCount, dueMs: first.dueMs }',
     replace: '{ recordCount, dueMs: first.dueMs }',
     what: 'a delay span hands over the same records again',
@@ -189,7 +189,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'share-aborted-delivered',
-    file: 'src/broker/share/acquisition.ts',
+    file: 'src/services/groups/share/acquisition.ts',
     find: 'if (!isTransactional(attributes)) return true',
     replace: 'return true',
     what: 'a read_committed group receives aborted records',

@@ -106,7 +106,7 @@ export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'aborted-offsets-committed',
-    file: 'src/coordinator/groups/pending-offsets.ts',
+    file: 'src/services/groups/state/pending-offsets.ts',
     find: 'isCommit && !pending.isSuperseded',
     replace: '!pending.isSuperseded',
     what: 'the offsets of an aborted transaction take effect',

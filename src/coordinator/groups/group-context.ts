@@ -1,6 +1,0 @@
-/** The shard context of the group coordinator. */
-import type { GroupConfig } from '../group-config.ts'
-import type { CoordinatorRecord } from '../records/coordinator-record.ts'
-import type { ShardContext } from '../shard-context.ts'
-
-export type GroupContext = ShardContext<CoordinatorRecord, GroupConfig>

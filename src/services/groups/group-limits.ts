@@ -1,0 +1,24 @@
+/** The state that the requests of groups leave behind. */
+import { outcomeOf } from '../../controller/operation.ts'
+import type { Outcome } from '../../controller/operation.ts'
+import type { GroupServices } from './parts.ts'
+import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+
+export function groupItems({ groupKinds }: GroupServices, key: string, addsPart = false): RetainedItem[] {
+  return [{ kind: groupKinds.group, key, addsPart }]
+}
+
+/** A member can always leave. */
+export function heartbeatItems(
+  { groupId, memberEpoch }: { groupId: string; memberEpoch: number },
+  services: GroupServices,
+): RetainedItem[] {
+  return memberEpoch < 0 ? [] : groupItems(services, groupId, memberEpoch === 0)
+}
+
+export function heartbeatFailure(
+  limit: string,
+): Outcome & { memberEpoch: number; heartbeatIntervalMs: number; memberId: null; assignment: null } {
+  const failure = outcomeOf('GROUP_MAX_SIZE_REACHED', `Cannot accept the heartbeat: ${limit}`)
+  return { ...failure, memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null }
+}

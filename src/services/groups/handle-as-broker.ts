@@ -1,0 +1,42 @@
+/** Runs a client API's handler for a broker's own request on behalf of a share group (share/share-links.ts). No ACL applies. */
+import { apis } from '../../protocol/apis.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { ANONYMOUS } from '../../security/principal.ts'
+import type { BrokerServices, Handler, RequestContext } from '../../broker/services.ts'
+import type { RecordsApi } from './share/share-links.ts'
+import { listOffsetsApi } from '../../broker/handlers/records/list-offsets.ts'
+import { produceApi } from '../../broker/handlers/records/produce.ts'
+
+const handlers: { readonly [A in RecordsApi]: Handler<A> } = {
+  Produce: produceApi.handle,
+  ListOffsets: listOffsetsApi.handle,
+}
+
+/** Uses the handler for clients, so that a dead letter is subject to the rules of its topic. The sender has checked its size. */
+export async function handleAsBroker<A extends RecordsApi>(
+  services: BrokerServices,
+  api: A,
+  request: RequestOf<A>,
+  apiVersion: number = apis[api].versions.last,
+): Promise<ResponseInputOf<A>> {
+  const ignore = (): void => undefined
+  const connection = { isEnding: false, close: ignore, mute: ignore, watchEnd: ignore, unwatchEnd: ignore }
+  const context: RequestContext = {
+    apiVersion,
+    clientId: null,
+    principal: ANONYMOUS,
+    requestBytes: 0,
+    clientHost: '',
+    listenerName: '',
+    transport: 'tcp',
+    subprotocol: 'kafka',
+    isForwarded: true,
+    skipsSizeLimit: true,
+    answerBytesMax: Infinity,
+    connection,
+    channel: connection,
+  }
+  const response = await handlers[api](services, request, context)
+  if (response === null) throw new Error(`Cannot handle ${api} for a share group: it must require a response`)
+  return response
+}

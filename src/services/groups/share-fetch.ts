@@ -1,0 +1,414 @@
+/**
+ * ShareFetch (API key 78): applies a member's acknowledgements, then locks and returns records of its session's partitions,
+ * waiting up to `maxWaitMs` for some.
+ *
+ * Data plane. The acknowledgements are committed after the first attempt to acquire, so that one write stores both.
+ */
+import type { ShareFailure } from './state/delivery/acknowledgements.ts'
+import type { RecordRange } from './state/delivery/record-ranges.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
+import { RecordError } from '../../records/record-error.ts'
+import type { RequestContext } from '../../broker/services.ts'
+import type { AcquireRequest, Acquisition } from './share/acquisition.ts'
+import type { Loaded } from './share/share-coordination.ts'
+import { SharePartition } from './share/share-partition.ts'
+import { CLOSE_EPOCH, OPEN_EPOCH, partitionKey, SESSION_PARTITIONS_MAX } from './share/share-sessions.ts'
+import type { SessionPartition, ShareSession } from './share/share-sessions.ts'
+import { responseBudgetAvailable } from '../../broker/handlers/records/fetch.ts'
+import { LeaderHints } from '../../broker/handlers/records/leader-hints.ts'
+import {
+  applyAcknowledgements,
+  byTopic,
+  commitAcknowledgements,
+  findLedPartition,
+  identify,
+  leaderHint,
+  LOAD_RETRY_MS,
+  shareFailureResponse,
+  SUCCESS,
+} from './share-acknowledge.ts'
+import type { PartitionId, ShareCall } from './share-acknowledge.ts'
+import { storageErrorOf } from '../../broker/storage-error.ts'
+import type { GroupServices } from './parts.ts'
+
+type Request = RequestOf<'ShareFetch'>
+type Response = ResponseInputOf<'ShareFetch'>
+
+/** A partition of the session in one attempt. */
+interface Target {
+  readonly wanted: SessionPartition
+  /** Null if it failed, or cannot be loaded yet. */
+  readonly source: SharePartition | null
+  readonly wakeCount: number
+  failure: ShareFailure
+  acquisition: Acquisition | null
+  delivered: readonly RecordRange[]
+}
+
+export async function handleShareFetch(
+  services: GroupServices,
+  request: Request,
+  context: RequestContext,
+): Promise<Response> {
+  const { clock, shares } = services
+  const deadlineMs = clock.monotonicMs() + Math.max(0, request.maxWaitMs)
+  const session = enterSession(services, request, context)
+  if ('error' in session) {
+    // Clients retry at once.
+    if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, [], deadlineMs)
+    return shareFailureResponse(session)
+  }
+  const call = { services, context, session }
+  const applied = await applyAcknowledgements(call, request, false)
+  if (request.shareSessionEpoch === CLOSE_EPOCH) shares.sessions.end(session)
+  let committing: ReturnType<typeof commitAcknowledgements> | null = null
+  const commit = (): NonNullable<typeof committing> => (committing ??= commitAcknowledgements(applied))
+  const wantsRecords = session.isOpen && !request.isRenewAck
+  const targets = wantsRecords ? await fetchRecords(call, request, deadlineMs, () => void commit()) : []
+  const acknowledged = await commit()
+  for (const target of targets) deliver(call, target)
+  shares.sessions.keepAlive(session, 0)
+  const response = respond(call, targets, acknowledged)
+  return request.workerState === WORKER_STATES.unknown
+    ? response
+    : { ...response, backlog: backlogOf(targets) }
+}
+
+function enterSession(
+  services: GroupServices,
+  request: Request,
+  context: RequestContext,
+): ShareSession | ShareFailure {
+  const { sessions } = services.shares
+  const member = identify(services, request)
+  if ('error' in member) return member
+  const invalid = findInvalid(request)
+  if (invalid !== null) return { error: 'INVALID_REQUEST', message: `Cannot fetch: ${invalid}` }
+  const session =
+    request.shareSessionEpoch === OPEN_EPOCH
+      ? sessions.open(member.groupId, member.memberId, context.isForwarded ? null : context.channel)
+      : sessions.resume(member.groupId, member.memberId, request.shareSessionEpoch)
+  if ('error' in session) return session
+  for (const { topicId, partitions } of request.topics) {
+    for (const { partitionIndex: index } of partitions) {
+      const key = partitionKey(topicId, index)
+      if (!session.partitions.has(key))
+        session.partitions.set(key, { topicId, index, lastError: null, isChecked: false })
+    }
+  }
+  for (const { topicId, partitions } of request.forgottenTopicsData)
+    for (const index of partitions) session.partitions.delete(partitionKey(topicId, index))
+  if (session.partitions.size > SESSION_PARTITIONS_MAX) {
+    sessions.end(session)
+    return {
+      error: 'INVALID_REQUEST',
+      message: `Cannot fetch: a share session has at most ${SESSION_PARTITIONS_MAX} partitions`,
+    }
+  }
+  // The connection may have ended before the session could watch it.
+  if (context.connection.isEnding && !context.isForwarded && request.shareSessionEpoch === OPEN_EPOCH)
+    sessions.end(session)
+  sessions.keepAlive(session, Math.max(0, request.maxWaitMs))
+  return session
+}
+
+function findInvalid(request: Request): string | null {
+  const { maxBytes, minBytes, maxRecords, maxWaitMs } = request
+  if (request.isRenewAck && [maxBytes, minBytes, maxRecords, maxWaitMs].some((value) => value !== 0))
+    return 'with isRenewAck, maxBytes, minBytes, maxRecords and maxWaitMs must be 0'
+  const isEarly =
+    request.shareSessionEpoch === OPEN_EPOCH &&
+    request.topics.some(({ partitions }) => partitions.some((each) => each.acknowledgementBatches.length > 0))
+  return isEarly ? 'the request that opens a session cannot acknowledge records' : null
+}
+
+/** Resolves when records are locked and committed, a partition has a new error, or time is up. */
+async function fetchRecords(
+  call: ShareCall,
+  request: Request,
+  deadlineMs: number,
+  onAttempt: () => void,
+): Promise<Target[]> {
+  const { services, context, session } = call
+  const { clock } = services
+  if (services.responseBudget.isExhausted) {
+    onAttempt()
+    await responseBudgetAvailable(services, deadlineMs)
+  }
+  for (;;) {
+    const targets = await loadTargets(call)
+    const bytesMax = Math.min(
+      Math.max(0, request.maxBytes),
+      services.config.fetchBytesMax,
+      context.answerBytesMax,
+    )
+    const minBytes = clock.monotonicMs() < deadlineMs ? Math.min(request.minBytes, bytesMax) : 0
+    // A negative bound means that the client is over its quota.
+    const hasBudget = request.maxBytes > 0 && bytesMax >= 0
+    if (hasBudget) await acquire(call, request, targets, { bytesMax, minBytes })
+    onAttempt()
+    await Promise.all(targets.filter(({ acquisition }) => acquisition !== null).map(commitLocks))
+    const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
+    const hasNews = targets.some(
+      ({ acquisition, failure, source, wanted }) =>
+        acquisition !== null ||
+        (isProbe && source?.mayHaveRecords === true) ||
+        (failure !== SUCCESS && failure.error !== wanted.lastError),
+    )
+    const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
+    if (hasNews || !canWait) return targets
+    // After the deadline, one more attempt takes what is there, however little.
+    if (clock.monotonicMs() >= deadlineMs && minBytes <= 1) return targets
+    const isLoading = targets.some(({ source, failure }) => source === null && failure === SUCCESS)
+    await wait(
+      services,
+      context,
+      targets,
+      Math.min(deadlineMs, isLoading ? clock.monotonicMs() + LOAD_RETRY_MS : Infinity),
+    )
+    if (!isWaiting(call)) return session.isOpen ? targets : []
+  }
+}
+
+function isWaiting({ session, context }: ShareCall): boolean {
+  return session.isOpen && !context.connection.isEnding
+}
+
+async function loadTargets({ services, context, session }: ShareCall): Promise<Target[]> {
+  const access = services.authorizer.accessOf(context, 'ShareFetch')
+  const wanted = [...session.partitions.values()]
+  const loading = wanted.map((each) => {
+    const partition = findLedPartition(services, access, each)
+    return 'error' in partition ? partition : services.shares.load(session.groupId, partition, context)
+  })
+  const loaded = loading.some((each) => each instanceof Promise)
+    ? await Promise.all(loading.map((each) => Promise.resolve(each)))
+    : (loading as Loaded[])
+  return loaded.map((each, position): Target => {
+    const source = each instanceof SharePartition ? each : null
+    const isFailed = !(each instanceof SharePartition) && each.error !== 'COORDINATOR_NOT_AVAILABLE'
+    const target = wanted[position]!
+    // The group's offsets may have been reset since the last member left. A write finds that out, and closes the source.
+    if (!target.isChecked) void source?.commit()
+    target.isChecked ||= source !== null
+    const wakeCount = source?.wakeCount ?? 0
+    return {
+      wanted: target,
+      source,
+      wakeCount,
+      failure: isFailed ? each : SUCCESS,
+      acquisition: null,
+      delivered: [],
+    }
+  })
+}
+
+async function hasBytes(
+  { services }: ShareCall,
+  targets: readonly Target[],
+  minBytes: number,
+): Promise<boolean> {
+  let bytes = 0
+  for (const target of targets) {
+    if (target.source?.mayHaveRecords !== true) continue
+    try {
+      bytes += await target.source.readableBytes(minBytes - bytes)
+    } catch (error) {
+      target.failure = readFailure(services, error)
+    }
+    if (bytes >= minBytes) return true
+  }
+  return false
+}
+
+/** Starts at another partition with each request, so that a busy one does not starve the rest. */
+async function acquire(
+  call: ShareCall,
+  request: Request,
+  targets: readonly Target[],
+  { bytesMax, minBytes }: { readonly bytesMax: number; readonly minBytes: number },
+): Promise<void> {
+  const { memberId, epoch } = call.session
+  if (request.maxRecords <= 0) return
+  if (targets.some(({ source }) => source !== null && source.suspectCount > 0)) {
+    if (await isolateSuspect(call, request, targets, bytesMax)) return
+  }
+  if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
+  const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
+  let recordCount = 0
+  let bytes = 0
+  for (let step = 0; step < targets.length; step++) {
+    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) return
+    const target = targets[(epoch - 1 + step) % targets.length]!
+    if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
+    await acquireFrom(call, target, {
+      memberId,
+      recordsMax: request.maxRecords - recordCount,
+      isLimitExact,
+      bytesMax: bytesMax - bytes,
+      atLeastOneBatch: bytes === 0,
+      takesSuspects: false,
+    })
+    recordCount += target.acquisition?.recordCount ?? 0
+    bytes += target.acquisition?.bytes ?? 0
+  }
+}
+
+/**
+ * Gives one suspect to a member that holds nothing, so that a crash can be blamed on that record alone.
+ *
+ * @returns Whether the member holds a suspect, and so must get no other record.
+ */
+async function isolateSuspect(
+  call: ShareCall,
+  { workerState }: Request,
+  targets: readonly Target[],
+  bytesMax: number,
+): Promise<boolean> {
+  const { memberId } = call.session
+  if (workerState === WORKER_STATES.busy) return false
+  if (workerState !== WORKER_STATES.alone) {
+    const locks = targets.flatMap(({ source }) => source?.locksOf(memberId) ?? [])
+    if (locks.length > 0) return locks.some(({ isSuspect }) => isSuspect)
+  }
+  const one = {
+    memberId,
+    recordsMax: 1,
+    isLimitExact: true,
+    bytesMax,
+    atLeastOneBatch: true,
+    takesSuspects: true,
+  }
+  for (const target of targets) {
+    if (target.source?.hasSuspect !== true || !isWaiting(call)) continue
+    await acquireFrom(call, target, one)
+    if (target.acquisition !== null) return true
+  }
+  return false
+}
+
+async function acquireFrom({ services }: ShareCall, target: Target, request: AcquireRequest): Promise<void> {
+  try {
+    const acquisition = await target.source!.acquire(request)
+    if (acquisition.recordCount > 0) target.acquisition = acquisition
+  } catch (error) {
+    target.failure = readFailure(services, error)
+  }
+}
+
+function backlogOf(targets: readonly Target[]): number {
+  let bits = 0
+  for (const { source, failure, delivered } of targets) {
+    if (source === null || failure !== SUCCESS) continue
+    if (source.mayHaveRecords) bits |= BACKLOG_BITS.ready
+    if (source.hasSuspect) bits |= BACKLOG_BITS.suspectWaits
+    if (delivered[0]?.isSuspect === true) bits |= BACKLOG_BITS.suspectSent
+  }
+  return bits
+}
+
+function readFailure({ logger }: GroupServices, cause: unknown): ShareFailure {
+  if (cause instanceof RecordError) return { error: 'CORRUPT_MESSAGE', message: cause.message }
+  const error = storageErrorOf(logger, cause)
+  // Retention overtook the read. The next attempt starts at the new log start offset.
+  return error === 'OFFSET_OUT_OF_RANGE' ? SUCCESS : { error, message: null }
+}
+
+async function commitLocks(target: Target): Promise<void> {
+  const { source, acquisition } = target
+  if (source === null || acquisition === null || (await source.commit()) === 'NONE') return
+  source.cancel(acquisition)
+  target.acquisition = null
+}
+
+/** Runs in the turn of the response, so that the locks last as long as the response says. */
+function deliver(call: ShareCall, target: Target): void {
+  const { source, acquisition } = target
+  if (source === null || acquisition === null) return
+  if (isWaiting(call)) target.delivered = source.deliver(acquisition)
+  else source.cancel(acquisition)
+}
+
+/** Waits until a target may have records, the connection ends, or the deadline. */
+async function wait(
+  { clock }: GroupServices,
+  { connection }: RequestContext,
+  targets: readonly Target[],
+  deadlineMs: number,
+): Promise<void> {
+  // An attempt awaits, and no watcher was registered meanwhile.
+  const hasChanged = targets.some(
+    ({ source, wakeCount }) => source !== null && (source.wakeCount !== wakeCount || !source.isOpen),
+  )
+  if (hasChanged || connection.isEnding) return
+  await new Promise<void>((resolve) => {
+    const wake = (): void => {
+      cancel()
+      connection.unwatchEnd(wake)
+      for (const { source } of targets) source?.unwatch(wake)
+      resolve()
+    }
+    const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), wake)
+    connection.watchEnd(wake)
+    for (const { source } of targets) source?.watch(wake)
+  })
+}
+
+/** As in Kafka, a partition is omitted if it has nothing new since the session's last response. */
+function respond(
+  { services, context, session }: ShareCall,
+  targets: readonly Target[],
+  acknowledged: readonly (PartitionId & ShareFailure)[],
+): Response {
+  const results = new Map<string, PartitionId & { target?: Target; acknowledgement?: ShareFailure }>()
+  for (const target of targets) {
+    const { wanted, failure, delivered } = target
+    const { topicId, index } = wanted
+    if (delivered.length > 0 || failure !== SUCCESS || wanted.lastError !== 'NONE')
+      results.set(partitionKey(topicId, index), { topicId, index, target })
+    wanted.lastError = failure.error
+  }
+  for (const { topicId, index, ...acknowledgement } of acknowledged) {
+    const key = partitionKey(topicId, index)
+    results.set(key, { ...results.get(key), topicId, index, acknowledgement })
+  }
+  const hints = new LeaderHints(services, context)
+  const responses = byTopic(results.values(), ({ target, acknowledgement = SUCCESS, ...id }) => {
+    const { failure = SUCCESS, delivered = [] } = target ?? {}
+    const sent = delivered.length > 0 ? target!.acquisition : null
+    services.counters.fetchedBytes += sent?.bytes ?? 0
+    return {
+      partitionIndex: id.index,
+      errorCode: errorCode(failure.error),
+      errorMessage: failure.message,
+      acknowledgeErrorCode: errorCode(acknowledgement.error),
+      acknowledgeErrorMessage: acknowledgement.message,
+      currentLeader: leaderHint(
+        services,
+        hints,
+        id,
+        failure === SUCCESS ? acknowledgement.error : failure.error,
+      ),
+      records: sent?.chunks ?? [],
+      acquiredRecords: acquiredRecordsOf(delivered),
+    }
+  })
+  const acquisitionLockTimeoutMs = services.shares.configOf(session.groupId).lockDurationMs
+  return { errorCode: errorCode('NONE'), acquisitionLockTimeoutMs, responses, nodeEndpoints: hints.endpoints }
+}
+
+/** Joins the ranges of consecutive batches. */
+function acquiredRecordsOf(
+  ranges: readonly RecordRange[],
+): { firstOffset: number; lastOffset: number; deliveryCount: number }[] {
+  const acquired: ReturnType<typeof acquiredRecordsOf> = []
+  for (const { startOffset, endOffset, deliveryCount } of ranges) {
+    const last = acquired.at(-1)
+    if (last?.lastOffset === startOffset - 1 && last.deliveryCount === deliveryCount)
+      last.lastOffset = endOffset - 1
+    else acquired.push({ firstOffset: startOffset, lastOffset: endOffset - 1, deliveryCount })
+  }
+  return acquired
+}

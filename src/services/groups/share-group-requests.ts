@@ -1,0 +1,176 @@
+/** The requests that a share group's coordinator handles: heartbeats, descriptions and the offset admin APIs (KIP-932). */
+import type { GroupShard } from './state/group-shard.ts'
+import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
+import type { ShareFailure } from './state/delivery/acknowledgements.ts'
+import { RecordState } from './state/delivery/record-ranges.ts'
+import type { DescribedShareGroup } from './state/share/share-groups.ts'
+import type { TopicStates } from './state/share/share-states.ts'
+import { NO_OFFSET } from './state/share/stored-state.ts'
+import type { ResponseInputOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import type { Handler } from '../../broker/services.ts'
+import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts'
+import { namedOnce } from '../../broker/handlers/named-once.ts'
+import type { GroupServices } from './parts.ts'
+
+type GroupOffsets = ResponseInputOf<'DescribeShareGroupOffsets'>['groups'][number]
+
+export interface FailureFields {
+  readonly errorCode: number
+  readonly errorMessage: string | null
+}
+
+/** The result for a group that fails as a whole, in each API. */
+export const shareGroupFailures = {
+  heartbeat: (failure: FailureFields): ResponseInputOf<'ShareGroupHeartbeat'> => ({
+    ...failure,
+    memberEpoch: 0,
+    heartbeatIntervalMs: 0,
+  }),
+  describe: (groupId: string, failure: FailureFields): DescribedShareGroup => ({
+    ...failure,
+    groupId,
+    groupState: '',
+    groupEpoch: 0,
+    assignmentEpoch: 0,
+    assignorName: '',
+    members: [],
+  }),
+  describeOffsets: (groupId: string, failure: FailureFields): GroupOffsets => ({
+    ...failure,
+    groupId,
+    topics: [],
+  }),
+  changeOffsets: (failure: FailureFields): FailureFields & { responses: never[] } => ({
+    ...failure,
+    responses: [],
+  }),
+}
+
+export const handleShareGroupHeartbeat: Handler<'ShareGroupHeartbeat', GroupServices> = (
+  services,
+  request,
+  context,
+) => {
+  const client = { clientId: context.clientId ?? '', clientHost: context.clientHost }
+  return withShard(
+    services,
+    request.groupId,
+    (shard) => shard.shareGroups.heartbeat(request, client),
+    shareGroupFailures.heartbeat,
+  )
+}
+
+export const handleShareGroupDescribe: Handler<'ShareGroupDescribe', GroupServices> = async (
+  services,
+  request,
+) => {
+  const operations = request.includeAuthorizedOperations ? { authorizedOperations: GROUP_OPERATIONS } : {}
+  const groups = namedOnce(request.groupIds, (groupId) => groupId).map((groupId) =>
+    withShard<DescribedShareGroup>(
+      services,
+      groupId,
+      async (shard) => ({ ...(await shard.shareGroups.describe(groupId)), ...operations }),
+      (failure) => shareGroupFailures.describe(groupId, failure),
+    ),
+  )
+  return { groups: await Promise.all(groups) }
+}
+
+export const handleDescribeShareGroupOffsets: Handler<'DescribeShareGroupOffsets', GroupServices> = async (
+  services,
+  request,
+) => {
+  const groups = namedOnce(request.groups, (query) => JSON.stringify(query)).map((query) =>
+    withShard<GroupOffsets>(
+      services,
+      query.groupId,
+      async (shard) => {
+        const states = await shard.shareStates.describe(query)
+        const topics = await Promise.all(states.map((topic) => describeTopic(services, topic)))
+        return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
+      },
+      (failure) => shareGroupFailures.describeOffsets(query.groupId, failure),
+    ),
+  )
+  return { groups: await Promise.all(groups) }
+}
+
+export const handleAlterShareGroupOffsets: Handler<'AlterShareGroupOffsets', GroupServices> = (
+  services,
+  request,
+) =>
+  withShard(
+    services,
+    request.groupId,
+    (shard) => shard.shareStates.alter(request),
+    shareGroupFailures.changeOffsets,
+  )
+
+export const handleDeleteShareGroupOffsets: Handler<'DeleteShareGroupOffsets', GroupServices> = (
+  services,
+  request,
+) =>
+  withShard(
+    services,
+    request.groupId,
+    (shard) => shard.shareStates.delete(request),
+    shareGroupFailures.changeOffsets,
+  )
+
+async function withShard<Result>(
+  { groups, shares }: GroupServices,
+  groupId: string,
+  use: (shard: GroupShard) => Promise<Result>,
+  fail: (failure: FailureFields) => NoInfer<Result>,
+): Promise<Result> {
+  const failed = ({ error, message }: ShareFailure): Result =>
+    fail({ errorCode: errorCode(error), errorMessage: message })
+  const unsupported = shares.findUnsupported()
+  if (unsupported !== null) return failed(unsupported)
+  const shard = groups.findShard(groupId)
+  if (typeof shard === 'string') return failed({ error: shard, message: null })
+  try {
+    return await use(shard)
+  } catch (error) {
+    if (error instanceof CoordinatorFailure) return failed(error)
+    throw error
+  }
+}
+
+/** The lag is unknown (-1) where the partition's leader does not respond; the rest is still reported. */
+async function describeTopic(
+  { shares }: GroupServices,
+  { topicName, topicId, states }: TopicStates,
+): Promise<GroupOffsets['topics'][number]> {
+  // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.
+  const described = states.map((state) => ({
+    // The lag is the end offset minus this.
+    finishedCount: state.head.nextOffset - state.unfinishedCount,
+    nextOffset: state.head.nextOffset,
+    partition: {
+      partitionIndex: state.key.partition,
+      startOffset: state.startOffset,
+      leaderEpoch: state.head.leaderEpoch,
+      errorCode: errorCode('NONE'),
+      acquiredCount: state.ranges.count(RecordState.ACQUIRED),
+      delayedCount: state.delayedCount,
+      deadLetterPendingCount: state.ranges.deadLetterCount,
+      deadLetteredCount: state.head.deadLetteredCount,
+      deadLetterError: state.head.deadLetterError,
+    },
+  }))
+  const started = described.filter(({ nextOffset }) => nextOffset !== NO_OFFSET)
+  const endOffsets = await shares.links.endOffsets(
+    topicName,
+    started.map(({ partition }) => partition.partitionIndex),
+  )
+  const partitions = described.map(({ partition, nextOffset, finishedCount }) => {
+    const endOffset = endOffsets.get(partition.partitionIndex)
+    return {
+      ...partition,
+      lag: endOffset === undefined ? NO_OFFSET : Math.max(endOffset, nextOffset) - finishedCount,
+    }
+  })
+  return { topicName, topicId, partitions }
+}

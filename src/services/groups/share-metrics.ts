@@ -1,0 +1,69 @@
+/**
+ * Metrics of the share groups that this broker coordinates. They come from the stored state, so they are there even when no
+ * consumer is running. The caller bounds the series.
+ */
+import { RecordState } from './state/delivery/record-ranges.ts'
+import type { StoredState } from './state/share/stored-state.ts'
+import { labelsOf } from '../../broker/metric-family.ts'
+import type { MetricFamily } from '../../broker/metric-family.ts'
+
+/** A partition in which a share group has a position. */
+export interface SharePlace {
+  readonly groupId: string
+  readonly topic: string
+  readonly partition: number
+  readonly state: StoredState
+}
+
+export function shareFamilies(
+  places: readonly SharePlace[],
+  findPartition: (topic: string, index: number) => { readonly highWatermark: number } | null,
+): MetricFamily[] {
+  const labeled = places.map((place) => ({
+    place,
+    labels: labelsOf({ consumergroup: place.groupId, partition: place.partition, topic: place.topic }),
+  }))
+  const family = (
+    name: string,
+    help: string,
+    valueOf: (place: SharePlace) => number | null,
+  ): MetricFamily => ({
+    name,
+    type: name.endsWith('_total') ? 'counter' : 'gauge',
+    help,
+    samples: labeled.flatMap(({ place, labels }) => {
+      const value = valueOf(place)
+      return value === null ? [] : [{ labels, value }]
+    }),
+  })
+  return [
+    family(
+      'millrace_share_lag',
+      'Records that a share group has not finished: the depth of the queue.',
+      ({ topic, partition, state }) => {
+        const end = findPartition(topic, partition)?.highWatermark
+        return end === undefined ? null : Math.max(0, end - state.head.nextOffset) + state.unfinishedCount
+      },
+    ),
+    family(
+      'millrace_share_acquired_records',
+      'Records that members of a share group have locked.',
+      ({ state }) => state.ranges.count(RecordState.ACQUIRED),
+    ),
+    family(
+      'millrace_share_delayed_records',
+      'Records in retry backoff or before their not-before time.',
+      ({ state }) => state.delayedCount,
+    ),
+    family(
+      'millrace_share_dead_letters_total',
+      'Records that were copied to the dead-letter topic.',
+      ({ state }) => state.head.deadLetteredCount,
+    ),
+    family(
+      'millrace_share_dead_letters_blocked',
+      'Failed records that are kept because the dead-letter topic cannot be written.',
+      ({ state }) => (state.head.deadLetterError === null ? 0 : state.ranges.deadLetterCount),
+    ),
+  ]
+}

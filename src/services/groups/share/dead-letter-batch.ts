@@ -1,0 +1,137 @@
+/** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191 and the worker's error. */
+import { RecordState } from '../state/delivery/record-ranges.ts'
+import type { OffsetSpan, RecordRange } from '../state/delivery/record-ranges.ts'
+import { BatchBuilder } from '../../../records/batch-builder.ts'
+import type { RecordHeader, RecordInput } from '../../../records/batch-builder.ts'
+import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../../records/batch-header.ts'
+import type { CodecName } from '../../../records/compression/codec.ts'
+import { loadCodec } from '../../../records/compression/codec-set.ts'
+import type { CodecSet } from '../../../records/compression/codec-set.ts'
+import { decodeRecords } from '../../../records/record-reader.ts'
+import type { RecordView } from '../../../records/record-reader.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import { batchesOf, loadCodecs } from './acquisition.ts'
+
+const HEADER_PREFIX = '__dlq.errors.'
+/** A quarter of the default `max.message.bytes`. One record may exceed it. */
+const BATCH_BYTES = 262_144
+const encoder = new TextEncoder()
+
+export interface DeadLetterSource {
+  readonly groupId: string
+  readonly partition: Partition
+  readonly codecs: CodecSet
+  readonly copiesRecords: boolean
+  /** Wall clock. The original timestamp could make retention delete the copy at once. */
+  readonly nowMs: number
+}
+
+export interface DeadLetterBatch {
+  readonly batch: Uint8Array
+  /** One for each record, ascending. */
+  readonly spans: readonly OffsetSpan[]
+  /** The size of the batch that held the last original; Infinity if none was copied. */
+  readonly originalBytes: number
+}
+
+/**
+ * Copies the first records of `failed`, at least one. A record that retention or compaction has removed gets only its origin.
+ * The copy is compressed like the original, so a record takes about the space that it took there.
+ *
+ * @throws {LogError | FileError | RecordError} if the log cannot be read.
+ */
+export async function buildDeadLetters(
+  source: DeadLetterSource,
+  failed: readonly RecordRange[],
+  countMax: number,
+): Promise<DeadLetterBatch> {
+  const builder = new BatchBuilder()
+  const spans: OffsetSpan[] = []
+  let originals: Originals = { endOffset: source.copiesRecords ? 0 : Infinity, records: new Map() }
+  let last: Original | undefined
+  const seal = async (): Promise<DeadLetterBatch> => {
+    const codec = last === undefined || last.codec === null ? null : await loadCodec(last.codec)
+    return { batch: builder.seal({ codec }), spans, originalBytes: last?.batchBytes ?? Infinity }
+  }
+  for (const range of failed) {
+    for (let offset = range.startOffset; offset < range.endOffset; offset++) {
+      if (spans.length === countMax) return seal()
+      if (offset >= originals.endOffset) originals = await readOriginals(source, offset, failed)
+      const original = originals.records.get(offset)
+      const letter = letterOf(source, range, offset, original?.record)
+      const isFull = spans.length > 0 && builder.sizeBytes + builder.sizeOf(letter) > BATCH_BYTES
+      if (isFull) return seal()
+      last = original
+      builder.append(letter)
+      spans.push({ startOffset: offset, endOffset: offset + 1 })
+    }
+  }
+  return seal()
+}
+
+interface Original {
+  readonly record: RecordView
+  readonly codec: CodecName | null
+  readonly batchBytes: number
+}
+
+/** The failed records that the log has below `endOffset`, from where it was read. */
+interface Originals {
+  readonly endOffset: number
+  readonly records: ReadonlyMap<number, Original>
+}
+
+async function readOriginals(
+  { partition, codecs }: DeadLetterSource,
+  offset: number,
+  failed: readonly RecordRange[],
+): Promise<Originals> {
+  const records = new Map<number, Original>()
+  if (offset < partition.startOffset) return { endOffset: partition.startOffset, records }
+  // Up to the log's end: the record was delivered, but a new leader's high watermark may not have reached it again.
+  const slice = await (offset < partition.log.logStartOffset
+    ? partition.readToHighWatermark(offset, 0, true)
+    : partition.readForReplica(offset, 0, true))
+  await loadCodecs(codecs, slice)
+  for (const batch of batchesOf(slice)) {
+    const inBatch = failed.filter(
+      ({ startOffset, endOffset }) =>
+        endOffset > baseOffsetAt(batch, 0) && startOffset <= lastOffsetAt(batch, 0),
+    )
+    const codec = codecs.getFor(attributesAt(batch, 0))?.name ?? null
+    for (const record of decodeRecords(batch, codecs)) {
+      if (
+        inBatch.some(
+          ({ startOffset, endOffset }) => startOffset <= record.offset && record.offset < endOffset,
+        )
+      )
+        records.set(record.offset, { record, codec, batchBytes: batch.length })
+    }
+  }
+  return { endOffset: slice.endOffset, records }
+}
+
+function letterOf(
+  { groupId, partition, nowMs }: DeadLetterSource,
+  { state, deliveryCount, reason }: RecordRange,
+  offset: number,
+  original: RecordView | undefined,
+): RecordInput {
+  const origin = {
+    topic: partition.topic,
+    partition: partition.index,
+    offset,
+    group: groupId,
+    'delivery.count': deliveryCount,
+    message:
+      state === RecordState.REJECTED
+        ? 'Offset rejected by client.'
+        : 'Offset delivery count exceeded the threshold.',
+    ...(reason === '' ? {} : { detail: reason }),
+  }
+  // A redriven record may still carry the origin of an earlier failure.
+  const headers: RecordHeader[] = original?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
+  for (const [name, value] of Object.entries(origin))
+    headers.push({ key: HEADER_PREFIX + name, value: encoder.encode(String(value)) })
+  return { key: original?.key ?? null, value: original?.value ?? null, timestamp: Math.floor(nowMs), headers }
+}

@@ -1,0 +1,189 @@
+/**
+ * Share groups on this broker as a partition leader: its share sessions, and the share partitions that it has loaded from their
+ * coordinators. A share partition is loaded by the first request that needs it.
+ */
+import type { ShareFailure } from '../state/delivery/acknowledgements.ts'
+import { NO_OFFSET } from '../state/share/stored-state.ts'
+import type { Clock, Logger, Random } from '../../../env/index.ts'
+import { configsOf, GROUP_RESOURCE } from '../../../metadata/cluster-image.ts'
+import { groupLayers } from '../../../metadata/config-groups.ts'
+import { resolveConfigs } from '../../../metadata/config-resolution.ts'
+import { shareConfigShape } from '../../../metadata/config-share.ts'
+import type { ShareConfig } from '../../../metadata/config-share.ts'
+import type { ConfigEntries } from '../../../metadata/config-table.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
+import { errorByCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import { CodecSet } from '../../../records/compression/codec-set.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import type { Authorizer, Requester } from '../../../broker/authorization/authorizer.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import type { DeadLetterPorts } from './dead-letters.ts'
+import { isTransient, ShareLinks } from './share-links.ts'
+import type { LinkParts } from './share-links.ts'
+import { SharePartition, visibleEndOffset } from './share-partition.ts'
+import { ShareSessions } from './share-sessions.ts'
+
+export interface ShareCoordinationParts extends LinkParts {
+  readonly authorizer: Authorizer
+  readonly onDefect: (error: Error) => void
+}
+
+/** COORDINATOR_NOT_AVAILABLE means that a retry may succeed. */
+export type Loaded = SharePartition | ShareFailure
+
+export class ShareCoordination {
+  readonly links: ShareLinks
+  readonly sessions: ShareSessions
+  readonly #ports: DeadLetterPorts
+  readonly #parts: ShareCoordinationParts
+  /** By group id. A promise is a load in progress. */
+  readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
+  readonly #configs = new WeakMap<ConfigEntries, ShareConfig>()
+  #isClosed = false
+
+  constructor(
+    { clock, logger, random }: { readonly clock: Clock; readonly logger: Logger; readonly random: Random },
+    parts: ShareCoordinationParts,
+  ) {
+    const { authorizer, image, onDefect } = parts
+    this.#parts = parts
+    this.links = new ShareLinks(parts)
+    const codecs = new CodecSet({ canWrite: false })
+    this.#ports = { clock, logger, random, authorizer, image, onDefect, links: this.links, codecs }
+    this.sessions = new ShareSessions({
+      clock,
+      sessionsMax: parts.config.shareSessionsMax,
+      lockDurationMs: (groupId) => this.configOf(groupId).lockDurationMs,
+      releaseLocks: (groupId, memberId) => {
+        for (const each of this.#loaded.get(groupId)?.values() ?? [])
+          if (each instanceof SharePartition) each.releaseAll(memberId)
+      },
+    })
+  }
+
+  /** Why share groups cannot be used, or null. A broker of level 1 cannot load a coordinator that has their records. */
+  findUnsupported(): ShareFailure | null {
+    const image = this.#parts.image()
+    if (isVersionFinalized(image, VersionLevel.SHARE_GROUPS)) return null
+    const message = `Cannot use a share group: ${upgradeRequired(image, VersionLevel.SHARE_GROUPS)}`
+    return { error: 'UNSUPPORTED_VERSION', message }
+  }
+
+  /** The group's settings as they are now. */
+  configOf(groupId: string): ShareConfig {
+    const entries = configsOf(this.#parts.image(), { type: GROUP_RESOURCE, name: groupId })
+    let config = this.#configs.get(entries)
+    if (config === undefined) {
+      config = resolveConfigs(shareConfigShape, groupLayers(entries, this.#parts.config.given))
+      this.#configs.set(entries, config)
+    }
+    return config
+  }
+
+  /** Synchronous if it is loaded. @param partition - Led by this broker. */
+  load(groupId: string, partition: Partition, consumer: Requester): Loaded | Promise<Loaded> {
+    const known = this.#loaded.get(groupId)?.get(partition)
+    if (known instanceof Promise) return known
+    if (known?.isOpen === true) {
+      known.use(consumer)
+      return known
+    }
+    known?.close()
+    const loading = this.#open(groupId, partition, consumer).then((loaded) => {
+      const isOpen = loaded instanceof SharePartition && loaded.isOpen
+      if (loaded instanceof SharePartition && (!isOpen || this.#isClosed)) loaded.close()
+      this.#set(groupId, partition, isOpen && !this.#isClosed ? loaded : null)
+      return loaded
+    })
+    this.#set(groupId, partition, loading)
+    return loading
+  }
+
+  /** The group's share partitions that are loaded or loading. */
+  loadedCount(groupId: string): number {
+    return this.#loaded.get(groupId)?.size ?? 0
+  }
+
+  /** The estimated memory of the group's delivery state on this broker. */
+  stateBytes(groupId: string): number {
+    let bytes = 0
+    for (const each of this.#loaded.get(groupId)?.values() ?? [])
+      if (each instanceof SharePartition) bytes += each.stateBytes
+    return bytes
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.sessions.close()
+    for (const partitions of [...this.#loaded.values()])
+      for (const each of [...partitions.values()]) if (each instanceof SharePartition) each.close()
+  }
+
+  async #open(groupId: string, partition: Partition, consumer: Requester): Promise<Loaded> {
+    const { topicId, index, leaderEpoch } = partition
+    const ownerId = this.#ports.random.uuid()
+    const stored = await this.links.openState({ groupId, topicId, partition: index, ownerId, leaderEpoch })
+    const error = errorByCode(stored.errorCode).name
+    if (error !== 'NONE') return loadFailure(error)
+    const { nextOffset: storedOffset = NO_OFFSET, deadLetteredCount = 0, ranges, spans = [] } = stored
+    const nextOffset =
+      storedOffset === NO_OFFSET ? await this.#initialOffset(groupId, partition) : storedOffset
+    if (typeof nextOffset === 'string') return { error: nextOffset, message: null }
+    const isLed = partition.stopped === null && partition.isLeader && partition.leaderEpoch === leaderEpoch
+    if (!isLed || this.#isClosed) return { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+    const opened: SharePartition = new SharePartition(this.#ports, {
+      groupId,
+      partition,
+      leaderEpoch,
+      ownerId,
+      config: () => this.configOf(groupId),
+      nextOffset,
+      // The encodable form of a response may omit tagged fields.
+      ranges: ranges.map(({ isSuspect = false, reason = '', ...range }) => ({ ...range, isSuspect, reason })),
+      spans,
+      deadLetteredCount,
+      consumer,
+      onClosed: () => {
+        if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)
+      },
+    })
+    // The position must be stored before anything else happens: a successor's `latest` would skip what arrives meanwhile.
+    if (storedOffset === NO_OFFSET) await opened.commit()
+    return opened
+  }
+
+  async #initialOffset(groupId: string, partition: Partition): Promise<number | ErrorName> {
+    const { clock, logger } = this.#ports
+    const config = this.configOf(groupId)
+    const endOffset = visibleEndOffset(partition, config)
+    if (config.offsetReset === 'earliest') return partition.startOffset
+    // A new leader's high watermark may be far behind, and the group would receive old records.
+    if (partition.isEndUncertain) return 'COORDINATOR_NOT_AVAILABLE'
+    if (config.offsetReset === 'latest') return endOffset
+    try {
+      const timestampMs = Math.max(0, clock.wallTimeMs() - config.offsetReset)
+      return (await partition.findTimestamp(timestampMs, endOffset))?.offset ?? endOffset
+    } catch (error) {
+      const failure = storageErrorOf(logger, error)
+      return failure === 'OFFSET_OUT_OF_RANGE' ? 'COORDINATOR_NOT_AVAILABLE' : failure
+    }
+  }
+
+  #set(groupId: string, partition: Partition, entry: SharePartition | Promise<Loaded> | null): void {
+    const partitions = this.#loaded.get(groupId) ?? new Map<Partition, SharePartition | Promise<Loaded>>()
+    if (entry === null) partitions.delete(partition)
+    else partitions.set(partition, entry)
+    if (partitions.size === 0) this.#loaded.delete(groupId)
+    else this.#loaded.set(groupId, partitions)
+  }
+}
+
+function loadFailure(error: ErrorName): ShareFailure {
+  if (isTransient(error)) return { error: 'COORDINATOR_NOT_AVAILABLE', message: null }
+  if (error === 'FENCED_LEADER_EPOCH') return { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+  const cause =
+    error === 'GROUP_ID_NOT_FOUND' ? 'no share group with this ID has subscribed to the topic' : error
+  // Kafka's error. Its Java client retries this one, and throws on most others.
+  return { error: 'UNKNOWN_SERVER_ERROR', message: `Cannot load the share partition: ${cause}` }
+}

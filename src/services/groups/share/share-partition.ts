@@ -1,0 +1,366 @@
+/**
+ * One partition as one share group consumes it, on the partition's leader and in one leader epoch. It drives the delivery
+ * window: reads the log for it, stores its changes, runs its timers and wakes waiting fetches.
+ *
+ * Invariant: a client learns of a lock, a renewal or an acknowledgement only after `commit` has succeeded. So a leader that has
+ * been replaced can neither deliver nor confirm anything, and its successor knows every lock.
+ */
+import { Alarm } from '../../../base/alarm.ts'
+import type { AcknowledgementBatch, ShareFailure } from '../state/delivery/acknowledgements.ts'
+import type { DelaySpan } from '../state/delivery/delay-spans.ts'
+import { DeliveryWindow } from '../state/delivery/delivery-window.ts'
+import { RANGE_BYTES, RecordState, SUSPECT } from '../state/delivery/record-ranges.ts'
+import type { RecordRange } from '../state/delivery/record-ranges.ts'
+import type { LogSlice } from '../../../log/partition-log.ts'
+import type { ShareConfig } from '../../../metadata/config-share.ts'
+import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { Partition } from '../../../replication/partition.ts'
+import type { Requester } from '../../../broker/authorization/authorizer.ts'
+import { Acquisition, loadCodecs } from './acquisition.ts'
+import type { AcquireRequest } from './acquisition.ts'
+import { DeadLetters } from './dead-letters.ts'
+import type { DeadLetterPorts } from './dead-letters.ts'
+import { DelayReader } from './delay-reader.ts'
+import { StateWriter } from './state-writer.ts'
+import type { StateChanges } from './state-writer.ts'
+
+/** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
+const CHECK_INTERVAL_MS = 30_000
+/** Locks and delays that end this close together share one pass over the window, in ms. */
+const TIMER_STEP_MS = 10
+/** Reads for one fetch; delayed records and those to redeliver may lie far apart. */
+const READS_MAX = 64
+/** The same while it has found nothing. */
+const EMPTY_READS_MAX = 8
+const READ_BYTES_MIN = 4096
+/** The size of the first read, before the size of the records is known. */
+const FIRST_READ_BYTES = 1_048_576
+/** Allows for records that are larger than the last ones. */
+const READ_MARGIN = 1.25
+
+export interface SharePartitionOptions {
+  readonly groupId: string
+  readonly partition: Partition
+  readonly leaderEpoch: number
+  readonly ownerId: string
+  readonly config: () => ShareConfig
+  readonly nextOffset: number
+  readonly ranges: readonly RecordRange[]
+  readonly spans: readonly DelaySpan[]
+  readonly deadLetteredCount: number
+  /** The consumer for which it is opened. */
+  readonly consumer: Requester
+  readonly onClosed: () => void
+}
+
+export class SharePartition {
+  readonly #ports: DeadLetterPorts
+  readonly #options: SharePartitionOptions
+  readonly #window: DeliveryWindow
+  readonly #writer: StateWriter
+  readonly #deadLetters: DeadLetters
+  readonly #delayReader: DelayReader
+  readonly #alarm: Alarm
+  readonly #watchers = new Set<() => void>()
+  readonly #logChanged = (): void => (this.#isLed() ? this.#wake() : this.close())
+  /** Acquisitions run one at a time; concurrent ones would all read the same batches. */
+  #lastAcquisition: Promise<unknown> = Promise.resolve()
+  #bytesPerRecord: number | null = null
+  #wakeCount = 0
+  #wasUsed = true
+  /** Monotonic. */
+  #nextCheckMs: number
+  #isClosed = false
+
+  constructor(ports: DeadLetterPorts, options: SharePartitionOptions) {
+    const { clock, random, onDefect } = ports
+    const { groupId, partition, config } = options
+    const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
+    const window = new DeliveryWindow(
+      { clock, config, allowsSpans },
+      options.nextOffset,
+      options.ranges,
+      options.spans,
+    )
+    this.#ports = ports
+    this.#options = options
+    this.#window = window
+    this.#writer = new StateWriter(
+      {
+        clock,
+        random,
+        onDefect,
+        send: (changes, sequence) => this.#send(changes, sequence),
+        onFenced: (error) => this.#fenced(error),
+      },
+      window,
+    )
+    const onChange = (): void => {
+      void this.commit()
+      this.#wake()
+    }
+    const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
+    this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount)
+    this.#deadLetters.noteConsumer(options.consumer)
+    this.#delayReader = new DelayReader(ports, {
+      ...owner,
+      read: (offset, bytesMax) =>
+        this.isOpen && offset < this.#visibleEndOffset() ? this.#read(offset, bytesMax, true) : null,
+      onChange: () => this.#changed(),
+    })
+    this.#alarm = new Alarm(clock, () => this.#tick())
+    this.#nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
+    // After an unclean election, or a restart with a topic in memory, the log may be shorter than what was delivered.
+    window.truncate(partition.log.logEndOffset)
+    partition.watch(this.#logChanged)
+    this.#followUp()
+  }
+
+  /** False once it is closed, or this broker no longer leads in its epoch. */
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#isLed()
+  }
+
+  /** Changes whenever a fetch that found nothing should try again. */
+  get wakeCount(): number {
+    return this.#wakeCount
+  }
+
+  get mayHaveRecords(): boolean {
+    const offset = this.#window.findReadOffset(0)
+    return offset !== null && offset < this.#visibleEndOffset()
+  }
+
+  /** Whether a suspect is ready for a member that holds nothing else. */
+  get hasSuspect(): boolean {
+    const offset = this.#window.ranges.findFirst(SUSPECT, 0)
+    return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
+  }
+
+  /** An estimate for the delivery state. */
+  get stateBytes(): number {
+    return this.#window.ranges.memoryBytes + this.#window.spans.all.length * RANGE_BYTES
+  }
+
+  /** In any state. */
+  get suspectCount(): number {
+    return this.#window.ranges.suspectCount
+  }
+
+  locksOf(memberId: string): RecordRange[] {
+    return this.#window.ranges.all.filter((range) => range.memberId === memberId)
+  }
+
+  /** Called for each request that uses the partition. */
+  use(consumer: Requester): void {
+    this.#wasUsed = true
+    this.#deadLetters.noteConsumer(consumer)
+  }
+
+  /** Whether about `bytes` can be delivered; otherwise how many. @throws {LogError | FileError} */
+  async readableBytes(bytes: number): Promise<number> {
+    const offset = Math.max(this.#window.findReadOffset(0) ?? Infinity, this.#options.partition.startOffset)
+    if (offset >= this.#visibleEndOffset()) return 0
+    const slice = await this.#read(offset, bytes, true)
+    return slice.endOffset < this.#visibleEndOffset() ? bytes : slice.bytes
+  }
+
+  /**
+   * Locks records for a member. The caller must pass a result with records to `deliver` or `cancel`.
+   *
+   * @throws {LogError | FileError | RecordError} if the log cannot be read; nothing is locked then.
+   */
+  acquire(request: AcquireRequest): Promise<Acquisition> {
+    const run = (): Promise<Acquisition> => this.#acquire(request)
+    const acquisition = this.#lastAcquisition.then(run)
+    // The caller gets the error. The records are dropped too, so that an idle partition holds none.
+    const forget = (): void => undefined
+    this.#lastAcquisition = acquisition.then(forget, forget)
+    return acquisition
+  }
+
+  /** Restarts the locks of a committed acquisition. @returns The ranges that may be sent. */
+  deliver({ ranges }: Acquisition): RecordRange[] {
+    return this.#window.confirm(ranges)
+  }
+
+  cancel({ ranges }: Acquisition): void {
+    this.#window.cancel(ranges)
+    this.#changed()
+  }
+
+  /** Takes effect at once; the caller must `commit` before it reports success. */
+  acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
+    if (this.#window.expire()) this.#changed()
+    const hadRecords = this.mayHaveRecords
+    const failure = this.#window.acknowledge(memberId, batches)
+    if (this.mayHaveRecords !== hadRecords) this.#wake()
+    this.#followUp()
+    return failure
+  }
+
+  releaseAll(memberId: string): void {
+    this.#window.releaseAll(memberId)
+    if (this.#window.hasChanges) this.#changed()
+  }
+
+  /** Stores all changes so far. @returns NONE, or an error if the outcome is unknown. */
+  commit(): Promise<ErrorName> {
+    return this.#writer.commit()
+  }
+
+  watch(watcher: () => void): void {
+    this.#watchers.add(watcher)
+  }
+
+  unwatch(watcher: () => void): void {
+    this.#watchers.delete(watcher)
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#options.partition.unwatch(this.#logChanged)
+    this.#alarm.clear()
+    this.#writer.close()
+    this.#deadLetters.close()
+    this.#delayReader.close()
+    this.#options.onClosed()
+    this.#wake()
+  }
+
+  async #acquire(request: AcquireRequest): Promise<Acquisition> {
+    const acquisition = new Acquisition(this.#window, request, this.#options.config())
+    try {
+      let readCount = 0
+      const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
+      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount))) readCount++
+      // All of it was skipped or delayed, and there is more.
+      if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#wake()
+    } catch (error) {
+      // What earlier reads found is delivered, and the next fetch gets the error.
+      if (acquisition.recordCount === 0) throw error
+    } finally {
+      if (acquisition.recordCount === 0 && this.#window.hasChanges) void this.commit()
+      this.#followUp()
+    }
+    return acquisition
+  }
+
+  /** @returns False if there is nothing more to read. */
+  async #readInto(acquisition: Acquisition, request: AcquireRequest, readCount: number): Promise<boolean> {
+    const { clock, codecs } = this.#ports
+    if (!this.isOpen) return false
+    this.#window.skipBelow(this.#options.partition.startOffset)
+    const offset = acquisition.readOffset
+    if (offset === null || offset >= this.#visibleEndOffset()) return false
+    const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
+    const expectedBytes =
+      this.#bytesPerRecord === null
+        ? FIRST_READ_BYTES
+        : Math.ceil(recordCount * this.#bytesPerRecord * READ_MARGIN)
+    // Reads grow while they find only records that are delayed or skipped.
+    const wantedBytes = Math.max(
+      READ_BYTES_MIN << (acquisition.recordCount === 0 ? readCount : 0),
+      expectedBytes,
+    )
+    const leftBytes = Math.max(0, request.bytesMax - acquisition.bytes)
+    const isFirst = request.atLeastOneBatch && acquisition.bytes === 0
+    const slice = await this.#read(
+      offset,
+      Math.min(wantedBytes, leftBytes),
+      isFirst || wantedBytes < leftBytes,
+    )
+    if (this.#options.config().honorsNotBefore) await loadCodecs(codecs, slice)
+    if (slice.bytes === 0 || (slice.bytes > leftBytes && !isFirst) || !this.#isLed()) return false
+    this.#bytesPerRecord = slice.bytes / (slice.endOffset - slice.startOffset)
+    acquisition.take(slice, offset, codecs, clock.wallTimeMs())
+    return true
+  }
+
+  #read(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
+    const { partition, config } = this.#options
+    return config().isolationLevel === 'read_committed'
+      ? partition.readStable(offset, bytesMax, atLeastOneBatch)
+      : partition.readToHighWatermark(offset, bytesMax, atLeastOneBatch)
+  }
+
+  #visibleEndOffset(): number {
+    return visibleEndOffset(this.#options.partition, this.#options.config())
+  }
+
+  #isLed(): boolean {
+    const { partition, leaderEpoch } = this.#options
+    return partition.stopped === null && partition.isLeader && partition.leaderEpoch === leaderEpoch
+  }
+
+  #send(changes: StateChanges, sequence: number): Promise<ErrorName> {
+    const { groupId, partition, ownerId } = this.#options
+    return this.#ports.links.writeState({
+      groupId,
+      topicId: partition.topicId,
+      partition: partition.index,
+      ownerId,
+      sequence,
+      nextOffset: this.#window.nextOffset,
+      deadLetteredCount: this.#deadLetters.copiedCount,
+      deadLetterError: this.#deadLetters.error,
+      ...changes,
+    })
+  }
+
+  #fenced(error: ErrorName): void {
+    if (this.#isClosed) return
+    const { groupId, partition } = this.#options
+    this.#ports.logger.info('Unloaded a share partition: its coordinator rejected a write', {
+      event: 'share.fenced',
+      groupId,
+      topic: partition.topic,
+      partition: partition.index,
+      error,
+    })
+    this.close()
+  }
+
+  #tick(): void {
+    this.#window.spans.dropBelow(this.#options.partition.startOffset, this.#window.nextOffset)
+    if (this.#window.expire()) this.#changed()
+    const nowMs = this.#ports.clock.monotonicMs()
+    if (nowMs >= this.#nextCheckMs) {
+      this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
+      const { ranges } = this.#window
+      const hasWork = ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount > 0 || this.#writer.isBusy
+      if (this.#wasUsed || this.#watchers.size > 0 || hasWork) void this.commit()
+      else this.close()
+      this.#wasUsed = false
+    }
+    this.#followUp()
+  }
+
+  /** After a change that no request waits for. */
+  #changed(): void {
+    void this.commit()
+    this.#wake()
+    this.#followUp()
+  }
+
+  /** Starts the background work that the window needs now. */
+  #followUp(): void {
+    if (this.#isClosed) return
+    const dueMs = this.#ports.clock.monotonicMs() + Math.max(TIMER_STEP_MS, this.#window.dueInMs)
+    this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
+    this.#deadLetters.start()
+    this.#delayReader.start()
+  }
+
+  #wake(): void {
+    this.#wakeCount++
+    for (const watcher of [...this.#watchers]) watcher()
+  }
+}
+
+/** The offset after the last record that the group may receive. */
+export function visibleEndOffset(partition: Partition, { isolationLevel }: ShareConfig): number {
+  return isolationLevel === 'read_committed' ? partition.lastStableOffset : partition.highWatermark
+}

@@ -1,0 +1,163 @@
+/**
+ * The share sessions of this broker (KIP-932): for each member, the partitions that it fetches and the epoch of its next request.
+ *
+ * A session ends when the member closes it or its connection ends; the member's locks are then released. The connection of a
+ * forwarded session is on another broker, so such a session ends after a time without requests.
+ */
+import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
+import type { ShareFailure } from '../state/delivery/acknowledgements.ts'
+import type { Clock } from '../../../env/index.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { ServerChannel } from '../../../rpc/server-channel.ts'
+
+export const OPEN_EPOCH = 0
+export const CLOSE_EPOCH = -1
+const EPOCH_MAX = 0x7fff_ffff
+/** Partitions in one session. A client can name any, whether they exist or not. */
+export const SESSION_PARTITIONS_MAX = 20_000
+/** How long a forwarded session outlives the locks of its last request, in ms. */
+const FORWARDED_IDLE_MS = 30_000
+
+const SESSION_BYTES = 1024
+const PARTITION_BYTES = 192
+
+export type SessionConnection = Pick<ServerChannel, 'watchEnd' | 'unwatchEnd'>
+
+export interface SessionPartition {
+  readonly topicId: string
+  readonly index: number
+  /** The error in the last response; null before the first. */
+  lastError: ErrorName | null
+  /** Whether this session has had the share partition check that its state is still current. */
+  isChecked: boolean
+}
+
+export interface ShareSession {
+  readonly groupId: string
+  readonly memberId: string
+  /** By `partitionKey`. */
+  readonly partitions: Map<string, SessionPartition>
+  /** Of the next request. */
+  readonly epoch: number
+  /** False once it is closed or replaced. */
+  readonly isOpen: boolean
+}
+
+interface Entry extends ShareSession {
+  epoch: number
+  isOpen: boolean
+  /** Null if the session is forwarded. */
+  readonly connection: SessionConnection | null
+  readonly onEnd: () => void
+}
+
+export interface SessionPorts {
+  readonly clock: Clock
+  readonly sessionsMax: number
+  readonly lockDurationMs: (groupId: string) => number
+  readonly releaseLocks: (groupId: string, memberId: string) => void
+}
+
+export function partitionKey(topicId: string, index: number): string {
+  return `${topicId} ${index}`
+}
+
+export class ShareSessions {
+  readonly #ports: SessionPorts
+  readonly #sessions = new Map<string, Entry>()
+  readonly #idle: DeadlineQueue
+  #keepsLocks = false
+
+  constructor(ports: SessionPorts) {
+    this.#ports = ports
+    this.#idle = new DeadlineQueue(ports.clock, (key) => this.end(this.#sessions.get(key)!))
+  }
+
+  get count(): number {
+    return this.#sessions.size
+  }
+
+  /** The estimated memory of a session, by `shareSessionKey`; 0 if there is none. */
+  sizeOf(key: string): number {
+    const entry = this.#sessions.get(key)
+    return entry === undefined ? 0 : SESSION_BYTES + 4 * key.length + entry.partitions.size * PARTITION_BYTES
+  }
+
+  /** Replaces the member's session, if it has one; its locks remain. */
+  open(groupId: string, memberId: string, connection: SessionConnection | null): ShareSession | ShareFailure {
+    const key = shareSessionKey({ groupId, memberId })
+    this.#remove(key)
+    if (this.#sessions.size >= this.#ports.sessionsMax) {
+      const message = `Cannot open a share session: the broker has group.share.max.share.sessions (${this.#ports.sessionsMax})`
+      return { error: 'SHARE_SESSION_LIMIT_REACHED', message }
+    }
+    const onEnd = (): void => {
+      if (!this.#keepsLocks) this.end(entry)
+    }
+    const entry: Entry = {
+      groupId,
+      memberId,
+      partitions: new Map(),
+      epoch: 1,
+      isOpen: true,
+      connection,
+      onEnd,
+    }
+    this.#sessions.set(key, entry)
+    connection?.watchEnd(onEnd)
+    this.keepAlive(entry, 0)
+    return entry
+  }
+
+  /** Checks and advances the epoch of a request in an existing session. */
+  resume(groupId: string, memberId: string, epoch: number): ShareSession | ShareFailure {
+    const entry = this.#sessions.get(shareSessionKey({ groupId, memberId }))
+    if (entry === undefined && epoch !== OPEN_EPOCH) {
+      const message = 'Cannot find the share session. Open one with a ShareFetch of epoch 0'
+      return { error: 'SHARE_SESSION_NOT_FOUND', message }
+    }
+    if (entry === undefined || (epoch !== entry.epoch && epoch !== CLOSE_EPOCH)) {
+      const message = `Cannot continue the share session: epoch ${epoch} is not the next. Open one with a ShareFetch of epoch 0`
+      return { error: 'INVALID_SHARE_SESSION_EPOCH', message }
+    }
+    entry.epoch = entry.epoch === EPOCH_MAX ? 1 : entry.epoch + 1
+    this.keepAlive(entry, 0)
+    return entry
+  }
+
+  /** @param waitMs - How long the present request may take. */
+  keepAlive(session: ShareSession, waitMs: number): void {
+    const key = shareSessionKey(session)
+    if (!session.isOpen || this.#sessions.get(key)?.connection !== null) return
+    this.#idle.set(key, waitMs + this.#ports.lockDurationMs(session.groupId) + FORWARDED_IDLE_MS)
+  }
+
+  end(session: ShareSession): void {
+    if (!session.isOpen) return
+    this.#remove(shareSessionKey(session))
+    this.#ports.releaseLocks(session.groupId, session.memberId)
+  }
+
+  /** The broker is about to close its connections. Their members are still working, and will acknowledge at the next leader. */
+  keepLocks(): void {
+    this.#keepsLocks = true
+  }
+
+  close(): void {
+    for (const key of [...this.#sessions.keys()]) this.#remove(key)
+    this.#idle.clear()
+  }
+
+  #remove(key: string): void {
+    const entry = this.#sessions.get(key)
+    if (entry === undefined) return
+    entry.isOpen = false
+    entry.connection?.unwatchEnd(entry.onEnd)
+    this.#sessions.delete(key)
+    this.#idle.drop(key)
+  }
+}
+
+export function shareSessionKey({ groupId, memberId }: Pick<ShareSession, 'groupId' | 'memberId'>): string {
+  return `${memberId.length} ${memberId}${groupId}`
+}

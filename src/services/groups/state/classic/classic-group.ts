@@ -1,0 +1,295 @@
+/**
+ * A group of the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), in which clients assign: what each request
+ * means in each state. JoinGroup is in join-handler.ts. Both only read the state; group-lifecycle.ts owns and changes it.
+ *
+ * Invariants:
+ * - Who is not in the group, speaks for an instance that another process has taken over, or names another generation is
+ *   refused (docs/development/faults.md G3). Members are known by the id they were given, never by client id or address.
+ * - Every request is answered, by the end of its round at the latest.
+ * - An assignment is told only in the generation it was made for, and only when it is committed; in between a sync gets
+ *   REBALANCE_IN_PROGRESS, never an empty assignment.
+ * - What tells of state is told when all that was written before is committed; what merely refuses is told at once.
+ * - Asking again is harmless: a member whose answer was lost gets the same generation and the same assignment.
+ *
+ * Methods decide in the turn of the call. None throws, and none rejects.
+ *
+ * @see KIP-62, KIP-134, KIP-345 (static members), KIP-394 (ids before joining, from v4 on), KIP-559, KIP-814.
+ */
+import type { ErrorName } from '../../../../protocol/errors.ts'
+import type { DescribeGroupsResponse } from '../../../../protocol/messages/describe-groups.ts'
+import type { HeartbeatRequest, HeartbeatResponse } from '../../../../protocol/messages/heartbeat.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
+import type { LeaveGroupRequest, LeaveGroupResponse } from '../../../../protocol/messages/leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../../../protocol/messages/sync-group.ts'
+import { errorCode } from '../../../../protocol/errors.ts'
+import type { CoordinatorRecord, CoordinatorRecordOf } from '../records/coordinator-record.ts'
+import type { GroupContext } from '../group-context.ts'
+import type { CommittingMember, Group } from '../group.ts'
+import {
+  LEAVE_MANY_VERSION,
+  assignmentAnswer,
+  heartbeatAnswer,
+  isOther,
+  leaveAnswer,
+  syncFault,
+} from './answers.ts'
+import { NOTHING_ASSIGNED } from './classic-member.ts'
+import type { ClassicPresent, ReadonlyMember } from './classic-member.ts'
+import { waitFor, whenCommitted } from './deferred-response.ts'
+import { GroupLifecycle } from './group-lifecycle.ts'
+import { groupRecord } from './group-record.ts'
+import { JoinHandler } from './join-handler.ts'
+import type { ClassicClient } from './join-handler.ts'
+import { leaveReasons } from './join-request.ts'
+import { TopicsOfMembers } from './subscribed-topics.ts'
+
+/** What DescribeGroups says of a group; the shard adds what the request asked for. */
+export type ClassicDescription = Omit<DescribeGroupsResponse['groups'][number], 'authorizedOperations'>
+
+export class ClassicGroup implements Group {
+  readonly groupId: string
+  readonly kind = 'classic'
+  readonly #context: GroupContext
+  readonly #life: GroupLifecycle
+  readonly #joins: JoinHandler
+  readonly #topics = new TopicsOfMembers()
+
+  constructor(context: GroupContext, groupId: string) {
+    this.groupId = groupId
+    this.#context = context
+    this.#life = new GroupLifecycle(context, groupId)
+    this.#joins = new JoinHandler(context, this.#life)
+  }
+
+  get stateName(): string {
+    return this.#life.state
+  }
+
+  get protocolType(): string {
+    return this.#life.protocolType
+  }
+
+  get generation(): number {
+    return this.#life.generation
+  }
+
+  get isEmpty(): boolean {
+    return this.#life.members.size === 0
+  }
+
+  get emptySinceMs(): number | null {
+    return this.#life.state === 'Empty' ? this.#life.stateSinceMs : null
+  }
+
+  /** The estimated memory of its members. */
+  get memoryBytes(): number {
+    return this.#life.memoryBytes
+  }
+
+  /** As it is now, for the move to the consumer protocol. */
+  get present(): ClassicPresent {
+    return this.#life
+  }
+
+  /** Ids that were given out and are not used yet, and those of members that may know theirs from there alone. */
+  *newcomerIds(): IterableIterator<string> {
+    yield* this.#life.pendingIds
+    for (const { id, isNew, instanceId } of this.#life.members) if (isNew && instanceId === null) yield id
+  }
+
+  /** Lets newcomers join with ids that they were given before the group became this one. @param timeoutMs - For so long. */
+  expect(memberId: string, timeoutMs: number): void {
+    this.#life.addPending(memberId, timeoutMs)
+  }
+
+  /** Applies a record of this group; the last one says all. Null: it is no longer in the log. */
+  replay(value: CoordinatorRecordOf<'GroupMetadata'>['value']): void {
+    this.#life.replay(value)
+  }
+
+  loaded(): void {
+    this.#life.load()
+  }
+
+  close(error: ErrorName): void {
+    this.#life.close(error)
+  }
+
+  tombstones(): CoordinatorRecord[] {
+    return this.#life.record === null ? [] : [groupRecord(this.groupId, null)]
+  }
+
+  /** Has all members join again. @param reason - For the log. */
+  rebalance(reason: string): void {
+    this.#life.rebalance(reason)
+  }
+
+  // Requests
+
+  /** JoinGroup: answered when the next generation begins, unless there is something else to say. */
+  join(request: JoinGroupRequest, client: ClassicClient): Promise<JoinGroupResponse> {
+    return this.#joins.join(request, client)
+  }
+
+  /** SyncGroup: answered with the assignment once the leader has said it and it is committed. */
+  sync(request: SyncGroupRequest, apiVersion: number): Promise<SyncGroupResponse> {
+    const refuse = (error: ErrorName) => Promise.resolve(syncFault(error))
+    const life = this.#life
+    const member = this.#findSpeaker(request)
+    if (typeof member === 'string') return refuse(member)
+    if (request.generationId !== life.generation) return refuse('ILLEGAL_GENERATION')
+    if (
+      isOther(request.protocolType, life.protocolType) ||
+      isOther(request.protocolName, life.protocolName)
+    ) {
+      return refuse('INCONSISTENT_GROUP_PROTOCOL')
+    }
+    switch (life.state) {
+      case 'PreparingRebalance':
+        return refuse('REBALANCE_IN_PROGRESS')
+      case 'CompletingRebalance':
+        if (
+          member.id === life.members.leaderId &&
+          !life.recordRoom(life.protocolType).canHold(request.assignments)
+        ) {
+          this.#context.logger.warn(
+            'Cannot store a group assignment: it exceeds the batch size limit of the offsets topic',
+            { event: 'group.assignment_too_large', groupId: this.groupId },
+          )
+          return refuse('INVALID_REQUEST')
+        }
+        return waitFor(apiVersion, (waiter) => life.awaitAssignment(member, waiter, request.assignments))
+      case 'Stable':
+        life.settleSync(member)
+        life.touch(member)
+        return whenCommitted(this.#context, assignmentAnswer(life, member), syncFault)
+      case 'Empty':
+      case 'Dead':
+        return refuse('UNKNOWN_MEMBER_ID')
+    }
+  }
+
+  /** Heartbeat: keeps the session, and tells a member of a group that rebalances to join again. */
+  heartbeat(request: HeartbeatRequest): Promise<HeartbeatResponse> {
+    const life = this.#life
+    const member = this.#findSpeaker(request)
+    if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
+    if (request.generationId !== life.generation) {
+      return Promise.resolve(heartbeatAnswer('ILLEGAL_GENERATION'))
+    }
+    life.touch(member)
+    const error = life.state === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE'
+    return whenCommitted(this.#context, heartbeatAnswer(error), heartbeatAnswer)
+  }
+
+  /** LeaveGroup: takes each member out that can be found; the others rebalance once for all of them. */
+  leave(request: LeaveGroupRequest, apiVersion: number): Promise<LeaveGroupResponse> {
+    const life = this.#life
+    if (life.state === 'Dead') return Promise.resolve(leaveAnswer(life.closedWith, []))
+    const isMany = apiVersion >= LEAVE_MANY_VERSION
+    const leaving = isMany ? request.members : [{ memberId: request.memberId, groupInstanceId: null }]
+    const gone = new Set<ReadonlyMember>()
+    const answers = leaving.map(({ memberId, groupInstanceId }) => {
+      const error = this.#findLeaving(memberId, groupInstanceId, gone)
+      return { memberId, groupInstanceId, errorCode: errorCode(error), error }
+    })
+    const reasonOf = leaveReasons(request)
+    life.removeAll([...gone], ({ id, instanceId }) => reasonOf(id, instanceId))
+    const first = answers[0]
+    const answer = isMany
+      ? leaveAnswer(
+          'NONE',
+          answers.map(({ memberId, groupInstanceId, errorCode: code }) => ({
+            memberId,
+            groupInstanceId,
+            errorCode: code,
+          })),
+        )
+      : leaveAnswer(first?.error ?? 'NONE', [])
+    return whenCommitted(this.#context, answer, (error) => leaveAnswer(error, []))
+  }
+
+  /** As it is now; to be told after what was written so far is committed. */
+  describe(): ClassicDescription {
+    const { state, members, protocolType, protocolName } = this.#life
+    const isStable = state === 'Stable'
+    return {
+      errorCode: 0,
+      errorMessage: null,
+      groupId: this.groupId,
+      groupState: state,
+      protocolType,
+      protocolData: isStable ? (protocolName ?? '') : '',
+      members: Array.from(members, (member) => ({
+        memberId: member.id,
+        groupInstanceId: member.instanceId,
+        clientId: member.claim.clientId,
+        clientHost: member.claim.clientHost,
+        memberMetadata: isStable ? member.metadata(protocolName) : NOTHING_ASSIGNED,
+        memberAssignment: state === 'CompletingRebalance' ? member.previousAssignment : member.assignment,
+      })),
+    }
+  }
+
+  // Offsets
+
+  isSubscribedTo(topic: string): boolean {
+    return this.#topics.has(this.#life, topic)
+  }
+
+  findCommitFault(member: CommittingMember, _apiVersion: number, isTransactional: boolean): ErrorName | null {
+    const life = this.#life
+    if (life.state === 'Dead') return life.closedWith
+    const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = member
+    // Tools, and consumers that assign partitions to themselves: as long as no member can mind.
+    if (generation < 0 && life.state === 'Empty') return null
+    if (generation >= 0 || memberId !== '' || groupInstanceId !== null) {
+      const found = life.members.identify(memberId, groupInstanceId)
+      if (typeof found === 'string') return found
+      if (generation !== life.generation) return 'ILLEGAL_GENERATION'
+    } else if (!isTransactional) return 'UNKNOWN_MEMBER_ID' // Old versions of TxnOffsetCommit cannot name a member.
+    // Told a generation, and not yet what it has in it: it cannot have read anything.
+    return life.state === 'CompletingRebalance' && !isTransactional ? 'REBALANCE_IN_PROGRESS' : null
+  }
+
+  findFetchFault(): ErrorName | null {
+    return this.#life.state === 'Dead' ? this.#life.closedWith : null
+  }
+
+  findDeleteFault(): ErrorName | null {
+    const { state, closedWith } = this.#life
+    if (state === 'Dead') return closedWith
+    return state === 'Empty' ? null : 'NON_EMPTY_GROUP'
+  }
+
+  /** A member that commits is alive, heartbeat or not. */
+  keepAlive(memberId: string): void {
+    const member = this.#life.members.find(memberId)
+    if (member !== undefined) this.#life.touch(member)
+  }
+
+  // Helpers
+
+  /** The member that sends a sync or a heartbeat, or why it may not. */
+  #findSpeaker(request: { memberId: string; groupInstanceId: string | null }): ReadonlyMember | ErrorName {
+    const { state, closedWith, members } = this.#life
+    return state === 'Dead' ? closedWith : members.identify(request.memberId, request.groupInstanceId)
+  }
+
+  /** Finds who leaves and puts it into `gone`, or forgets its pending id. */
+  #findLeaving(memberId: string, instanceId: string | null, gone: Set<ReadonlyMember>): ErrorName {
+    const { members, pendingIds } = this.#life
+    if (instanceId === null && pendingIds.has(memberId)) {
+      this.#life.removePending(memberId)
+      return 'NONE'
+    }
+    const found =
+      memberId === '' && instanceId !== null
+        ? (members.findStatic(instanceId) ?? 'UNKNOWN_MEMBER_ID')
+        : members.identify(memberId, instanceId)
+    if (typeof found === 'string') return found
+    if (gone.has(found)) return 'UNKNOWN_MEMBER_ID'
+    gone.add(found)
+    return 'NONE'
+  }
+}

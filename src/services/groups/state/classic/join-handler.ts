@@ -1,0 +1,217 @@
+/**
+ * Handles JoinGroup for one classic group: admits a new member, lets a known one rejoin, or replaces a static one. It keeps no
+ * state; it validates the request and picks a transition of group-lifecycle.ts. The invariants are in classic-group.ts.
+ */
+import type { ErrorName } from '../../../../protocol/errors.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
+import type { GroupContext } from '../group-context.ts'
+import { generationAnswer, joinFault } from './answers.ts'
+import { ClassicMember, hasSameProtocols } from './classic-member.ts'
+import type { MemberClaim, ReadonlyMember } from './classic-member.ts'
+import { waitFor, whenCommitted } from './deferred-response.ts'
+import type { GroupLifecycle } from './group-lifecycle.ts'
+import {
+  MEMBER_ID_REQUIRED_VERSION,
+  claimOf,
+  findJoinFault,
+  newMemberId,
+  truncateReason,
+} from './join-request.ts'
+import { isSameSubscription } from './subscribed-topics.ts'
+
+/** Who sent a request. */
+export interface ClassicClient {
+  /** Version of the request. */
+  readonly apiVersion: number
+  /** As it names itself; empty if it does not. Part of the ids it is given, and for descriptions. */
+  readonly clientId: string
+  /** Its address, for descriptions. */
+  readonly clientHost: string
+}
+
+/** First version whose leader can be told not to assign (KIP-814). */
+const SKIP_ASSIGNMENT_VERSION = 9
+
+export class JoinHandler {
+  readonly #context: GroupContext
+  readonly #life: GroupLifecycle
+
+  constructor(context: GroupContext, lifecycle: GroupLifecycle) {
+    this.#context = context
+    this.#life = lifecycle
+  }
+
+  join(request: JoinGroupRequest, client: ClassicClient): Promise<JoinGroupResponse> {
+    const { apiVersion } = client
+    const { memberId, groupInstanceId } = request
+    const refuse = (error: ErrorName, id = memberId) => Promise.resolve(joinFault(error, id, apiVersion))
+    const life = this.#life
+    if (life.state === 'Dead') return refuse(life.closedWith)
+    const fault = findJoinFault(request, this.#context.config)
+    if (fault !== null) return refuse(fault)
+
+    const known = this.#findJoining(memberId, groupInstanceId)
+    if (typeof known === 'string') return refuse(known)
+    const claim = claimOf(request, client)
+    if (
+      !this.#hasRoom(known, memberId) ||
+      !life.recordRoom(request.protocolType).fits(known, request, claim)
+    ) {
+      const message = 'Cannot add a member: the group has reached group.max.size or the batch size limit'
+      this.#context.logger.info(message, {
+        event: 'group.join_rejected',
+        groupId: life.groupId,
+        memberId,
+        size: life.members.size,
+      })
+      if (known !== null) life.remove(known, 'the group exceeds its size limit')
+      life.removePending(memberId)
+      return refuse('GROUP_MAX_SIZE_REACHED', '')
+    }
+    if (!this.#canSpeak(request)) return refuse('INCONSISTENT_GROUP_PROTOCOL')
+
+    if (known === null) {
+      const id = memberId === '' ? this.#newId(groupInstanceId ?? client.clientId) : memberId
+      if (memberId === '' && groupInstanceId === null && apiVersion >= MEMBER_ID_REQUIRED_VERSION) {
+        this.#life.addPending(id, claim.sessionTimeoutMs)
+        return refuse('MEMBER_ID_REQUIRED', id)
+      }
+      const member = new ClassicMember(id, groupInstanceId, claim)
+      this.#logJoin(id, claim, request, 'new member')
+      return waitFor(apiVersion, (waiter) =>
+        life.admit(
+          member,
+          request.protocolType,
+          waiter,
+          this.#rebalanceReason(request, `member ${id} joined`),
+        ),
+      )
+    }
+    if (memberId === '') return this.#takeOver(known, claim, request, apiVersion)
+    return this.#rejoin(known, claim, request, apiVersion)
+  }
+
+  /** The member that joins again, null for a newcomer (who may have been given its id), or why it cannot be either. */
+  #findJoining(memberId: string, instanceId: string | null): ReadonlyMember | null | ErrorName {
+    const { members, pendingIds } = this.#life
+    if (memberId === '') return instanceId === null ? null : (members.findStatic(instanceId) ?? null)
+    if (instanceId === null && pendingIds.has(memberId)) return null
+    return members.identify(memberId, instanceId)
+  }
+
+  /**
+   * Whether the group may have this member, beside those that keep their place whatever happens: in a round those that have
+   * joined it, else all members. So the last ones to rejoin go when the limit was lowered. Ids that were given out count
+   * against newcomers, or a limit could be passed by asking for many at once.
+   */
+  #hasRoom(known: ReadonlyMember | null, memberId: string): boolean {
+    const { state, members, pendingIds } = this.#life
+    const isJoining = state === 'PreparingRebalance'
+    if (known !== null && (!isJoining || known.join !== null)) return true
+    const taken = isJoining ? members.awaitingJoinCount : members.size
+    const promised = known !== null ? 0 : pendingIds.size - (pendingIds.has(memberId) ? 1 : 0)
+    return taken + promised < this.#context.config.groupSizeMax
+  }
+
+  #canSpeak({ protocolType, protocols }: JoinGroupRequest): boolean {
+    const { members } = this.#life
+    if (members.size === 0) return true
+    const names = new Map(protocols.map(({ name }) => [name, null]))
+    return protocolType === this.#life.protocolType && members.supportsAny(names)
+  }
+
+  #newId(prefix: string): string {
+    return newMemberId(prefix, this.#context.random)
+  }
+
+  /** A member that has its id joins again: for the round, because it wants something else, or since it missed the answer. */
+  #rejoin(
+    member: ReadonlyMember,
+    claim: MemberClaim,
+    request: JoinGroupRequest,
+    apiVersion: number,
+  ): Promise<JoinGroupResponse> {
+    const life = this.#life
+    const isSame = hasSameProtocols(member.claim, claim)
+    // A leader that joins again while all is stable wants to assign anew: topics have changed, for one.
+    const wantsNothing =
+      isSame &&
+      member.join === null &&
+      (life.state === 'CompletingRebalance' ||
+        (life.state === 'Stable' && member.id !== life.members.leaderId))
+    if (wantsNothing) {
+      life.touch(member)
+      return whenCommitted(this.#context, generationAnswer(life, member), (error) =>
+        joinFault(error, member.id, apiVersion),
+      )
+    }
+    const isWaiting = isSame && life.state === 'PreparingRebalance' && member.join !== null
+    life.updateClaim(member, claim)
+    return waitFor(apiVersion, (waiter) => {
+      if (isWaiting) life.replaceJoin(member, waiter)
+      else life.awaitNext(member, waiter, this.#rebalanceReason(request, `member ${member.id} rejoined`))
+    })
+  }
+
+  /**
+   * A static member comes back without its id (KIP-345). A stable group goes on if nothing changes for the others; the process
+   * then gets the assignment that its place has. Otherwise, and always when the leader may be at work on an assignment for the
+   * old id, all join again.
+   */
+  #takeOver(
+    member: ReadonlyMember,
+    claim: MemberClaim,
+    request: JoinGroupRequest,
+    apiVersion: number,
+  ): Promise<JoinGroupResponse> {
+    const life = this.#life
+    const { members, protocolName } = life
+    const oldId = member.id
+    const oldLeaderId = members.leaderId
+    const oldMetadata = member.metadata(protocolName)
+    const id = this.#newId(request.groupInstanceId ?? '')
+    this.#context.logger.info('Static member replaced by a new instance', {
+      event: 'group.static_member_replaced',
+      groupId: life.groupId,
+      oldId,
+      id,
+    })
+    this.#logJoin(id, claim, request, `replaces static member ${oldId}`)
+    life.takeOver(member, id)
+    life.updateClaim(member, claim)
+    const goesOn =
+      life.state === 'Stable' &&
+      members.selectProtocol() === protocolName &&
+      isSameSubscription(life.protocolType, oldMetadata, member.metadata(protocolName))
+    return waitFor(apiVersion, (waiter) => {
+      if (!goesOn) {
+        life.awaitNext(member, waiter, this.#rebalanceReason(request, `static member ${id} rejoined`))
+        return
+      }
+      const answer = generationAnswer(life, member)
+      const canSkip = apiVersion >= SKIP_ASSIGNMENT_VERSION && id === members.leaderId
+      // An old client that leads is told the leader's former id, or it would assign for a generation that is assigned.
+      life.answerTakeOver(
+        member,
+        waiter,
+        canSkip ? { ...answer, skipAssignment: true } : { ...answer, leader: oldLeaderId ?? '', members: [] },
+      )
+    })
+  }
+
+  #logJoin(memberId: string, claim: MemberClaim, request: JoinGroupRequest, cause: string): void {
+    this.#context.logger.info('Member joined the group', {
+      event: 'group.member_joined',
+      groupId: this.#life.groupId,
+      memberId,
+      groupInstanceId: request.groupInstanceId,
+      clientId: claim.clientId,
+      clientHost: claim.clientHost,
+      reason: this.#rebalanceReason(request, cause),
+    })
+  }
+
+  #rebalanceReason({ reason }: JoinGroupRequest, event: string): string {
+    return reason === null || reason === '' ? event : `${event}: ${truncateReason(reason)}`
+  }
+}

@@ -1,0 +1,65 @@
+/** The acknowledgement batches of ShareFetch and ShareAcknowledge: their validation, and their form as spans of one type. */
+import { ACKNOWLEDGE_TYPES, REASON_LENGTH_MAX } from '../../../../protocol/messages/share-acknowledge.ts'
+import type { ErrorName } from '../../../../protocol/errors.ts'
+import type { OffsetSpan } from './record-ranges.ts'
+
+export interface AcknowledgementBatch {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly acknowledgeTypes: readonly number[]
+  readonly reason?: string
+}
+
+export interface Acknowledgement extends OffsetSpan {
+  readonly type: number
+  readonly reason: string
+}
+
+export interface ShareFailure {
+  readonly error: ErrorName
+  readonly message: string | null
+}
+
+export function cannotAcknowledge(error: ErrorName, cause: string): ShareFailure {
+  return { error, message: `Cannot acknowledge the records: ${cause}` }
+}
+
+/** Checks what does not depend on the state of the records. */
+export function findBatchFailure(
+  batches: readonly AcknowledgementBatch[],
+  isRenewAck: boolean,
+): ShareFailure | null {
+  const invalid = (cause: string): ShareFailure => cannotAcknowledge('INVALID_REQUEST', cause)
+  let previousLastOffset = -1
+  for (const { firstOffset, lastOffset, acknowledgeTypes: types } of batches) {
+    if (firstOffset > lastOffset)
+      return invalid(`first offset ${firstOffset} is after last offset ${lastOffset}`)
+    // Batches that share just one offset pass, as in Kafka; the delivery window rejects them.
+    if (firstOffset < previousLastOffset) return invalid('the batches overlap or are not in ascending order')
+    if (types.length !== 1 && types.length !== lastOffset - firstOffset + 1)
+      return invalid('a batch needs one acknowledge type, or one for each offset')
+    for (const type of types) {
+      if (type < ACKNOWLEDGE_TYPES.gap || type > ACKNOWLEDGE_TYPES.renew)
+        return invalid(`acknowledge type ${type} does not exist`)
+      if (type === ACKNOWLEDGE_TYPES.renew && !isRenewAck) return invalid('a renewal needs isRenewAck')
+    }
+    previousLastOffset = lastOffset
+  }
+  return null
+}
+
+/** Splits a valid batch into runs of one type, without the offsets below `fromOffset`. */
+export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowledgement[] {
+  const { firstOffset, lastOffset, acknowledgeTypes: types } = batch
+  const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
+  let startOffset = Math.max(firstOffset, fromOffset)
+  if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason }]
+  const runs: Acknowledgement[] = []
+  for (let offset = startOffset; offset <= lastOffset; offset++) {
+    const type = types[offset - firstOffset]!
+    if (type === types[offset - firstOffset + 1]) continue
+    runs.push({ startOffset, endOffset: offset + 1, type, reason })
+    startOffset = offset + 1
+  }
+  return runs
+}

@@ -1,0 +1,417 @@
+/**
+ * The committed offsets of all groups of a shard: decides what a request writes, and folds what was written. It answers
+ * from the state as it stands; whoever sends the answer waits until that is committed (shard-context.ts).
+ *
+ * Invariants (docs/development/faults.md):
+ * - G4: what is told of a partition is what its last record says. Nothing else goes back, or away, but by a record.
+ * - G7: nothing that a member of the group reads expires.
+ * - CG-9: an offset answers only for the topic that it was committed for. A topic that was deleted, and one that was created
+ *   anew under the name, have no offsets, before their records are removed as well as after. The image that this is
+ *   judged by is never older than the one the offset was committed in: whoever leads the shard has seen its own
+ *   election, which came after all that earlier leaders saw while they led.
+ *
+ * A commit by name cannot say which topic it means: it goes to the one that has the name here now. Retention that a commit
+ * asks for itself (before v5) is not heeded: the record that would carry it has no room for the topic id.
+ */
+import { utf8Size } from '../../../bytes/utf8.ts'
+import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
+import type { RequestOf, ResponseOf } from '../../../protocol/apis.ts'
+import { errorCode } from '../../../protocol/errors.ts'
+import type { ErrorName } from '../../../protocol/errors.ts'
+import type { CoordinatorRecordOf, CoordinatorValueOf } from './records/coordinator-record.ts'
+import type { CommittedPartition, Group } from './group.ts'
+import { PendingOffsets } from './pending-offsets.ts'
+
+export type OffsetRecord = CoordinatorRecordOf<'OffsetCommit'>
+type CommittedOffset = CoordinatorValueOf<'OffsetCommit'>
+
+export type CommitTopic = RequestOf<'OffsetCommit'>['topics'][number]
+export type CommittedTopic = ResponseOf<'OffsetCommit'>['topics'][number]
+export type FetchTopic = RequestOf<'OffsetFetch'>['groups'][number]['topics'] extends (infer T)[] | null
+  ? T
+  : never
+export type FetchedTopic = ResponseOf<'OffsetFetch'>['groups'][number]['topics'][number]
+
+/** What a group has committed in a partition. */
+export interface CommittedPlace {
+  readonly groupId: string
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+/**
+ * What the offsets of one shard may take in memory, by the estimate below: some 400,000 offsets. Beyond it only partitions that
+ * have an offset already take another; clients could fill the memory with groups that they make up.
+ */
+export const OFFSETS_BYTES_MAX = 67_108_864
+/** What an offset takes beside its metadata and its group's name: the value, an entry in a map, and a share of the maps. */
+const OFFSET_BYTES = 160
+const STORED_STRING_BYTES_MAX = 32_767
+
+export interface CommitOptions {
+  readonly image: ClusterImage
+  /** Whether topics are named by id, as from v10 on. */
+  readonly byId: boolean
+  readonly metadataBytesMax: number
+  readonly isTransactional?: boolean
+  /** Wall clock, ms. */
+  readonly nowMs: number
+}
+
+export class OffsetStore {
+  /** By group, topic name and partition. Invariant: no map in it is empty. */
+  readonly #groups = new Map<string, Map<string, Map<number, CommittedOffset>>>()
+  readonly #pending: PendingOffsets
+  readonly #onResize: (groupId: string, bytes: number) => void
+  #bytes = 0
+  readonly #bytesMax: number
+
+  /** @param onResize - Gets each change of `bytes`, with the group that it belongs to. */
+  constructor(
+    bytesMax: number = OFFSETS_BYTES_MAX,
+    onResize: (groupId: string, bytes: number) => void = () => undefined,
+  ) {
+    this.#pending = new PendingOffsets(onResize)
+    this.#onResize = onResize
+    this.#bytesMax = bytesMax
+  }
+
+  /** What all offsets take, estimated. */
+  get bytes(): number {
+    return this.#bytes + this.#pending.bytes
+  }
+
+  has(groupId: string): boolean {
+    return this.#groups.has(groupId) || this.#pending.hasGroup(groupId)
+  }
+
+  /** The offsets of a group, including pending ones. */
+  count(groupId: string): number {
+    let count = this.#pending.keys(groupId).length
+    for (const partitions of this.#groups.get(groupId)?.values() ?? []) count += partitions.size
+    return count
+  }
+
+  /** Groups that have offsets. */
+  groupIds(): IterableIterator<string> {
+    return this.#groups.keys()
+  }
+
+  replay(record: OffsetRecord): void {
+    this.#pending.supersede(record)
+    this.#apply(record)
+  }
+
+  replayPending(record: OffsetRecord, producerId: number): void {
+    this.#pending.add(producerId, record)
+  }
+
+  replayMarker(producerId: number, isCommit: boolean): void {
+    for (const record of this.#pending.end(producerId, isCommit)) this.#apply(record)
+  }
+
+  /** Replaces each offset that an open transaction may still change with UNSTABLE_OFFSET_COMMIT (KIP-447). */
+  hideUnstable(group: string, topics: readonly FetchedTopic[], image: ClusterImage, byId: boolean): void {
+    if (!this.#pending.hasGroup(group)) return
+    for (const result of topics) {
+      const topic = findTopic(image, result, byId)?.name
+      if (topic === undefined) continue
+      result.partitions = result.partitions.map((offset) =>
+        this.#pending.has({ group, topic, partition: offset.partitionIndex })
+          ? fetched(offset.partitionIndex, null, 'UNSTABLE_OFFSET_COMMIT')
+          : offset,
+      )
+    }
+  }
+
+  #apply(record: OffsetRecord): void {
+    const formerBytes = this.#bytes
+    this.#store(record)
+    if (this.#bytes !== formerBytes) this.#onResize(record.key.group, this.#bytes - formerBytes)
+  }
+
+  #store({ key, value }: OffsetRecord): void {
+    const topics = this.#groups.get(key.group)
+    const partitions = topics?.get(key.topic)
+    const former = partitions?.get(key.partition)
+    if (former !== undefined) this.#bytes -= bytesOf(former)
+    if (value !== null) {
+      this.#bytes += bytesOf(value) + (topics === undefined ? textBytes(key.group) : 0)
+      mapIn(mapIn(this.#groups, key.group), key.topic).set(key.partition, value)
+    } else if (former !== undefined) {
+      partitions!.delete(key.partition)
+      if (partitions!.size === 0) topics!.delete(key.topic)
+      if (topics!.size > 0) return
+      this.#groups.delete(key.group)
+      this.#bytes -= textBytes(key.group)
+    }
+  }
+
+  /** The records of those offsets that can be committed, and the answer for each. */
+  commit(
+    groupId: string,
+    topics: readonly CommitTopic[],
+    options: CommitOptions,
+  ): { records: OffsetRecord[]; topics: CommittedTopic[] } {
+    const { image, byId } = options
+    const records: OffsetRecord[] = []
+    const answers = topics.map((requested): CommittedTopic => {
+      const topic = findTopic(image, requested, byId)
+      const partitions = requested.partitions.map((partition) => {
+        const fault = this.#findCommitFault(groupId, topic, partition, records.length, options)
+        if (fault === null) records.push(commitRecord(groupId, topic!, partition, options))
+        return { partitionIndex: partition.partitionIndex, errorCode: errorCode(fault ?? 'NONE') }
+      })
+      return { name: requested.name, topicId: requested.topicId, partitions }
+    })
+    return { records, topics: answers }
+  }
+
+  /** What was committed for the topics, or for all (null). */
+  query(
+    groupId: string,
+    topics: readonly FetchTopic[] | null,
+    image: ClusterImage,
+    byId: boolean,
+  ): FetchedTopic[] {
+    if (topics === null) return this.#fetchAll(groupId, image)
+    // An offset can have 4 KiB of metadata, so a repeated partition that has one is reported once.
+    const reported = new Set<CommittedOffset>()
+    return topics.map(({ name, topicId, partitionIndexes }) => {
+      const topic = findTopic(image, { name, topicId }, byId)
+      const committed = topic && this.#groups.get(groupId)?.get(topic.name)
+      const error = topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'NONE'
+      const isFirst = (index: number): boolean => {
+        const offset = committed?.get(index)
+        return offset === undefined || (!reported.has(offset) && reported.add(offset).size > 0)
+      }
+      const partitions = partitionIndexes.filter(isFirst).map((index) => {
+        const offset = committed?.get(index)
+        return fetched(index, offset !== undefined && isOf(topic, offset) ? offset : null, error)
+      })
+      return { name, topicId, partitions }
+    })
+  }
+
+  /** All places that groups have committed in topics that there are. A negative offset is none: kafkajs resets to such. */
+  *places(image: ClusterImage): IterableIterator<CommittedPlace> {
+    for (const [groupId, topics] of this.#groups) {
+      for (const [topic, partitions] of topics) {
+        const current = image.topicsByName.get(topic)
+        for (const [partition, committed] of partitions)
+          if (isOf(current, committed) && committed.offset >= 0)
+            yield { groupId, topic, partition, offset: committed.offset }
+      }
+    }
+  }
+
+  /** The records that remove what a group committed for some partitions of a topic. */
+  remove(groupId: string, topic: string, partitions: readonly number[]): OffsetRecord[] {
+    const committed = this.#groups.get(groupId)?.get(topic)
+    return partitions
+      .map((index) => tombstone(groupId, topic, index))
+      .filter(({ key }) => committed?.has(key.partition) === true || this.#pending.has(key))
+  }
+
+  /** The records that remove all that a group committed. */
+  removeAll(groupId: string): OffsetRecord[] {
+    const records = this.#pending
+      .keys(groupId)
+      .map(({ topic, partition }) => tombstone(groupId, topic, partition))
+    for (const [topic, partitions] of this.#groups.get(groupId) ?? [])
+      for (const index of partitions.keys()) records.push(tombstone(groupId, topic, index))
+    return records
+  }
+
+  /**
+   * The records that remove what a group committed for topics that are no more, and what is too old.
+   *
+   * @param group - Null if there are but offsets: a client that is no member commits them.
+   * @param nowMs - Wall clock.
+   */
+  expire(
+    groupId: string,
+    group: Pick<Group, 'isEmpty' | 'emptySinceMs' | 'isSubscribedTo'> | null,
+    {
+      image,
+      nowMs,
+      retentionMs,
+      isSpared,
+    }: { image: ClusterImage; nowMs: number; retentionMs: number; isSpared?: (expiryMs: number) => boolean },
+  ): OffsetRecord[] {
+    const emptySinceMs = group?.emptySinceMs ?? 0
+    const hasMembers = group !== null && !group.isEmpty
+    const records: OffsetRecord[] = []
+    for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
+      const current = image.topicsByName.get(topic)
+      // Asked once for a topic: it may have to look at every member.
+      const isRead = hasMembers && group.isSubscribedTo(topic)
+      for (const [index, offset] of partitions) {
+        // A tombstone would also remove the pending offset.
+        if (this.#pending.has({ group: groupId, topic, partition: index })) continue
+        if (!isOf(current, offset) || (!isRead && isOld(offset)))
+          records.push(tombstone(groupId, topic, index))
+      }
+    }
+    return records
+
+    function isOld({ expireTimestamp, commitTimestamp }: CommittedOffset): boolean {
+      const expiryMs =
+        expireTimestamp >= 0
+          ? Math.max(expireTimestamp, emptySinceMs)
+          : Math.max(commitTimestamp, emptySinceMs) + retentionMs
+      return nowMs >= expiryMs && isSpared?.(expiryMs) !== true
+    }
+  }
+
+  #findCommitFault(
+    groupId: string,
+    topic: TopicImage | undefined,
+    partition: CommitTopic['partitions'][number],
+    /** Records before it in the same request. */
+    recordCount: number,
+    { byId, metadataBytesMax, isTransactional }: CommitOptions,
+  ): ErrorName | null {
+    if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
+    const metadata = partition.committedMetadata
+    if (metadata !== null && isTooLarge(metadata, metadataBytesMax)) return 'OFFSET_METADATA_TOO_LARGE'
+    if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
+      return 'INVALID_COMMIT_OFFSET_SIZE'
+    const isFull = this.bytes + recordCount * OFFSET_BYTES > this.#bytesMax
+    if (isFull && !this.#groups.get(groupId)?.get(topic.name)?.has(partition.partitionIndex)) {
+      return 'INVALID_COMMIT_OFFSET_SIZE'
+    }
+    return null
+  }
+
+  #fetchAll(groupId: string, image: ClusterImage): FetchedTopic[] {
+    const answers: FetchedTopic[] = []
+    for (const [name, offsets] of this.#groups.get(groupId) ?? []) {
+      const topic = image.topicsByName.get(name)
+      const partitions: FetchedTopic['partitions'] = []
+      for (const [index, offset] of offsets)
+        if (isOf(topic, offset)) partitions.push(fetched(index, offset, 'NONE'))
+      if (partitions.length > 0) answers.push({ name, topicId: topic!.id, partitions })
+    }
+    return answers
+  }
+}
+
+/** The partitions of a commit that exist. */
+export function* existingPartitions(
+  topics: readonly CommitTopic[],
+  image: ClusterImage,
+  byId: boolean,
+): IterableIterator<CommittedPartition> {
+  for (const requested of topics) {
+    const topic = findTopic(image, requested, byId)
+    for (const { partitionIndex: partition } of requested.partitions) {
+      if (topic?.partitions[partition] !== undefined) yield { topicId: topic.id, partition }
+    }
+  }
+}
+
+/** The response to a commit that the group rejects. As in Kafka, a partition that does not exist reports that instead. */
+export function rejectCommit(
+  topics: readonly CommitTopic[],
+  image: ClusterImage,
+  byId: boolean,
+  error: ErrorName,
+): CommittedTopic[] {
+  return topics.map((requested) => {
+    const topic = findTopic(image, requested, byId)
+    const partitions = requested.partitions.map(({ partitionIndex }) => {
+      const exists = topic?.partitions[partitionIndex] !== undefined
+      return { partitionIndex, errorCode: errorCode(exists ? error : unknownPartitionError(topic, byId)) }
+    })
+    return { name: requested.name, topicId: requested.topicId, partitions }
+  })
+}
+
+/** Despite the setting's name, Kafka compares `offset.metadata.max.bytes` with the length in UTF-16 units. */
+function isTooLarge(metadata: string, lengthMax: number): boolean {
+  return metadata.length > lengthMax || utf8Size(metadata) > STORED_STRING_BYTES_MAX
+}
+
+function unknownPartitionError(topic: TopicImage | undefined, byId: boolean): ErrorName {
+  return topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION'
+}
+
+/** Whether an offset was committed for the topic that has the name now. Records before v4 do not say, and are believed. */
+function isOf(topic: TopicImage | undefined, offset: CommittedOffset): boolean {
+  return topic !== undefined && (offset.topicId === topic.id || offset.topicId === ZERO_UUID)
+}
+
+function findTopic(
+  image: ClusterImage,
+  { name, topicId }: { readonly name: string; readonly topicId: string },
+  byId: boolean,
+): TopicImage | undefined {
+  return byId ? image.topicsById.get(topicId) : image.topicsByName.get(name)
+}
+
+function commitRecord(
+  groupId: string,
+  topic: TopicImage,
+  partition: CommitTopic['partitions'][number],
+  { image, nowMs }: CommitOptions,
+): OffsetRecord {
+  return {
+    kind: 'OffsetCommit',
+    key: { group: groupId, topic: topic.name, partition: partition.partitionIndex },
+    value: {
+      offset: storableOffset(partition.committedOffset, image),
+      leaderEpoch: partition.committedLeaderEpoch,
+      metadata: partition.committedMetadata ?? '',
+      commitTimestamp: nowMs,
+      expireTimestamp: -1,
+      topicId: topic.id,
+    },
+  }
+}
+
+/**
+ * A broker that supports only millrace.version 1 cannot load an offset beyond ±(2^53-1). The clamped offset is just as far
+ * outside every log, so a consumer that resumes from it behaves the same.
+ */
+function storableOffset(offset: number, image: ClusterImage): number {
+  if (Number.isSafeInteger(offset) || isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS)) return offset
+  return Math.sign(offset) * Number.MAX_SAFE_INTEGER
+}
+
+function tombstone(group: string, topic: string, partition: number): OffsetRecord {
+  return { kind: 'OffsetCommit', key: { group, topic, partition }, value: null }
+}
+
+function fetched(
+  partitionIndex: number,
+  offset: CommittedOffset | null,
+  error: ErrorName,
+): FetchedTopic['partitions'][number] {
+  return {
+    partitionIndex,
+    committedOffset: offset?.offset ?? -1,
+    committedLeaderEpoch: offset?.leaderEpoch ?? -1,
+    metadata: offset?.metadata ?? '',
+    errorCode: errorCode(error),
+  }
+}
+
+function bytesOf({ metadata }: CommittedOffset): number {
+  return OFFSET_BYTES + textBytes(metadata)
+}
+
+/** Text takes up to two bytes a unit. */
+function textBytes(text: string): number {
+  return 2 * text.length
+}
+
+/** The map in a map, made if it is not there. */
+function mapIn<K, L, V>(maps: Map<K, Map<L, V>>, key: K): Map<L, V> {
+  let map = maps.get(key)
+  if (map === undefined) maps.set(key, (map = new Map<L, V>()))
+  return map
+}

@@ -1,0 +1,55 @@
+/**
+ * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
+ * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
+ * but delay spans; those need level 3.
+ *
+ * @see docs/development/share-design.md
+ */
+import { delaySpans, recordRanges } from '../../../../protocol/messages/share-state.ts'
+import { array, int16, int32, int64, message, string, struct, uuid } from '../../../../protocol/schema/fields.ts'
+
+const VERSION_0 = { versions: '0', flexible: '0+' } as const
+
+export const ShareGroupKey = message('ShareGroupKey', VERSION_0, { groupId: string() })
+
+export const ShareGroupValue = message('ShareGroupValue', VERSION_0, {
+  epoch: int32(),
+  // The topics that the group may have state for, each with the number of partitions that are assigned.
+  topics: array(
+    struct({
+      topicId: uuid(),
+      partitionCount: int32(),
+      initialCount: int32({ tag: 0, fallback: -1 }), // the partitions that it had when the group subscribed
+    }),
+  ),
+  lastTopicNames: array(string(), { tag: 0 }), // the subscription of the last member that left
+})
+
+export const ShareMemberKey = message('ShareMemberKey', VERSION_0, { groupId: string(), memberId: string() })
+
+export const ShareMemberValue = message('ShareMemberValue', VERSION_0, {
+  epoch: int32(),
+  previousEpoch: int32(),
+  rackId: string({ nullable: '0+' }),
+  clientId: string(),
+  clientHost: string(),
+  topicNames: array(string()),
+})
+
+export const ShareStateKey = message('ShareStateKey', VERSION_0, {
+  groupId: string(),
+  topicId: uuid(),
+  partition: int32(),
+  slot: int16(), // 0: a snapshot; n: the nth update after a snapshot
+})
+
+export const ShareStateValue = message('ShareStateValue', VERSION_0, {
+  ownerId: uuid(),
+  leaderEpoch: int32(),
+  sequence: int64(),
+  nextOffset: int64(),
+  deadLetteredCount: int64(),
+  deadLetterError: string({ nullable: '0+' }),
+  ranges: recordRanges,
+  spans: delaySpans,
+})

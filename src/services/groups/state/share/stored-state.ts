@@ -1,0 +1,121 @@
+/**
+ * The delivery state of one share partition as its group's coordinator stores it: a snapshot in slot 0, and up to
+ * `UPDATES_MAX` updates after it in slots 1, 2 and so on.
+ *
+ * The slot is part of the record key, which makes compaction safe. Updates since the last snapshot have distinct keys, so all
+ * survive. Older ones may survive too, but they precede that snapshot in the log, and it replaces their effect.
+ */
+import { ZERO_UUID } from '../../../../bytes/uuid.ts'
+import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
+import type { DelaySpan } from '../delivery/delay-spans.ts'
+import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
+
+type StateRecord = CoordinatorRecordOf<'ShareState'>
+export type StateValue = CoordinatorValueOf<'ShareState'>
+export type StateHead = Omit<StateValue, 'ranges' | 'spans'>
+export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
+
+export const NO_OFFSET = -1
+const SNAPSHOT_SLOT = 0
+/** Spreads the cost of the largest snapshot to a few KiB per write. */
+const UPDATES_MAX = 127
+/** A state with this few ranges is no larger than an update, so it is always written whole. */
+const SMALL_RANGE_COUNT = 4
+
+export class StoredState {
+  readonly key: SharePartitionKey
+  #head: StateHead = {
+    ownerId: ZERO_UUID,
+    leaderEpoch: 0,
+    sequence: 0,
+    nextOffset: NO_OFFSET,
+    deadLetteredCount: 0,
+    deadLetterError: null,
+  }
+  #ranges = new RecordRanges()
+  /** By start offset. */
+  #spans = new Map<number, DelaySpan>()
+  #lastSlot = SNAPSHOT_SLOT
+  /** The highest slot that may have a record in the log. */
+  #highestSlot = SNAPSHOT_SLOT
+
+  /** @param nextOffset - The position until a record is replayed. */
+  constructor({ groupId, topicId, partition }: SharePartitionKey, nextOffset = NO_OFFSET) {
+    this.#head = { ...this.#head, nextOffset }
+    this.key = { groupId, topicId, partition }
+  }
+
+  get head(): StateHead {
+    return this.#head
+  }
+
+  get ranges(): Omit<RecordRanges, 'set'> {
+    return this.#ranges
+  }
+
+  get startOffset(): number {
+    return Math.min(this.#ranges.all[0]?.startOffset ?? this.#head.nextOffset, ...this.#spans.keys())
+  }
+
+  get spans(): DelaySpan[] {
+    return [...this.#spans.values()]
+  }
+
+  get delayedCount(): number {
+    return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans()
+  }
+
+  /** Records below the next offset that are not finished. */
+  get unfinishedCount(): number {
+    return this.#ranges.recordCount + this.#countInSpans()
+  }
+
+  replay(slot: number, { ranges, spans, ...head }: StateValue): void {
+    this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map<number, DelaySpan>() : this.#spans, spans)
+    if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges()
+    for (const range of ranges) this.#ranges.set(range)
+    this.#head = head
+    this.#lastSlot = slot
+    this.#highestSlot = Math.max(this.#highestSlot, slot)
+  }
+
+  /** The record that applies changed ranges and replaces the head. */
+  update(value: StateValue): StateRecord {
+    if (this.#ranges.all.length + this.#spans.size > SMALL_RANGE_COUNT && this.#lastSlot < UPDATES_MAX)
+      return this.#record(this.#lastSlot + 1, value)
+    const ranges = this.#ranges.clone()
+    for (const range of value.ranges) ranges.set(range)
+    const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
+    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges.all), spans })
+  }
+
+  /** The record that restarts delivery at an offset and fences the owner. */
+  reset(nextOffset: number): StateRecord {
+    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null }
+    return this.#record(SNAPSHOT_SLOT, { ...head, ranges: [], spans: [] })
+  }
+
+  /** Must be written in one batch: a snapshot without its updates would bring finished records back. */
+  tombstones(): StateRecord[] {
+    return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
+  }
+
+  #countInSpans(): number {
+    return this.spans.reduce((sum, { recordCount }) => sum + recordCount, 0)
+  }
+
+  #record(slot: number, value: StateValue | null): StateRecord {
+    return { kind: 'ShareState', key: { ...this.key, slot }, value }
+  }
+}
+
+function applySpans(
+  spans: Map<number, DelaySpan>,
+  changes: readonly DelaySpan[] = [],
+): Map<number, DelaySpan> {
+  for (const span of changes) {
+    if (span.recordCount === 0) spans.delete(span.startOffset)
+    else spans.set(span.startOffset, span)
+  }
+  return spans
+}
