@@ -41,7 +41,7 @@ export { verifyBucket } from './node/verify-bucket.ts'
 export type { BucketReport, VerifiedCopy, VerifyBucketOptions } from './node/verify-bucket.ts'
 export { recoverMetadataQuorum } from './node/recover-quorum.ts'
 export type { PartitionAtRisk, QuorumRecoveryPlan } from './broker/cluster/quorum-recovery.ts'
-export type { BrokerOptions } from './broker/broker.ts'
+export type { BrokerOptions } from './server/broker.ts'
 export type { BrokerView } from './broker/broker-view.ts'
 export type {
   ListenerSecurity,

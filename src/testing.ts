@@ -5,7 +5,7 @@
  * All three run the production broker. Millrace clients in the same process connect without a socket; other
  * Kafka clients use `bootstrap`, a free loopback port.
  */
-import type { Broker } from './broker/broker.ts'
+import type { Broker } from './server/broker.ts'
 import { flagsOf, type Settings } from './broker/config/broker-config.ts'
 import { nodeEnv } from './env/node/index.ts'
 import type { Client, NodeClientOptions } from './node/client.ts'

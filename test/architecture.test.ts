@@ -101,7 +101,7 @@ describe('the checks themselves', () => {
   ])('refuse %j in a layer and say what to use', (code, instead) => {
     const others = {
       'src/bytes/reader.ts': header,
-      'src/broker/broker.ts': header,
+      'src/server/broker.ts': header,
       'src/env/node/clock.ts': header,
     }
     const findings = findingsIn('src/log/segment.ts', `${header}${code}\n`, others)

@@ -2,7 +2,7 @@
  * The broker's public entry points. They load it on first use: it is three times the size of the client, and most programs that
  * import `millrace` start none.
  */
-import type { Broker as RealBroker, BrokerOptions } from '../broker/broker.ts'
+import type { Broker as RealBroker, BrokerOptions } from '../server/broker.ts'
 import type { Env } from '../env/index.ts'
 import { brokerClass } from './broker-class.ts'
 import type { StartBrokerOptions } from './start-broker.ts'

@@ -2,7 +2,7 @@
  * Starts a broker in this process, on the real clock, disk and network: what `millrace start` and the tests of other
  * projects call.
  */
-import { Broker } from '../broker/broker.ts'
+import { Broker } from '../server/broker.ts'
 import { loadBrokerConfig } from '../broker/config/broker-config.ts'
 import type { ConfigSources } from '../broker/config/broker-config.ts'
 import { checkNotKafkaDirectory } from '../broker/config/cluster-config.ts'

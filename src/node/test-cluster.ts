@@ -4,7 +4,7 @@
  * Faults can be injected into brokers, disks and links between brokers. For client faults and virtual time, use
  * `simulate()`.
  */
-import type { Broker } from '../broker/broker.ts'
+import type { Broker } from '../server/broker.ts'
 import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
 import { Links } from '../env/memory/links.ts'
 import { nodeEnv } from '../env/node/index.ts'

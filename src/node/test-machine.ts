@@ -4,7 +4,7 @@
  * Power cuts and clock faults need `simulate()`: an in-memory disk has no unsynced data, and all brokers share
  * one clock.
  */
-import type { Broker } from '../broker/broker.ts'
+import type { Broker } from '../server/broker.ts'
 import type { Clock, Env, Random } from '../env/index.ts'
 import { Gate, gatedClock } from '../env/memory/gate.ts'
 import { gatedNetwork } from '../env/memory/gated-network.ts'

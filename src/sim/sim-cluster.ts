@@ -6,7 +6,7 @@
  *
  * What `millrace/testing` gives to users (world.ts) and the project's own simulations stand on.
  */
-import type { Broker } from '../broker/broker.ts'
+import type { Broker } from '../server/broker.ts'
 import type { BrokerObserver } from '../broker/broker-view.ts'
 import type { Settings } from '../broker/config/broker-config.ts'
 import { Client } from '../client/client.ts'

@@ -1,5 +1,5 @@
 /** A simulated machine that brokers live on, one after another, and how one is started there. */
-import { Broker, type BrokerOptions } from '../broker/broker.ts'
+import { Broker, type BrokerOptions } from '../server/broker.ts'
 import { flagsOf, loadBrokerConfig, type Settings } from '../broker/config/broker-config.ts'
 import type { Env } from '../env/index.ts'
 import { MemoryFileSystem } from '../env/memory/memory-file-system.ts'

@@ -4,7 +4,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { Broker } from '../../../src/broker/broker.ts'
+import { Broker } from '../../../src/server/broker.ts'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
 import { silentLogger } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'

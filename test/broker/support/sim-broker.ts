@@ -3,7 +3,7 @@
  * no time, and a disk that can fail.
  */
 import { expect } from 'vitest'
-import { Broker } from '../../../src/broker/broker.ts'
+import { Broker } from '../../../src/server/broker.ts'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
 import type { Env, Logger } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'

@@ -1,6 +1,6 @@
 /** The consistent cut (src/services/cuts/), under one fault at a time. */
 import { describe, expect, it, vi } from 'vitest'
-import { BrokerComponents } from '../../../src/broker/broker-components.ts'
+import { BrokerComponents } from '../../../src/server/broker-components.ts'
 import { BackupClient } from '../../../src/client/backup/backup-client.ts'
 import { MarkStep } from '../../../src/protocol/messages/cut.ts'
 import { RawProducer, startCluster, STATE_TOPIC } from '../support/raw-transactions.ts'

@@ -112,7 +112,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'stalled-controller-keeps-leading',
-    file: 'src/broker/broker-components.ts',
+    file: 'src/server/broker-components.ts',
     find: 'disk.onOverdue = () => { quorum.resign()',
     replace: 'disk.onOverdue = () => {',
     what: 'A controller whose disk hangs keeps leading the quorum.',

@@ -302,7 +302,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'strays-go-beside-changes',
-    file: 'src/broker/broker.ts',
+    file: 'src/server/broker.ts',
     find: 'await follower.between((image) => setStraysAside(this.#env.logger, logs, image, this.nodeId))',
     replace: 'await setStraysAside(this.#env.logger, logs, follower.image, this.nodeId)',
     what: 'strays are set aside by an image that is not the newest any more',
