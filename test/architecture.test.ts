@@ -44,6 +44,11 @@ describe('the layer table', () => {
     expect(unknown).toEqual([])
   })
 
+  it('lets the node import no service', () => {
+    const node = LAYERS.find(({ folders }) => folders.includes('broker'))!
+    expect(node.mayImport.filter((folder) => /^(services|server)\b/.test(folder))).toEqual([])
+  })
+
   it('never points upwards', () => {
     const levelOf = (folder: string) => LAYERS.find((layer) => layer.folders.includes(folder))?.level ?? null
     const upwards = LAYERS.flatMap(({ level, folders, mayImport }) =>
@@ -101,7 +106,7 @@ describe('the checks themselves', () => {
   ])('refuse %j in a layer and say what to use', (code, instead) => {
     const others = {
       'src/bytes/reader.ts': header,
-      'src/server/broker.ts': header,
+      'src/broker/broker.ts': header,
       'src/env/node/clock.ts': header,
     }
     const findings = findingsIn('src/log/segment.ts', `${header}${code}\n`, others)

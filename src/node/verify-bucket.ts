@@ -1,5 +1,9 @@
 /** Verification of a real bucket, for `millrace verify`. */
-import type { BucketReport, VerifiedCopy, VerifyStoreOptions } from '../services/tiered/store/verify-bucket.ts'
+import type {
+  BucketReport,
+  VerifiedCopy,
+  VerifyStoreOptions,
+} from '../services/tiered/store/verify-bucket.ts'
 
 export type { BucketReport, VerifiedCopy }
 

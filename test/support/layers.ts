@@ -22,9 +22,17 @@ const BASE = ['base', 'bytes', 'env'] as const
 const ADAPTERS = ['env/node', 'env/memory', 'env/sim', 'env/browser'] as const
 
 const BELOW_BROKER = [
-  ...['placement', 'security', 'coordinator', 'tiered', 'replication', 'controller', 'raft', 'metadata'],
+  ...['placement', 'security', 'coordinator', 'replication', 'controller', 'raft', 'metadata'],
   ...['rpc', 'log', 'schemas', 'records', 'protocol', ...BASE],
 ] as const
+
+const SERVICES = ['groups', 'transactions', 'keys', 'registry', 'cuts', 'tiered', 'scrub'] as const
+
+/** @param uses - The folders under `services/` that it may import. */
+function service(name: (typeof SERVICES)[number], purpose: string, uses: readonly string[]): Layer {
+  const mayImport = [...uses.map((folder) => `services/${folder}`), 'broker', ...BELOW_BROKER]
+  return { level: 8, folders: [`services/${name}`], purpose, mayImport }
+}
 
 export const PUBLIC_SURFACES = [
   ...(['index.ts', 'client.ts', 'browser.ts', 'testing.ts', 'kafkajs.ts', 'protocol.ts'] as const),
@@ -147,49 +155,79 @@ export const LAYERS: readonly Layer[] = [
     mayImport: ['log', 'records', 'rpc', 'metadata', 'protocol', ...BASE],
   },
   {
-    level: 5,
-    folders: ['tiered'],
+    level: 6,
+    folders: ['coordinator'],
+    purpose: 'the runtime of state machines over internal topics',
+    mayImport: ['metadata', 'records', 'protocol', ...BASE],
+  },
+  {
+    level: 6,
+    folders: ['groups', 'transactions', 'keys', 'registry'].map((name) => `services/${name}/state`),
+    purpose: "a service's state machine",
+    mayImport: ['coordinator', 'metadata', 'schemas', 'records', 'protocol', ...BASE],
+  },
+  {
+    level: 6,
+    folders: ['services/tiered/store'],
     purpose: 'the bucket: object formats, reads, restore points, deletion and verification',
     mayImport: ['log', 'records', 'metadata', 'protocol', ...BASE],
   },
   {
-    level: 6,
-    folders: ['coordinator'],
-    purpose:
-      'the coordinator runtime and the group and transaction coordinators: state machines over internal topics',
-    mayImport: ['metadata', 'schemas', 'records', 'protocol', ...BASE],
-  },
-  {
     level: 7,
     folders: ['broker'],
-    purpose: 'one node: construction, lifecycle, config, networking, request handlers',
+    purpose: 'one node without its services: config, networking, partitions, limits, request handling',
     mayImport: BELOW_BROKER,
   },
+  service('groups', 'consumer groups, offsets and share groups', ['groups/state']),
+  service('transactions', 'transactions and their markers', ['transactions/state', 'groups', 'groups/state']),
+  service('keys', 'keys, leases and locks', ['keys/state']),
+  service('registry', 'the schema registry, and validation against it', ['registry/state']),
+  service('cuts', 'consistent cuts, and the writes of a restore', ['transactions']),
+  service('tiered', 'uploads, restore points and restores', ['tiered/store', 'cuts', 'groups/state']),
+  service('scrub', 'finds and repairs corrupt segments', []),
   {
     level: 8,
+    folders: ['server'],
+    purpose: 'the list of services; constructs, starts and stops a node with them',
+    mayImport: [...SERVICES.map((name) => `services/${name}`), 'broker', ...BELOW_BROKER],
+  },
+  {
+    level: 9,
     folders: ['node'],
     purpose: 'brokers and clients bound to the real adapters',
-    mayImport: ['client', 'broker', 'tiered', 'security', 'log', 'schemas', 'records', ...BASE, ...ADAPTERS],
+    mayImport: [
+      'client',
+      'server',
+      'broker',
+      'services/tiered/store',
+      'security',
+      'log',
+      'schemas',
+      'records',
+      ...BASE,
+      ...ADAPTERS,
+    ],
   },
   {
-    level: 8,
+    level: 9,
     folders: ['sim'],
     purpose: 'a whole cluster on simulated machines, for the tests of other projects and for our own',
-    mayImport: ['client', 'broker', 'metadata', 'records', ...BASE, 'env/memory', 'env/sim'],
+    mayImport: ['client', 'server', 'broker', 'metadata', 'records', ...BASE, 'env/memory', 'env/sim'],
   },
   {
-    level: 9,
+    level: 10,
     folders: ['testing.ts'],
     purpose: 'the public surface for tests: real brokers and simulated ones',
-    mayImport: ['node', 'sim', 'client', 'broker', ...BASE, ...ADAPTERS],
+    mayImport: ['node', 'sim', 'client', 'server', 'broker', ...BASE, ...ADAPTERS],
   },
   {
-    level: 9,
+    level: 10,
     folders: PUBLIC_SURFACES.filter((name) => name !== 'testing.ts'),
     purpose: 'the public surfaces, nothing else',
     mayImport: [
       'node',
       'client',
+      'server',
       'broker',
       'security',
       'log',
@@ -202,19 +240,19 @@ export const LAYERS: readonly Layer[] = [
     ],
   },
   {
-    level: 9,
+    level: 10,
     folders: ['internal.ts'],
     purpose: 'what the command needs and the package does not export',
     mayImport: ['metadata', 'protocol'],
   },
   {
-    level: 10,
+    level: 11,
     folders: ['health'],
     purpose: 'the rules that assess a cluster, shared by the command and the console',
     mayImport: ['client.ts', 'base'],
   },
   {
-    level: 11,
+    level: 12,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
     mayImport: ['browser.ts', 'health', 'schemas'],

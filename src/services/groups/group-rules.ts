@@ -5,7 +5,14 @@ import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts
 import { refuseGroupRequest } from './group-refusals.ts'
 import type { GroupApi } from './group-refusals.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
-import { checkTopic, failPartitions, GROUP_DENIED, perItem, split, TOPIC_DENIED } from '../../broker/handlers/rule.ts'
+import {
+  checkTopic,
+  failPartitions,
+  GROUP_DENIED,
+  perItem,
+  split,
+  TOPIC_DENIED,
+} from '../../broker/handlers/rule.ts'
 import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
 
 type FetchedGroup = NonNullable<ResponseInputOf<'OffsetFetch'>['groups']>[number]

@@ -1,8 +1,5 @@
 /** The schema registry, over HTTP and over the Kafka protocol, and the validation of produced records against it. */
-import {
-  handleForwardedSchemaRequest,
-  schemaRegistryApi,
-} from './registry-api.ts'
+import { handleForwardedSchemaRequest, schemaRegistryApi } from './registry-api.ts'
 import type { RegistryParts } from './registry-api.ts'
 import { respondAsRegistry } from './registry-endpoint.ts'
 import { isRegistryPath } from './registry-routes.ts'

@@ -7,10 +7,7 @@ import { transactionFamilies } from './transaction-metrics.ts'
 import { coordinatedBy } from '../../broker/limits/coordinated-state.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { writeMarkers } from './marker-writes.ts'
-import {
-  TransactionCoordination,
-  transactionTopicSpec,
-} from './transaction-coordination.ts'
+import { TransactionCoordination, transactionTopicSpec } from './transaction-coordination.ts'
 import { outcomeOf } from '../../controller/operation.ts'
 import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'

@@ -1,6 +1,9 @@
 /** The size of the delivery state while many records are in retry backoff. */
 import { expect, it } from 'vitest'
-import { DeliveryWindow, WAITING_RECORDS_MAX } from '../../../src/services/groups/state/delivery/delivery-window.ts'
+import {
+  DeliveryWindow,
+  WAITING_RECORDS_MAX,
+} from '../../../src/services/groups/state/delivery/delivery-window.ts'
 import { RecordRanges } from '../../../src/services/groups/state/delivery/record-ranges.ts'
 import { resolveConfigs } from '../../../src/metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../src/metadata/config-share.ts'

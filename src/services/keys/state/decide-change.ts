@@ -1,6 +1,12 @@
 /** Decides a well-formed ChangeKeys request: all of its changes in one revision, or none (docs/development/faults.md K1). Pure. */
 import type { RequestOf } from '../../../protocol/apis.ts'
-import { ANY_REVISION, GRANTED_LEASE, LEASE_KEYS_MAX, NO_LEASE, NO_TOKEN } from '../../../protocol/key-limits.ts'
+import {
+  ANY_REVISION,
+  GRANTED_LEASE,
+  LEASE_KEYS_MAX,
+  NO_LEASE,
+  NO_TOKEN,
+} from '../../../protocol/key-limits.ts'
 import type { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
 import { refusal } from './change-checks.ts'
 import type { Entry, KeyRecord, Lease } from './key-record.ts'

@@ -5,7 +5,17 @@ import { MetadataError } from '../../../metadata/metadata-error.ts'
 import { decodeSnapshot } from '../../../metadata/snapshot.ts'
 import { partitionCopyShape } from '../../../protocol/messages/remote-logs.ts'
 import { OWN_TAG_FIRST } from '../../../protocol/schema/check.ts'
-import { array, bool, bytes, int32, int64, message, string, struct, uuid } from '../../../protocol/schema/fields.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../../../protocol/schema/fields.ts'
 import type { Infer } from '../../../protocol/schema/fields.ts'
 import { BRANCH, padded, parseRestorePointName, PIN, RESTORE_POINTS } from './layout.ts'
 import type { RestorePointName } from './layout.ts'

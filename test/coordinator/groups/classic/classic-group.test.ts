@@ -1,6 +1,9 @@
 /** The classic group protocol: joins, syncs, heartbeats and leaves, as Kafka's clients know them. */
 import { describe, expect, test } from 'vitest'
-import { METADATA_BYTES_MAX, PROTOCOLS_MAX } from '../../../../src/services/groups/state/classic/join-request.ts'
+import {
+  METADATA_BYTES_MAX,
+  PROTOCOLS_MAX,
+} from '../../../../src/services/groups/state/classic/join-request.ts'
 import { ClassicBench, errorOf, subscription, textOf, utf8 } from '../../support/classic-bench.ts'
 
 const DYNAMIC = { apiVersion: 3 }

@@ -6,7 +6,16 @@
  * @see docs/development/share-design.md
  */
 import { delaySpans, recordRanges } from '../../../../protocol/messages/share-state.ts'
-import { array, int16, int32, int64, message, string, struct, uuid } from '../../../../protocol/schema/fields.ts'
+import {
+  array,
+  int16,
+  int32,
+  int64,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../../../../protocol/schema/fields.ts'
 
 const VERSION_0 = { versions: '0', flexible: '0+' } as const
 
