@@ -5,7 +5,7 @@
  *   of ApiVersions itself, so that the client can step down (KIP-511).
  * - Any other unknown API or version, and a frame that does not decode, closes the connection, as in Kafka: nothing
  *   can be said in a form the client is sure to understand.
- * - A request or response beyond a bound gets an error, unless the response has no place for it (limits/rejections.ts).
+ * - A request or response beyond a bound gets an error, unless the response has no place for it (handlers/rejections.ts).
  * - An unexpected throw of a handler is a defect: it is logged once with the request and closes the connection, so
  *   that the client tries again elsewhere or later. A broken invariant stops the broker.
  */

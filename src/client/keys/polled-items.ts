@@ -1,6 +1,6 @@
 /**
  * The watches and lock waiters of a client, and which of them a poll must name. The others are kept by the coordinator's session
- * (coordinator/keys/watch-sessions.ts) and share one revision, so a poll costs nothing for them on either side. Pure.
+ * (services/keys/state/watch-sessions.ts) and share one revision, so a poll costs nothing for them on either side. Pure.
  *
  * Invariant: from the poll `baseSequence` on, the session has every kept item.
  */

@@ -1,6 +1,6 @@
 /**
  * The scrub operations of one log: verify a segment, repair it, and serve batches to a replica that is repairing its own.
- * `broker/scrub/` schedules them. Control plane.
+ * `services/scrub/` schedules them. Control plane.
  *
  * Invariant (docs/development/faults.md D11): finding corruption here does not set `PartitionLog.damage`. That would have the whole replica
  * replaced, although it may hold the only valid copy of other batches.
