@@ -121,3 +121,28 @@ it('ends a wait at its timeout, signal or close, and serves nothing after a fail
   await run(app.close())
   expect(await run(waiting)).toBe('CLIENT_CLOSED')
 })
+
+it('ready() waits for acknowledged records behind an open transaction, and for one that has just committed', async () => {
+  const { cluster, app, run, send } = await start(1)
+  const table = app.table({ topic: 't', value: text })
+  const producer = app.producer({ transactionalId: 'tx' })
+  const open = await run(producer.beginTransaction())
+  await run(open.send({ topic: 't', key: 'a', value: '1' }))
+  await send('b', '2')
+  const rows = table.ready().then(() => Object.fromEntries(table))
+  await cluster.pass(1000)
+  await run(open.commit())
+  expect(await run(rows)).toEqual({ a: '1', b: '2' })
+  await run(
+    producer.transaction((tx) => tx.send({ topic: 't', key: 'a', value: '3' })).then(() => table.ready()),
+  )
+  expect(table.get('a')).toBe('3')
+})
+
+it('fails when the promise of onChange rejects', async () => {
+  const { cluster, app, send } = await start(1)
+  const table = app.table({ topic: 't', onChange: () => Promise.reject(new Error('the database is down')) })
+  await send('a', '1')
+  await cluster.pass(1000)
+  expect(() => table.get('a')).toThrow('the database is down')
+})

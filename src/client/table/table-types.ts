@@ -14,7 +14,7 @@ export interface TableOptions<K, V> {
   readonly isolation?: 'read_uncommitted' | 'read_committed'
   /** As for a consumer. A key whose record is skipped keeps its earlier value. Default 'throw', which fails the table. */
   readonly onDeserializeError?: DeserializePolicy
-  /** Called for each record with a key, in order, when the table has applied it. It is not awaited; an error fails the table. */
+  /** Called for each record with a key, in order, when the table has applied it. It is not awaited; an error or a rejection fails the table. */
   readonly onChange?: (change: TableChange<K, V>) => void
   /** The table fails when its keys and values, with 200 bytes for each key, exceed this. Default 268,435,456. */
   readonly bytesMax?: number

@@ -13,6 +13,7 @@ import { tryRefresh } from '../cluster/stale-metadata.ts'
 import type { ConsumedBytes, RecordBytes } from '../consumed-bytes.ts'
 import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
 import { runtime } from '../runtime.ts'
 import { text } from '../serde.ts'
@@ -54,7 +55,7 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #cluster: Cluster
   readonly #consumer: Consumer<Key<K>, Value<V>>
   readonly #serializeKey: Serializer<K>
-  readonly #onChange: ((change: TableChange<K, V>) => void) | undefined
+  readonly #onChange: ((change: TableChange<K, V>) => unknown) | undefined
   readonly #bytesMax: number
   readonly #offsets: ReadOffsets
   readonly #onClosed: () => void
@@ -141,21 +142,31 @@ export class Table<K = string, V = ConsumedBytes> {
   }
 
   /**
-   * Resolves when the table has read every record that its topic had at the time of this call. Call it again to catch up again.
+   * Resolves when the table has read every record that its topic had at the time of this call, and so waits for the
+   * transactions that were open then. Call it again to catch up again.
    *
    * @throws {ClientError} `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, `CLIENT_CLOSED`, or the failure of the table.
    */
   async ready(options: TableWaitOptions = {}): Promise<void> {
     const deadlineMs = this.#cluster.ports.clock.monotonicMs() + this.#timeoutOf(options)
-    const lookUp = async (): ReturnType<Consumer['endOffsets']> => {
+    const lookUp = async (): ReturnType<typeof lookUpOffsets> => {
       await this.#consumer.ready()
       // The topic may have new partitions.
       await tryRefresh(this.#cluster, { deadlineMs, signal: this.signal })
-      return this.#consumer.endOffsets()
+      // Not the last stable offset: acknowledged records can lie behind an open transaction, or one that awaits its marker.
+      const queries = this.#consumer.assignment.map((one) => ({ ...one, timestamp: LATEST }))
+      return lookUpOffsets(this.#cluster, queries, {
+        isReadCommitted: false,
+        deadlineMs,
+        signal: this.signal,
+      })
     }
     const ends = await this.#within(deadlineMs, options, lookUp())
+    for (const { error } of ends) if (error !== null) throw error
     await Promise.all(
-      ends.map(({ partition, offset }) => this.waitFor({ partition, nextOffset: offset }, options)),
+      ends.map(({ query, offset }) =>
+        this.waitFor({ partition: query.partition, nextOffset: offset }, options),
+      ),
     )
   }
 
@@ -220,9 +231,10 @@ export class Table<K = string, V = ConsumedBytes> {
       const message = `Cannot keep the table of '${this.topic}': it exceeds bytesMax (${this.#bytesMax}). Raise the limit`
       this.#fail(new ClientError('POLICY_VIOLATION', message, { topic: this.topic, partition, offset }))
     }
+    if (key === null || this.#ending.signal.aborted) return
     try {
-      if (key !== null && !this.#ending.signal.aborted)
-        this.#onChange?.({ key: key.key, value: value?.value, partition, offset })
+      const result = this.#onChange?.({ key: key.key, value: value?.value, partition, offset })
+      if (result instanceof Promise) result.catch((error: unknown) => this.#fail(toError(error)))
     } catch (error) {
       this.#fail(toError(error))
     }
