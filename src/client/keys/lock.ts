@@ -6,7 +6,7 @@ import { onAbort } from '../../base/on-abort.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
 import { abortable } from '../backoff.ts'
 import { checkOptions, show } from '../check-options.ts'
-import { abortedError, ClientError, throwIfAborted, toError } from '../client-error.ts'
+import { abortedError, throwIfAborted, toError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { CoordinationError, hasCode } from './coordination-error.ts'
 import { badArgument, checkName, checkTtl, valueBytes } from './key-checks.ts'
@@ -49,10 +49,7 @@ export async function runLocked<T>(
     return result
   } catch (error) {
     // Work that stops for the signal throws what its runtime chooses, such as an AbortError.
-    const isAbort =
-      toError(error).name === 'AbortError' ||
-      (error instanceof ClientError && error.code === 'CLIENT_ABORTED')
-    throw isAbort && isLost() ? lost() : error
+    throw isLost() && toError(error).name === 'AbortError' ? lost() : error
   } finally {
     for (const forget of listeners) forget()
     ending.abort(RELEASED)

@@ -76,21 +76,15 @@ it('close() ends the loops that the work under a lock is in', async () => {
   expect(await timed(cluster, () => app.close())).toBeLessThan(500)
 })
 
-it('a loop that ends for the signal of a lost lock fails with LOCK_LOST', async () => {
+it('a loop that ends for the signal of a lost lock fails with CLIENT_ABORTED, caused by LOCK_LOST', async () => {
   const { cluster, run, client } = await start()
   await cluster.createTopic('in', { partitions: 1 })
   const app = client('a')
-  const result = codeOf(
-    app.lock('job', ({ signal }) =>
-      app
-        .consumer({ topics: ['in'] })
-        .batches({ signal })
-        .next(),
-    ),
-  )
+  const consumer = app.consumer({ topics: ['in'] })
+  const result = app.lock('job', ({ signal }) => consumer.batches({ signal }).next()).catch((error) => error)
   await cluster.pass(2000)
   await run(client('b').keys().revokeLease(1))
-  expect(await run(result)).toBe('LOCK_LOST')
+  expect(await run(result)).toMatchObject({ code: 'CLIENT_ABORTED', cause: { code: 'LOCK_LOST' } })
 })
 
 describe('In an outage', () => {
