@@ -124,3 +124,20 @@ it('restores permanent keys and a fenced, conditional topic, with tokens above a
   await expect(write(restored, 0)).rejects.toMatchObject({ currentOffset: 2 })
   expect(await write(restored, 2)).toBeGreaterThan(lastToken)
 })
+
+it('restores a topic whose key conditions were true only at their original offsets', async () => {
+  const configs = { 'key.condition.enable': true }
+  await client.admin().createTopics([{ name: 'accounts', partitions: 1, configs }])
+  const write = (app, keyUnchangedSince) =>
+    app.producer().send({ topic: 'accounts', key: 'ada', value: 'entry' }, { keyUnchangedSince })
+  for (const offset of [0, 1, 2]) await write(client, offset)
+  const directory = join(temporaryDirectory('keyed-backup'), 'backup')
+  expect(await millrace(`backup ${directory} --topic accounts`)).toMatchObject({ code: 0 })
+
+  await using target = await startBroker()
+  expect(await millrace(`restore ${directory}`, '', false, target)).toMatchObject({ code: 0 })
+
+  await using restored = target.client()
+  await expect(write(restored, 2)).rejects.toMatchObject({ retryOffset: 3 })
+  expect(await write(restored, 3)).toMatchObject({ offset: 3 })
+})
