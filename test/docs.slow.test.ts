@@ -148,13 +148,13 @@ describe('JavaScript and TypeScript samples', () => {
     expect(messages).toEqual([])
   })
 
-  // They bring their own brokers. Of a hundred seeds, two do.
+  // They bring their own brokers.
   const alone = typed.filter(({ text }) => {
     const imported = [...text.matchAll(/ from '(.+)'$/gm)].map((match) => match[1])
     return imported.length > 0 && imported.every((name) => name === 'millrace/testing')
   })
   it.skipIf(!isBuilt).each(alone)(withReason('$name runs to its end', notBuilt), ({ text }) => {
-    const { outputText } = ts.transpileModule(text.replace('seed <= 100', 'seed <= 2'), {
+    const { outputText } = ts.transpileModule(text, {
       compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 },
     })
     execFileSync(process.execPath, ['--input-type=module', '-e', outputText], { cwd: root, stdio: 'pipe' })

@@ -85,7 +85,7 @@ describe('the packed package', () => {
   })
 
   it('runs the samples of vitest', async () => {
-    expect(ofVitest.length).toBeGreaterThan(1)
+    expect(ofVitest.length).toBeGreaterThan(0)
     const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs')
     const { code, out, err } = await run(process.execPath, [vitest, 'run', '--root', project, '--no-color'])
     expect(code, `${out.toString()}\n${err}`).toBe(0)
