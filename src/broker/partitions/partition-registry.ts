@@ -21,7 +21,7 @@ import {
   minIsrWhileBalancing,
   topicsWithEndedMoves,
 } from '../../metadata/balanced-partitions.ts'
-import { BROKER_RESOURCE, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import { BROKER_RESOURCE, configsOf, EMPTY_IMAGE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
@@ -30,6 +30,7 @@ import { finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { partitionOfRemoteLog, remoteLogKey } from '../../metadata/remote-logs.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
+import { KEYS_TOPIC } from '../../metadata/topic-name.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { StopReason } from '../../replication/partition-events.ts'
 import type { IsrPort } from '../../replication/partition-state.ts'
@@ -165,6 +166,14 @@ export class PartitionRegistry {
     const served = this.#topics.get(topic)
     assert(served !== undefined, `Expected topic ${topic} to be served here`)
     return served.config
+  }
+
+  /** The `max.compaction.lag.ms` that an operator has chosen, without the key store's own default. @internal */
+  erasureLagMs(topic: string): number {
+    if (topic !== KEYS_TOPIC) return this.topicConfig(topic).maxCompactionLagMs
+    const entries = configsOf(this.#image, { type: TOPIC_RESOURCE, name: topic })
+    const defaults = brokerLayers(this.#image, this.#options.nodeId, this.#options.staticEntries)
+    return resolveTopicConfig([{ source: 'dynamic topic', entries }, ...defaults]).maxCompactionLagMs
   }
 
   /** Whether this broker should serve a partition and cannot: its log failed, or could not be opened (yet). */

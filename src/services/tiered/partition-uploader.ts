@@ -55,6 +55,7 @@ export interface UploaderPorts {
   /** The wall clock as retention trusts it. */
   readonly nowMs: () => number
   readonly configOf: (partition: Partition) => TopicConfig
+  readonly erasureLagMsOf: (partition: Partition) => number
   readonly upload: (partition: Partition, names: ObjectNames, range: UploadRange) => Promise<UploadedSegment>
   /** Stores a segment object again, under a new name. */
   readonly duplicate: (names: ObjectNames, segment: Part) => Promise<Part>
@@ -297,7 +298,7 @@ export class PartitionUploader {
     if (manifest.isPartial || endOffset > mark.stableOffset || ownEpoch !== lastEpoch) return true
     // Compaction only shrinks a log, so a copy of all of it that has its size holds no erased value.
     const isIdentical = endOffset === log.logEndOffset && sizeBytes === log.sizeBytes
-    const erasureMs = Math.min(log.config.maxCompactionLagMs, ERASURE_MS_MAX)
+    const erasureMs = Math.min(this.#ports.erasureLagMsOf(this.partition), ERASURE_MS_MAX)
     if (!isIdentical && Math.abs(clock.wallTimeMs() - manifest.startedMs) >= erasureMs) return true
     if (endOffset === mark.stableOffset) return false
     const ageMs =

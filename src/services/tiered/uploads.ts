@@ -95,6 +95,7 @@ export class Uploads {
       delayMs: config.remoteUploadDelayMs,
       retentionCheckMs: config.retentionCheckMs,
       configOf: ({ topic }) => partitions.topicConfig(topic),
+      erasureLagMsOf: ({ topic }) => partitions.erasureLagMs(topic),
       onReplaced: (directory, names) => this.#noteReplaced(directory, names),
       onRebuilt: (partition, gaps) => this.#noteRebuilt(partition, gaps),
       upload: (partition, names, range) => this.#upload(partition, names, range),

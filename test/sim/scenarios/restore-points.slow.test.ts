@@ -408,6 +408,28 @@ it('removes a value that compaction has erased from the copy of a quiet topic, a
   expect(keysOf(world, '')).toEqual(keys)
 })
 
+it("copies only the key store's changes, unless an operator has set its max.compaction.lag.ms", async () => {
+  const settings = { ...SINGLE, 'remote.log.upload.max.delay.ms': 60_000 }
+  const world = await TieredWorld.start('key store', { brokers: 1, settings })
+  const keys = world.client.keys()
+  await world.run(keys.put('large', new Uint8Array(200_000)))
+  const copies = new Set()
+  const change = async (minutes) => {
+    for (const minute of range(0, minutes)) {
+      await world.run(keys.put('small', String(minute)))
+      await world.cluster.pass(60_000)
+      for (const key of world.bucket.keys(BUCKET, 'logs/'))
+        if (world.bucket.read(BUCKET, key).length > 200_000) copies.add(key)
+    }
+  }
+  await change(8)
+  expect(copies.size).toBe(1)
+  const set = { 'max.compaction.lag.ms': 300_000 }
+  await world.run(world.client.admin().alterConfigs([{ type: 'topic', name: '__millrace_keys', set }]))
+  await change(2)
+  expect(copies.size).toBe(2)
+})
+
 it.each([
   ['tiered', { 'remote.storage.enable': 'true' }, 2.2],
   ['tiered, with retention', { 'remote.storage.enable': 'true', 'retention.ms': '20000' }, 3.1],
