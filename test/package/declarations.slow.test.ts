@@ -14,6 +14,8 @@ const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'proto
 const ACCEPTED: readonly RegExp[] = [
   // Programs get one from loadBrokerConfig. It has a field for every setting, so each new setting adds one.
   /^BrokerConfig\.\w+: now required$/,
+  // A subtype of the released type, which adds ready().
+  /^Keys\.watch\(\): AsyncIterableIterator<KeyUpdate<V>> became KeyWatch<V>$/,
 ]
 
 function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): ts.Program {
