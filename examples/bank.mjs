@@ -22,24 +22,29 @@ function apply({ key: account, value: { command, amount, isAccepted } }) {
   if (isAccepted) balances.set(account, (balances.get(account) ?? 0) + amount)
 }
 
-async function handle(table, producer, { id, account, amount }) {
-  while (!handled.has(id)) {
-    const { value: lastEvent, partition, nextOffset } = table.row(account)
-    const event = { command: id, amount, isAccepted: (balances.get(account) ?? 0) + amount >= 0 }
-    try {
-      const record = { topic: events, partition, key: account, value: event }
-      const delivery = await producer.send(record, { keyUnchangedSince: nextOffset, signal })
-      // Otherwise this teller's next command for the account would conflict with this one.
-      await table.waitFor(delivery, { signal })
-    } catch (error) {
-      if (error instanceof KeyConflictError) {
-        await table.waitFor({ partition, nextOffset: error.retryOffset }, { signal })
-        // A new leader refuses what was decided before it took over, even if the account is unchanged.
-        const hasMet = table.get(account) !== lastEvent && !handled.has(id)
-        console.log(`${hasMet ? 'Conflict' : 'Retry'} on ${account}`)
-      } else if (!(error instanceof ClientError && /TIMED_OUT|UNKNOWN$/.test(error.code))) throw error
-      // After an unknown outcome the condition makes it safe to send again.
-    }
+async function attempt(table, producer, { id, account, amount }) {
+  const { value: lastEvent, partition, nextOffset } = table.row(account)
+  const event = { command: id, amount, isAccepted: (balances.get(account) ?? 0) + amount >= 0 }
+  try {
+    const record = { topic: events, partition, key: account, value: event }
+    const delivery = await producer.send(record, { keyUnchangedSince: nextOffset, signal })
+    // Otherwise this teller's next command for the account would conflict with this one.
+    await table.waitFor(delivery, { signal })
+  } catch (error) {
+    if (!(error instanceof KeyConflictError)) throw error
+    await table.waitFor({ partition, nextOffset: error.retryOffset }, { signal })
+    // A leader also refuses a teller that has fallen far behind, even if the account is unchanged.
+    if (!handled.has(id))
+      console.log(`${table.get(account) === lastEvent ? 'Retry' : 'Conflict'} on ${account}`)
+  }
+}
+
+async function handle(table, producer, command) {
+  while (!handled.has(command.id)) {
+    await attempt(table, producer, command).catch((error) => {
+      // After an outage or an unknown outcome, the condition makes it safe to send again.
+      if (!(error instanceof ClientError && /TIMED_OUT|UNKNOWN$/.test(error.code))) throw error
+    })
   }
 }
 

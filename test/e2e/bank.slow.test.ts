@@ -101,8 +101,7 @@ it(
     expect(events.some(({ value }) => !value.isAccepted)).toBe(true)
     expect(lines('Conflict on own')).toEqual([])
     expect(lines('Conflict on shared').length).toBeGreaterThan(0)
-    // Only commands that were in progress at a failover are refused without a cause.
-    expect(lines('Retry on own').length).toBeLessThanOrEqual(4 * ROUND)
-    console.log(`${count} commands, ${lines('Conflict').length} conflicts, ${lines('Retry').length} retries`)
+    expect(lines('Retry'), 'no command is refused while its account is unchanged').toEqual([])
+    console.log(`${count} commands, ${lines('Conflict').length} conflicts`)
   },
 )
