@@ -140,15 +140,23 @@ export function parseConflict(message: string): { expectedOffset: number; curren
   return match && { expectedOffset: Number(match[1]), currentOffset: Number(match[2]) }
 }
 
-/** @param index - The first record whose key condition may not hold. */
-export function keyConflictMessage(index: number, retryOffset: number): string {
-  return `Cannot append the batch: key conflict: record ${index}, retry from offset ${retryOffset}`
+/**
+ * @param index - The first record whose key condition may not hold.
+ * @param isCertain - A condition of the batch is known not to hold.
+ */
+export function keyConflictMessage(index: number, retryOffset: number, isCertain: boolean): string {
+  return `Cannot append the batch: ${isCertain ? '' : 'possible '}key conflict: record ${index}, retry from offset ${retryOffset}`
 }
 
-/** The numbers in a `keyConflictMessage`; null for any other text. */
-export function parseKeyConflict(message: string): { index: number; retryOffset: number } | null {
-  const match = /^Cannot append the batch: key conflict: record (\d+), retry from offset (\d+)$/.exec(message)
-  return match && { index: Number(match[1]), retryOffset: Number(match[2]) }
+/** The arguments of a `keyConflictMessage`; null for any other text. */
+export function parseKeyConflict(
+  message: string,
+): { index: number; retryOffset: number; isCertain: boolean } | null {
+  const match =
+    /^Cannot append the batch: (possible )?key conflict: record (\d+), retry from offset (\d+)$/.exec(message)
+  return (
+    match && { index: Number(match[2]), retryOffset: Number(match[3]), isCertain: match[1] === undefined }
+  )
 }
 
 export function staleTokenMessage(token: number): string {

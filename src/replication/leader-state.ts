@@ -111,7 +111,7 @@ export class LeaderState {
   #syncedCheck = 0
   #isSyncing = false
   #isRetired = false
-  /** The batches appended in this epoch, without transaction markers. @internal */
+  /** The batches appended in this epoch, without transaction markers, and one more for each rollback. @internal */
   dataBatchCount = 0
   /** @internal */
   onRetired: (() => void) | null = null

@@ -712,6 +712,7 @@ export class Partition {
 
   #rolledBack(fromOffset: number): void {
     this.#waiters.failFrom(fromOffset, 'KAFKA_STORAGE_ERROR')
+    if (this.#role.kind === 'leader') this.#role.state.dataBatchCount++
     if (this.#role.kind === 'follower') this.#role.state.rolledBack(this.#followerWatcher)
     if (this.isEpochSpent) this.#options.onEpochSpent?.()
   }

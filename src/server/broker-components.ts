@@ -283,6 +283,7 @@ export class BrokerComponents {
   /** Creates the dispatcher for client and peer requests. */
   createDispatcher(): RequestDispatcher {
     const { logs, listeners, counters, peers } = this.#resources
+    const validation = new ValidationScheduler(this.#env)
     const sources: Omit<BrokerServices, 'limits'> = {
       ...this.#shared(),
       ...this.parts,
@@ -297,9 +298,9 @@ export class BrokerComponents {
       heapLimitBytes: this.#env.monitor?.heapLimitBytes,
       unreachableIds: () => this.#reach.unreachableIds,
       isDiskStalled: () => this.#resources.disk.isStalled,
-      validation: new ValidationScheduler(this.#env),
+      validation,
       appendOrder: new AppendOrder(listeners.writeBudget),
-      keyConditions: new KeyConditions(),
+      keyConditions: new KeyConditions(validation),
       responseBudget: listeners.responseBudget,
       readBuffers: new BufferPool(),
       counters,

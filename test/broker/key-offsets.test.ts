@@ -22,3 +22,28 @@ it.each([1, 2, 3])(
     }
   },
 )
+
+it.each([1, 2, 3])(
+  'K8: an extended table covers the older records too, and is exact where it says so (seed %i)',
+  (seed) => {
+    const below = randomFrom(seed)
+    const hashes = Array.from({ length: 300 }, () => below(2 ** 21) * 2 ** 32 + below(2 ** 31))
+    const log = Array.from({ length: 400 }, () => hashes[below(hashes.length)])
+    const table = new KeyOffsets(log.length)
+    for (let step = 0; table.startOffset > 0; step++) {
+      for (let left = below(8); left > 0; left--) {
+        const hash = hashes[below(hashes.length)]
+        table.add(hash, log.push(hash) - 1)
+      }
+      if (step % 12 === 11) table.grow()
+      const endOffset = table.startOffset
+      table.extendTo(Math.max(0, endOffset - 1 - below(16)))
+      for (let offset = table.startOffset; offset < endOffset; offset++) table.add(log[offset], offset)
+      const isWrong = (hash) =>
+        table.has(hash)
+          ? table.boundOf(hash) !== log.lastIndexOf(hash)
+          : table.boundOf(hash) < log.lastIndexOf(hash)
+      expect(hashes.filter(isWrong)).toEqual([])
+    }
+  },
+)

@@ -25,7 +25,7 @@ import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
 import type { InvalidRecord } from '../../records/produce-rejection.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ReplicaLog } from '../coordinator/replica-log.ts'
-import type { KeyConditions } from './key-conditions.ts'
+import type { KeyConditions, KeyConflicts } from './key-conditions.ts'
 import type { TokenFences } from './token-fences.ts'
 
 export interface ConditionFailure {
@@ -82,7 +82,7 @@ export function findConditionFailure(
   const { logEndOffset } = partition.log
   const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
   const conflicts = keys === null ? null : keyConditions.findConflicts(partition, keys)
-  if (verdict === 'holder' && isAtEnd && (conflicts?.length ?? 0) === 0) return null
+  if (verdict === 'holder' && isAtEnd && conflicts === null) return null
   // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
   if (partition.log.producers().check(header).kind !== 'new') return null
   if (verdict === 'holder' && isAtEnd) return keyConflict(conflicts!, logEndOffset)
@@ -99,14 +99,14 @@ export function findConditionFailure(
   return { error: 'NOT_ENOUGH_REPLICAS', message }
 }
 
-function keyConflict(indexes: readonly number[], retryOffset: number): ConditionFailure {
+function keyConflict({ indexes, isCertain }: KeyConflicts, retryOffset: number): ConditionFailure {
   return {
     error: 'INVALID_RECORD',
-    message: keyConflictMessage(indexes[0]!, retryOffset),
+    message: keyConflictMessage(indexes[0]!, retryOffset, isCertain),
     isConflict: true,
     recordErrors: indexes.slice(0, RECORD_ERRORS_MAX).map((index) => ({
       batchIndex: index,
-      batchIndexErrorMessage: keyConflictMessage(index, retryOffset),
+      batchIndexErrorMessage: keyConflictMessage(index, retryOffset, isCertain),
     })),
   }
 }

@@ -2,7 +2,7 @@
  * For each key of one partition, an upper bound of the offset of its last record, in a fixed amount of memory (KAFKA-2260).
  *
  * A key's hash picks a bucket of four entries, and a new key replaces the oldest entry. Entries only rise, so a key without one has no
- * record above the oldest entry of its bucket. A collision or an eviction can raise a bound; nothing lowers one.
+ * record above the oldest entry of its bucket. A collision or an eviction can raise a bound; only `extendTo` lowers one.
  */
 
 const WAYS = 4
@@ -16,11 +16,17 @@ const UNUSED = -1
 export class KeyOffsets {
   #entries: Float64Array
   #evictionCount = 0
+  #startOffset: number
 
-  /** @param startOffset - Any key may have records below it. */
   constructor(startOffset: number) {
+    this.#startOffset = startOffset
     this.#entries = new Float64Array(FIRST_BUCKETS * BUCKET_LENGTH)
     for (let at = 0; at < this.#entries.length; at += 2) this.#put(at, UNUSED, startOffset - 1)
+  }
+
+  /** Any key may have records below it. */
+  get startOffset(): number {
+    return this.#startOffset
   }
 
   get sizeBytes(): number {
@@ -48,11 +54,24 @@ export class KeyOffsets {
     return this.#entries[this.#find(hash) + 1]!
   }
 
+  /** Whether the key's bound is the offset of one of its records. */
+  has(hash: number): boolean {
+    return this.#entries[this.#find(hash)] === hash
+  }
+
   add(hash: number, offset: number): void {
     const at = this.#find(hash)
+    if (this.#entries[at + 1]! >= offset) return
     if (this.#entries[at] !== hash && this.#entries[at] !== UNUSED) this.#evictionCount++
-    // After a rollback, an offset can be lower than earlier ones.
-    this.#put(at, hash, Math.max(offset, this.#entries[at + 1]!))
+    this.#put(at, hash, offset)
+  }
+
+  /** Lowers the start. The bounds are wrong until the caller has added every record from there to the former start. */
+  extendTo(startOffset: number): void {
+    // Only a bucket that has lost no key still has an entry below the start.
+    for (let at = 0; at < this.#entries.length; at += 2)
+      if (this.#entries[at + 1]! < this.#startOffset) this.#put(at, UNUSED, startOffset - 1)
+    this.#startOffset = startOffset
   }
 
   /** Doubles the table. Both halves of a bucket keep its oldest offset, so every bound stays as it is. */

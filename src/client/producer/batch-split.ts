@@ -42,7 +42,6 @@ export function splitBatch(
     half.mayBeInLog = batch.mayBeInLog
     half.token = batch.token
     half.keys = batch.keys
-    half.keyUnchangedSinceMax = batch.keyUnchangedSinceMax
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex
   }
   batch.moveWaiters(head, tail, places)

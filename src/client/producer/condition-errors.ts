@@ -69,10 +69,8 @@ export function conditionError(
   const keyConflict = parseKeyConflict(message ?? '')
   if (keyConflict !== null) {
     const error = new KeyConflictError(batch, keyConflict.retryOffset)
-    // An attempt that is still on its way meets the same conflict, unless its offset was beyond the log end.
-    return isIdempotent && keyConflict.retryOffset > batch.keyUnchangedSinceMax
-      ? error
-      : unlessInDoubt(batch, error)
+    // An attempt that is still on its way meets a certain conflict too, but may reach a leader that knows more keys.
+    return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
   // This is how 0.2.0 refuses any check that it does not know.
   if (

@@ -109,7 +109,6 @@ export class ProducerBatch {
   /** The keys of its records, if they have key conditions. @internal */
   keys: Set<string> | null = null
   /** @internal */
-  keyUnchangedSinceMax = NO_CONDITION
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */

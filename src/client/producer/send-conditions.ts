@@ -103,7 +103,6 @@ export function enterBatch(
   }
   if (conditions.isAtomic) conditions.batch = batch
   if (conditions.keyUnchangedSince !== NO_CONDITION) {
-    batch.keyUnchangedSinceMax = Math.max(batch.keyUnchangedSinceMax, conditions.keyUnchangedSince)
     const keys = (batch.keys ??= new Set())
     isFirst = keys.size < keys.add(input.key!.join()).size
   }

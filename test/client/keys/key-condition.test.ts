@@ -101,6 +101,97 @@ describe('A key condition', () => {
     expect(await values()).toEqual(['x', 'y', 'x'])
   })
 
+  it.each(['none', 'gzip'])(
+    'K8: a new leader refuses only the keys that have changed (%s)',
+    async (compression) => {
+      const { cluster, run, client } = await withTopic(KEYED)
+      const app = client('a')
+      const producer = app.producer({ compression })
+      await run(producer.sendAll([record('a'), record('b'), record('c')]))
+      await run(app.producer({ transactionalId: 'tx' }).transaction((tx) => tx.send(record('d'))))
+      await cluster.pass(100)
+      await run(producer.sendAll([record('b'), record(null)]))
+      cluster.kill(cluster.leader('t'), 'crash')
+      const outcomes = []
+      for (const [key, since] of [
+        ['b', 5],
+        ['d', 4],
+        ['b', 2],
+        ['c', 2],
+        ['a', 1],
+        ['e', 0],
+        ['d', 0],
+      ])
+        outcomes.push(await run(attempt(producer, key, since)))
+      expect(outcomes).toEqual(['retry from 7', 7, 'retry from 8', 'retry from 8', 8, 9, 'retry from 10'])
+    },
+  )
+
+  it('K8: counts a record that compaction has removed', async () => {
+    const compacted = {
+      'cleanup.policy': 'compact',
+      'segment.ms': '100',
+      'delete.retention.ms': '0',
+      'min.cleanable.dirty.ratio': '0',
+    }
+    const { cluster, run, client, values } = await withTopic(
+      { ...KEYED, ...compacted },
+      { 'log.cleaner.backoff.ms': '100' },
+    )
+    const producer = client('a').producer()
+    await run(producer.sendAll([record('kept'), record('gone'), record('gone', null), record('last')]))
+    for (let round = 0; round < 6; round++) {
+      await cluster.pass(1000)
+      await run(producer.send(record(`k${round}`)))
+    }
+    expect((await values()).slice(0, 3)).toEqual(['kept', 'last', 'k0'])
+    cluster.kill(cluster.leader('t'), 'crash')
+    await cluster.pass(2 * SESSION_MS)
+    expect(await run(attempt(producer, 'gone', 1))).toBe('retry from 10')
+    expect(await run(attempt(producer, 'gone', 4))).toBe(10)
+  })
+
+  it('reports a refusal after a lost response as unknown, unless every leader would repeat it', async () => {
+    const { cluster, run, client } = await withTopic(KEYED)
+    const producer = client('a').producer()
+    await run(producer.sendAll(Array.from({ length: 20_000 }, () => record('x'))))
+    const afterLoss = async (key, since) => {
+      const leader = cluster.leader('t')
+      cluster.simulation.network.cut(leader.name, 'a')
+      const sent = attempt(producer, key, since).catch(({ code }) => code)
+      await cluster.pass(100)
+      cluster.kill(leader, 'crash')
+      const outcome = await run(sent)
+      cluster.simulation.network.heal()
+      await run(cluster.revive(leader))
+      await cluster.untilWhole()
+      return outcome
+    }
+    expect(await afterLoss('x', 19_999)).toBe('retry from 20000')
+    await run(producer.send(record('z')))
+    expect(await afterLoss('x', 0)).toBe('CLIENT_DELIVERY_UNKNOWN')
+  })
+
+  it('forgets a record that a full disk has rolled back', async () => {
+    const { cluster, run, client } = await withTopic(KEYED)
+    await cluster.createTopic('single', {
+      partitions: 1,
+      replicationFactor: 1,
+      configs: { ...KEYED, 'min.insync.replicas': '1' },
+    })
+    const producer = client('a').producer({ deliveryTimeoutMs: 60_000 })
+    const send = (key, value, keyUnchangedSince) =>
+      producer.send({ topic: 'single', key, value }, { keyUnchangedSince })
+    await run(send('x', '', 0))
+    const { disk } = cluster.leader('single').node
+    const { freeBytes } = disk
+    disk.freeBytes = 0
+    const sent = send('y', new Uint8Array(500_000), 1)
+    await cluster.pass(1000)
+    disk.freeBytes = freeBytes
+    expect(await run(sent)).toMatchObject({ offset: 1 })
+  })
+
   it('K8: holds for records that were written while the setting was off', async () => {
     const { cluster, run, client } = await withTopic(KEYED)
     const app = client('a')

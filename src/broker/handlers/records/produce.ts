@@ -35,7 +35,7 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { authorizeProduce } from './produce-rule.ts'
-import { CHECKS_TOKEN, NO_CONDITION } from '../../../records/append-conditions.ts'
+import { CHECKS_KEY, CHECKS_TOKEN, NO_CONDITION } from '../../../records/append-conditions.ts'
 import {
   checksOf,
   confirmConflict,
@@ -177,7 +177,7 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   const job = checkBatch(call, partition, write.data)
   if ('errorCode' in job) return refuseBatch(call, write, job)
   const records = validateRecords(call.services, partition.topic, job)
-  if (!(records instanceof Promise) && ((job.checks ?? 0) & CHECKS_TOKEN) === 0) {
+  if (!(records instanceof Promise) && ((job.checks ?? 0) & (CHECKS_TOKEN | CHECKS_KEY)) === 0) {
     conclude(call, write, partition, job, records)
     return null
   }
@@ -190,7 +190,7 @@ function refuseBatch(call: Call, write: Write, response: PartitionResponse): nul
   return null
 }
 
-/** Waits for validation and for the key store, as far as the batch needs them. */
+/** Waits for validation, for earlier keys and for the key store, as far as the batch needs them. */
 function appendWhenReady(
   call: Call,
   write: Write,
@@ -220,7 +220,12 @@ function appendWhenReady(
     if (asking === null) finish(result, false)
     return asking?.then((wasHeard) => finish(result, wasHeard && partition.leaderState === leaderState))
   }
-  return records instanceof Promise ? records.then(checkToken) : (checkToken(records) ?? null)
+  const readKeys = (result: RecordsResult): Promise<void> | undefined => {
+    const keys = (result.kind === 'valid' ? result.conditions?.keys : undefined) ?? null
+    const reading = keys === null ? null : call.services.keyConditions.prepare(partition, keys)
+    return reading === null ? checkToken(result) : reading.then(() => checkToken(result))
+  }
+  return records instanceof Promise ? records.then(readKeys) : (readKeys(records) ?? null)
 }
 
 function validateRecords(
