@@ -1,5 +1,5 @@
 /**
- * A cluster by the settings files that docs/operations/operations.md shows, with the addresses and directories of this machine: it starts,
+ * A cluster by the settings file that docs/operations/operations.md shows, with the addresses and directories of this machine: it starts,
  * is restarted one broker after another, and gets a new disk, each by the steps of that page.
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,11 +14,11 @@ import { runCommand } from '../support/run-command.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const MAIN = join(REPOSITORY, 'dist/cli/main.js')
-const samples = findSamples(readFileSync(join(REPOSITORY, 'docs/operations/operations.md'), 'utf8')).filter(
-  ({ language, text }) => language === 'properties' && text.includes('node.id'),
-)
+const { text } = findSamples(readFileSync(join(REPOSITORY, 'docs/operations/operations.md'), 'utf8')).find(
+  (sample) => sample.language === 'properties' && sample.text.includes('node.id'),
+)!
 const directory = temporaryDirectory('settings-files')
-const machines = samples.map((_, index) => join(directory, `machine-${index + 1}`))
+const machines = [1, 2, 3].map((node) => join(directory, `machine-${node}`))
 const brokers: LineProcess[] = []
 let bootstrap: string
 
@@ -33,11 +33,13 @@ async function start(index: number): Promise<void> {
 }
 
 beforeAll(async () => {
-  const ports = await reservePorts(samples.length)
+  const ports = await reservePorts(machines.length)
   bootstrap = ports.map((port) => `127.0.0.1:${port}`).join(',')
-  for (const [index, { text }] of samples.entries()) {
+  for (const index of machines.keys()) {
     mkdirSync(machines[index]!)
     const here = text
+      .replace('node.id=1', `node.id=${index + 1}`)
+      .replace('://10.0.0.1', `://10.0.0.${index + 1}`)
       .replace(/10\.0\.0\.(\d):9092/g, (_, node: string) => `127.0.0.1:${ports[Number(node) - 1]!}`)
       .replace('/var/lib/millrace', join(machines[index]!, 'data'))
     writeFileSync(join(machines[index]!, 'broker.properties'), here)
