@@ -19,7 +19,7 @@ function isolate(cluster, id) {
 async function start(settings) {
   const spy = vi.spyOn(BrokerComponents.prototype, 'createDispatcher')
   const cluster = await startCluster(settings)
-  const all = spy.mock.contexts.map(({ cuts }) => cuts)
+  const all = spy.mock.contexts.map(({ parts }) => parts.cuts)
   const ids = spy.mock.contexts.map(({ partitions }) => partitions)
   spy.mockRestore()
   const cutsOf = (id) => all[ids.indexOf(cluster.host(id).broker.view.partitions)]
