@@ -111,7 +111,7 @@ export class SimDisk {
   latency: DiskLatency = USUAL_LATENCY
   /**
    * How likely the cache lets go, before the next life of the process, of a file's pages that a failed sync has left in it: 1
-   * for a machine whose operator empties the cache first, as docs/operations/operations.md says.
+   * for a machine whose operator empties the cache first, as docs/operations/recovery.md says.
    */
   evictionChance = 0.5
   /** Bytes that can still be written before the disk is full (faults.md F-FULL). Removing files gives bytes back. */

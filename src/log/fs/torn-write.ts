@@ -1,6 +1,6 @@
 /**
  * What an interrupted write can leave in a file, for the readers of segments and of the journal. In the disk model
- * (docs/operations/recovery.md) an unsynced sector holds its new bytes or zeros, and the file may end early. Invalid bytes that are neither
+ * (docs/development/recovery-design.md) an unsynced sector holds its new bytes or zeros, and the file may end early. Invalid bytes that are neither
  * zeros nor missing, with valid data after them, were therefore changed after they were written. Control plane.
  */
 import type { File } from '../../env/index.ts'

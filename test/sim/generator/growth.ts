@@ -1,5 +1,5 @@
 /**
- * A cluster that began with one voter grows while it is at work (docs/operations/operations.md): the others get votes one after the other, or
+ * A cluster that began with one voter grows while it is at work (docs/operations/balancing.md): the others get votes one after the other, or
  * all nodes get other settings and a new quorum is founded out of the old one (decision 4).
  */
 import { PORT } from '../support/sim-cluster.ts'
