@@ -60,6 +60,32 @@ it('decodes what was encoded from JavaScript values, or refuses to encode it', (
   expect(count).toBeGreaterThan(2 * ROUNDS)
 })
 
+it.each([new Map([['n', 1]]), new Set([1]), new Date(1)])(
+  'refuses to write %o as an empty object',
+  (value) => {
+    const message = proto3('message A { A a = 1; map<string, int32> m = 2; int32 n = 3; }')
+    const cases = [
+      ['AVRO', record('R', { name: 'n', type: 'int', default: 0 }), value],
+      ['AVRO', { type: 'map', values: 'int' }, value],
+      ['PROTOBUF', message, { a: value }],
+      ['PROTOBUF', message, { m: value }],
+      ...(value instanceof Date ? [] : [['JSON', {}, { a: value }]]),
+    ]
+    for (const one of cases) expect(() => encode(...one), one[0]).toThrow(SchemaFault)
+  },
+)
+
+it('refuses two spellings of one key of a Protobuf map', () => {
+  const message = proto3('message A { map<int32, string> m = 1; }')
+  expect(() => encodeJson('PROTOBUF', message, '{"m":{"1":"a","01":"b"}}')).toThrow('twice')
+})
+
+it('writes functions and toJSON into JSON as JSON.stringify does, but no NaN', () => {
+  const value = { f: () => 1, list: [() => 1, 2], o: { toJSON: () => 2n ** 64n } }
+  expect(decode('JSON', {}, encode('JSON', {}, value))).toEqual({ list: [null, 2], o: 2n ** 64n })
+  expect(() => encode('JSON', {}, { toJSON: () => NaN })).toThrow('NaN')
+})
+
 describe('Avro', () => {
   const money = { type: 'bytes', logicalType: 'decimal', precision: 18, scale: 2 }
   it.each([
@@ -158,6 +184,36 @@ describe('JSON Schema', () => {
   ])('applies all digits, dynamic references and meta-schemas (%#)', async (schema, valid, invalid) => {
     expect([accepts(schema, valid), accepts(schema, invalid)]).toEqual([true, false])
     expect(await findings('JSON', schema, schema)).toEqual([])
+  })
+
+  it.each([
+    ['{"type":"integer","maximum":9223372036854775806}', '{"type":"integer","maximum":9223372036854775807}'],
+    [
+      '{"type":"integer","minimum":-9007199254740992}',
+      '{"type":"integer","exclusiveMinimum":-9007199254740994}',
+    ],
+    ['{"minimum":0.10000000000000000001}', '{"minimum":0.1}'],
+    ['{"minimum":0.10000000000000000001,"exclusiveMinimum":true}', '{"exclusiveMinimum":0.1}'],
+    ['{"enum":[9007199254740992]}', '{"enum":[9007199254740992,9007199254740993]}'],
+    ['{"const":[9007199254740992]}', '{"maxItems":1,"enum":[[9007199254740992],[9007199254740993]]}'],
+    ['{"enum":[1,1.00000000000000000001],"type":"integer"}', '{"enum":[1,1.00000000000000000001]}'],
+    ['{"multipleOf":18014398509481986}', '{"multipleOf":9007199254740993}'],
+    [
+      '{"multipleOf":0.1,"maximum":1}',
+      '{"anyOf":[{"multipleOf":0.1,"maximum":1},{"const":0.10000000000000000001}]}',
+    ],
+  ])('compares by all digits: %s is narrower than %s', async (narrow, wide) => {
+    expect(await findings('JSON', narrow, wide)).not.toEqual([])
+    expect(await findings('JSON', wide, narrow)).toEqual([])
+  })
+
+  it('compares long lists of large integers', async () => {
+    const list = (length) =>
+      `{"type":"integer","enum":[${Array.from({ length }, (_, index) => 2n ** 62n + BigInt(index))}]}`
+    expect(await findings('JSON', list(10_001), list(10_000))).toEqual([])
+    expect(await findings('JSON', list(10_000), list(10_001))).toEqual([
+      expect.stringContaining(String(2n ** 62n + 10_000n)),
+    ])
   })
 
   it('compares the targets of dynamic references', async () => {

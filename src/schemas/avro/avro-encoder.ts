@@ -1,5 +1,5 @@
 /** Writes Avro's binary encoding (Avro specification 1.12). Data plane: a schema becomes a tree of closures once. */
-import { getProperty, isList, isObject } from '../core/exact-json.ts'
+import { getProperty, isList, isObject, isRecord } from '../core/exact-json.ts'
 import { isNumber } from '../core/exact-number.ts'
 import type { Encode } from '../core/format.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
@@ -122,7 +122,7 @@ class Encoders {
         }[]
       | undefined
     const write: Write = (writer, value, depth) => {
-      if (!isObject(value)) throw mismatch(`an object for ${type.name}`, value)
+      if (!isRecord(value)) throw mismatch(`an object for ${type.name}`, value)
       fields ??= type.fields.map((field) => ({
         field,
         write: this.of(field.type),
@@ -235,7 +235,7 @@ function shapeOfValue(value: unknown): string {
 
 function collection(isMap: boolean, write: Write): Write {
   return (writer, value, depth) => {
-    const keys = isMap && isObject(value) && !(value instanceof Map) ? Object.keys(value) : null
+    const keys = isMap && isRecord(value) ? Object.keys(value) : null
     const items = keys !== null ? Object.values(value as object) : !isMap && isList(value) ? value : null
     if (items === null) throw mismatch(isMap ? 'a plain object' : 'an array', value)
     if (items.length > 0) writer.zigzag(items.length)

@@ -57,6 +57,13 @@ export function isSameNumber(a: JsonNumber | string, b: JsonNumber | string): bo
   return left !== null && right !== null && compareDecimals(left, right) === 0
 }
 
+/** The greatest integer that is not above it. The number must be in the range of a double. */
+export function floorOf({ sign, digits, exponent }: Decimal): bigint {
+  const length = Math.max(0, digits.length + exponent)
+  const whole = BigInt(sign) * BigInt(digits.slice(0, length).padEnd(length, '0'))
+  return sign < 0 && exponent < 0 ? whole - 1n : whole
+}
+
 /** Null if the numbers are too long to divide. */
 export function isMultiple(value: Decimal, divisor: Decimal): boolean | null {
   if (value.sign === 0) return true

@@ -8,7 +8,7 @@ import { compareDecimals, isMultiple, isNumber, isSameNumber, parseDecimal } fro
 import type { Decimal, JsonNumber } from '../core/exact-number.ts'
 import { quote, SchemaFault } from '../core/schema-fault.ts'
 import { findViolation, mapNumbers, toDoubles } from './json-schema.ts'
-import type { JsonSchema } from './json-schema.ts'
+import type { JsonNode, JsonSchema } from './json-schema.ts'
 
 const COMPARED = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum', 'const', 'enum']
 
@@ -19,16 +19,27 @@ interface Constraint {
   readonly divisor: JsonNumber | undefined
 }
 
-/** @returns A function that gives the first reason why a parsed JSON value is invalid, or null. */
-export function exactValidator(schema: JsonSchema): (value: unknown) => SchemaFault | null {
+/**
+ * The first reason why a parsed JSON value is invalid, or null.
+ *
+ * @param node - The subschema to apply. Default: the root.
+ * @param quick - Stands for `node` if doubles suffice.
+ */
+export type Validate = (value: unknown, node?: JsonNode, quick?: JsonNode) => SchemaFault | null
+
+export function exactValidator(schema: JsonSchema): Validate {
   const constraints = constraintsOf(schema)
   const own = constraints.flatMap(({ compared, divisor }) => numbersIn([compared, divisor]))
-  const isOwnExact = own.every(fitsDouble)
-  return (value) => {
-    const rounded = (): SchemaFault | null => findViolation(schema, schema.root, toDoubles(value))
+  const hasExactDivisors = constraints.every(({ divisor = 1 }) => fitsDouble(divisor))
+  // Rounding keeps the order of two numbers unless it makes them equal.
+  const blurred = new Set(own.filter((number) => !fitsDouble(number)).map(Number))
+  const isSharp = (number: JsonNumber): boolean =>
+    hasExactDivisors && fitsDouble(number) && !blurred.has(Number(number))
+  return (value, node = schema.root, quick = node) => {
+    const rounded = (): SchemaFault | null => findViolation(schema, quick, toDoubles(value))
     const numbers = numbersIn(value)
-    if (isOwnExact && numbers.every(fitsDouble)) return rounded()
-    const violation = findByRank(schema, constraints, value, numbers, rankOf([...own, ...numbers]))
+    if (numbers.every(isSharp)) return rounded()
+    const violation = findByRank(schema, node, constraints, value, numbers, rankOf([...own, ...numbers]))
     if (violation === null) return null
     // Its message would quote ranks.
     const similar = rounded()
@@ -38,8 +49,17 @@ export function exactValidator(schema: JsonSchema): (value: unknown) => SchemaFa
   }
 }
 
+/** A copy of each subschema that has numbers, with all their digits. */
+export function exactSubschemas(schema: JsonSchema): [node: Schema, exact: Schema][] {
+  return constraintsOf(schema).map(({ node, compared, divisor }) => [
+    node,
+    { ...node, ...compared, multipleOf: divisor } as Schema,
+  ])
+}
+
 function findByRank(
   schema: JsonSchema,
+  start: JsonNode,
   constraints: readonly Constraint[],
   value: unknown,
   numbers: readonly JsonNumber[],
@@ -59,7 +79,7 @@ function findByRank(
       const allOf = [...(node.allOf ?? []), { not: { enum: others.map(rank) } }]
       Object.assign(node, { multipleOf: undefined, allOf })
     }
-    return findViolation(schema, schema.root, mapNumbers(value, rank))
+    return findViolation(schema, start, mapNumbers(value, rank))
   } finally {
     for (const [index, { node }] of constraints.entries())
       Object.assign(node, { allOf: undefined }, saved[index])

@@ -13,8 +13,7 @@ const AS_WRITTEN = { numbers: 'written' } as const
 export const jsonCodecs: FormatCodecs = {
   encoder(source) {
     const validated = validatorOf(source)
-    return (writer, value) =>
-      writer.raw(utf8.encode(validated(stringifyJson(value, { refusesNonFinite: true }))))
+    return (writer, value) => writer.raw(utf8.encode(validated(stringifyJson(value, { refusesLoss: true }))))
   },
   decoder(_writer, reader, { isJson }) {
     const validated = reader === null ? (text: string) => text : validatorOf(reader)

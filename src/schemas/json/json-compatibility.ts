@@ -10,6 +10,8 @@ import { isList, isObject, stringifyJson } from '../core/exact-json.ts'
 import type { Finding } from '../core/format.ts'
 import { quote } from '../core/schema-fault.ts'
 import type { CompatibilityPolicy } from '../core/schema-types.ts'
+import { exactSubschemas, exactValidator } from './exact-validation.ts'
+import type { Validate } from './exact-validation.ts'
 import { compareBounds, typesOf, valuesOf, valueText } from './json-keywords.ts'
 import {
   checkMatchCost,
@@ -21,6 +23,7 @@ import {
   MAPS,
   SINGLE,
   targetOf,
+  toDoubles,
   TYPES,
 } from './json-schema.ts'
 import type { JsonNode, JsonSchema } from './json-schema.ts'
@@ -48,6 +51,8 @@ export function compareJsonSchemas(
 
 class Inclusion {
   readonly #documents: readonly JsonSchema[]
+  readonly #validators: ReadonlyMap<JsonSchema, Validate>
+  readonly #exactCopies: ReadonlyMap<Schema, Schema>
   readonly #isLenient: boolean
   readonly #comparison = new Comparison()
   /** For each branch of a writer's `anyOf` or `oneOf`, a schema that says that this branch applies. */
@@ -60,6 +65,8 @@ class Inclusion {
 
   constructor(reader: JsonSchema, writer: JsonSchema, policy: CompatibilityPolicy) {
     this.#documents = [reader, writer]
+    this.#validators = new Map(this.#documents.map((one) => [one, exactValidator(one)]))
+    this.#exactCopies = new Map(this.#documents.flatMap(exactSubschemas))
     this.#isLenient = policy === 'LENIENT'
   }
 
@@ -70,7 +77,7 @@ class Inclusion {
     return this.#comparison.once([reader, ...writer], place, () => {
       const types = this.#typesOf(writer)
       if (types.length === 0) return []
-      const values = valuesOf(writer)
+      const values = valuesOf(writer.map(this.#exact))
       if (values !== undefined) return this.#values(reader, writer, values, place)
       const choices = this.#openChoices(writer)
       if (choices !== null) return choices.flatMap((choice) => this.of(reader, [...writer, choice], place))
@@ -98,7 +105,7 @@ class Inclusion {
       return finding('ENUM_NARROWED', 'the reader lists the allowed values, and the writer does not')
     }
     const findings = [
-      ...compareBounds(reader, writer, type, place),
+      ...compareBounds(this.#exact(reader), writer.map(this.#exact), type, place),
       ...this.#parts(reader).flatMap((part) => this.of(part, writer, place)),
       ...this.#alternatives(reader, writer, place),
       ...(type === 'object' ? this.#properties(reader, writer, place) : []),
@@ -132,20 +139,24 @@ class Inclusion {
   }
 
   #values(reader: JsonNode, writer: readonly Schema[], values: readonly unknown[], place: string): Finding[] {
-    const listed = new Set(typeof reader === 'object' ? reader.enum : [])
+    const listed = new Set(typeof reader === 'object' ? this.#exact(reader).enum : [])
     // Validating against a long list would take quadratic time.
     const unlisted =
       typeof reader === 'object' && reader.enum !== undefined
         ? { ...reader, enum: undefined, __absolute_ref__: reader.__absolute_ref__ }
         : reader
+    const owner = this.#ownerOf(reader)
+    const isOnlyList = Object.keys(reader).every(
+      (key) => key === 'enum' || key === 'type' || (key !== '$ref' && ANNOTATIONS.test(key)),
+    )
     for (const value of values) {
       this.#comparison.step(place)
-      checkMatchCost(this.#ownerOf(reader), reader, value)
-      const violation = findViolation(
-        this.#ownerOf(reader),
-        listed.has(value) ? (unlisted as JsonNode) : reader,
-        value,
-      )
+      checkMatchCost(owner, reader, value)
+      const quick = listed.has(value) ? (unlisted as JsonNode) : reader
+      const violation =
+        isOnlyList && listed.has(value)
+          ? findViolation(owner, quick, toDoubles(value))
+          : this.#validators.get(owner)!(value, reader, quick)
       if (violation !== null && writer.every((one) => this.#accepts(one, value)))
         return [
           {
@@ -279,7 +290,7 @@ class Inclusion {
     if (schemas === null) return true
     const types = this.#typesOf(schemas)
     if (types.length === 0) return true
-    const values = valuesOf(schemas)
+    const values = valuesOf(schemas.map(this.#exact))
     if (values !== undefined)
       return !values.some((value) => schemas.every((one) => this.#accepts(one, value)))
     if (depth > 1 || types.join() !== 'object') return false
@@ -308,7 +319,8 @@ class Inclusion {
   #hasSame(a: Schema, b: Schema, keyword: string): boolean {
     const text = (value: unknown): string =>
       value === undefined ? '' : stringifyJson(value, { sortsKeys: true })
-    if (![...SINGLE, ...LISTS, ...MAPS].includes(keyword)) return text(a[keyword]) === text(b[keyword])
+    if (![...SINGLE, ...LISTS, ...MAPS].includes(keyword))
+      return text(this.#exact(a)[keyword]) === text(this.#exact(b)[keyword])
     const names = (value: unknown): string =>
       keyword === 'dependencies' && isObject(value)
         ? text(Object.entries(value).filter(([, item]) => isList(item)))
@@ -365,8 +377,11 @@ class Inclusion {
   #accepts(schema: Schema, value: unknown): boolean {
     if (this.#chosen.has(schema)) return true
     checkMatchCost(this.#ownerOf(schema), schema, value)
-    return findViolation(this.#ownerOf(schema), schema, value) === null
+    return this.#validators.get(this.#ownerOf(schema))!(value, schema) === null
   }
+
+  /** For reading its numbers only: the copy is no part of a document. */
+  readonly #exact = (schema: Schema): Schema => this.#exactCopies.get(schema) ?? schema
 
   #ofProperty(schema: Schema, name: string): JsonNode[] {
     if (schema.patternProperties !== undefined) checkOwnPatterns(this.#ownerOf(schema), schema, name.length)

@@ -1,6 +1,8 @@
 /** Compares the keywords of JSON Schema that constrain a value without subschemas. A writer is a list of schemas that all apply. */
 import type { Schema } from '@cfworker/json-schema'
 import { stringifyJson } from '../core/exact-json.ts'
+import { compareDecimals, floorOf, isMultiple, isSameNumber, parseDecimal } from '../core/exact-number.ts'
+import type { Decimal } from '../core/exact-number.ts'
 import type { Finding } from '../core/format.ts'
 import { shorten } from '../core/schema-fault.ts'
 import { TYPES } from './json-schema.ts'
@@ -29,6 +31,7 @@ export function valueText(value: unknown): string {
 
 const SIZES = { string: 'Length', array: 'Items', object: 'Properties' } as const
 
+/** The numbers of `reader` and `writer` may be any `JsonNumber`. */
 export function compareBounds(
   reader: Schema,
   writer: readonly Schema[],
@@ -54,19 +57,27 @@ export function compareBounds(
       [1, 'minimum', 'exclusiveMinimum'],
       [-1, 'maximum', 'exclusiveMaximum'],
     ] as const) {
-      const closed = (one: Schema): number => sign * at(one, bound)
-      const open = (one: Schema): number => sign * at(one, exclusive)
-      const least = (one: Schema): number => (type === 'integer' ? Math.floor(open(one)) + 1 : open(one))
-      demand(bound, (one) => closed(one) >= closed(reader) || least(one) >= closed(reader))
-      demand(exclusive, (one) => closed(one) > open(reader) || open(one) >= open(reader))
-    }
-    const divisor = at(reader, 'multipleOf')
-    if (type !== 'integer' || divisor !== 1)
+      const closed = (one: Schema): Decimal | null => decimalOf(one[bound], sign)
+      const open = (one: Schema): Decimal | null => decimalOf(one[exclusive], sign)
+      const least = (one: Schema): Decimal | null => {
+        const excluded = open(one)
+        return type === 'integer' && excluded !== null ? decimalOf(floorOf(excluded) + 1n) : excluded
+      }
       demand(
-        'multipleOf',
-        (one) =>
-          one.multipleOf === divisor || (Number.isInteger(divisor) && at(one, 'multipleOf') % divisor === 0),
+        bound,
+        (one) => order(closed(one), closed(reader)) >= 0 || order(least(one), closed(reader)) >= 0,
       )
+      demand(exclusive, (one) => order(closed(one), open(reader)) > 0 || order(open(one), open(reader)) >= 0)
+    }
+    const divisor = decimalOf(reader.multipleOf)
+    if (divisor !== null && (type !== 'integer' || !isSameNumber(reader.multipleOf!, 1)))
+      demand('multipleOf', (one) => {
+        const own = decimalOf(one.multipleOf)
+        return (
+          order(own, divisor) === 0 ||
+          (own !== null && divisor.exponent >= 0 && isMultiple(own, divisor) === true)
+        )
+      })
   }
   if (type === 'string')
     for (const keyword of ['pattern', 'format']) demand(keyword, (one) => one[keyword] === reader[keyword])
@@ -78,4 +89,15 @@ export function compareBounds(
     demand(max, (one) => at(one, max) <= at(reader, max))
   }
   return findings
+}
+
+/** Null if the keyword is absent. */
+function decimalOf(value: unknown, sign = 1): Decimal | null {
+  const decimal = parseDecimal(String(value))
+  return decimal && { ...decimal, sign: sign * decimal.sign }
+}
+
+/** NaN, which fails every comparison, if one is absent. */
+function order(a: Decimal | null, b: Decimal | null): number {
+  return a === null || b === null ? NaN : compareDecimals(a, b)
 }

@@ -1,5 +1,5 @@
 /** Writes a plain object in Protobuf's binary encoding. Data plane. */
-import { isList, isObject } from '../core/exact-json.ts'
+import { isList, isRecord } from '../core/exact-json.ts'
 import { parseDecimal } from '../core/exact-number.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
 import { ValueWriter } from '../core/value-writer.ts'
@@ -47,7 +47,7 @@ export function writeMessage(
 ): void {
   let value = type.name === TIMESTAMP && typeof given === 'string' ? toTimestamp(given) : given
   if (style.isJson) value = fromWellKnown(type, value, (name, inner) => pack(name, inner, style, depth))
-  if (!isObject(value) || value instanceof Date) throw mismatch(`an object for ${type.name}`, value)
+  if (!isRecord(value)) throw mismatch(`an object for ${type.name}`, value)
   const present = new Map<ProtoField, unknown>()
   for (const [key, item] of Object.entries(value)) {
     if (item === undefined) continue
@@ -91,7 +91,8 @@ function writeRepeated(
   depth: number,
 ): void {
   const entry = 'message' in field.type && field.type.message.isMapEntry ? field.type.message : null
-  if (entry !== null && (!isObject(value) || value instanceof Map)) throw mismatch('a plain object', value)
+  if (entry !== null && !isRecord(value)) throw mismatch('a plain object', value)
+  if (entry !== null && entry.fields.get(1)!.type.kind in RANGES) checkIntegerKeys(value as object)
   const hasFlags = entry?.fields.get(1)!.type.kind === 'bool'
   const items =
     entry === null
@@ -113,6 +114,16 @@ function writeRepeated(
     }
   }
   if (field.isPacked) writer.prefixSize(start)
+}
+
+/** "1" and "01" are one key, and readers keep only the last of its values. */
+function checkIntegerKeys(map: object): void {
+  const keys = new Set<string>()
+  for (const key of Object.keys(map)) {
+    const digits = key.replace(/^(-?)0+(?=\d)/, '$1').replace(/^-0$/, '0')
+    if (keys.has(digits)) throw new SchemaFault('', `the key ${quote(digits)} is given twice`)
+    keys.add(digits)
+  }
 }
 
 function writeField(
