@@ -30,11 +30,11 @@ async function open(settings = {}) {
   onTestFinished(() => client.close().then(() => broker.close()))
   const run = (line, ...others) => runCommand([...line.split(' '), '-b', broker.bootstrap], ...others)
   const get = async (path) => (await fetch(`http://${broker.bootstrap}${path}`)).json()
-  return { client, schemas: client.schemas(), run, get }
+  return { client, schemas: client.schemas(), run, get, url: `http://${broker.bootstrap}` }
 }
 
 /** Serves `subjects`, whose values are their versions, as Confluent's registry does. */
-async function foreignRegistry(subjects, configs = {}) {
+async function foreignRegistry(subjects, configs = {}, pageSize = Infinity) {
   const server = createServer((request, response) => {
     const url = new URL(request.url, 'http://localhost')
     const [, route, name, , version] = url.pathname.split('/').map(decodeURIComponent)
@@ -47,6 +47,8 @@ async function foreignRegistry(subjects, configs = {}) {
       body = subjects[name]?.map((_, index) => index + 1)
     else if (route === 'subjects')
       body = { subject: name, version: Number(version), ...subjects[name][version - 1] }
+    const offset = Number(url.searchParams.get('offset'))
+    if (Array.isArray(body)) body = body.slice(offset, offset + pageSize)
     response.writeHead(body === undefined ? 404 : 200).end(JSON.stringify(body ?? { error_code: 40401 }))
   }).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -140,6 +142,62 @@ it('imports every subject that it can, as its dry run predicts, and catches up',
   expect(JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8')).version).toBe(3)
   expect(await restored.run(`restore ${directory}`)).toMatchObject({ code: 0 })
   expect(await restored.schemas.export()).toEqual(await schemas.export())
+}, 60_000)
+
+it('reads all pages of a registry that limits its lists', async () => {
+  const times = (length, make) => Array.from({ length }, (_, index) => make(index))
+  const subjects = Object.fromEntries(times(101, (index) => [`s${index}`, [{ id: 1, schema: '"int"' }]]))
+  subjects.s100 = times(101, (index) => ({ id: index + 1, schema: '"int"' }))
+  const { client } = await open()
+  const { versions } = await client.schemas({ url: await foreignRegistry(subjects, {}, 100) }).export()
+  expect([versions.length, versions.some(({ isDeleted }) => isDeleted)]).toEqual([201, false])
+}, 60_000)
+
+it('imports only the context that the URL names, with its settings as those of the context', async () => {
+  const [source, target] = [await open(), await open()]
+  for (const subject of ['shared', 'other', ':.us:a'])
+    await source.schemas.register(subject, { schema: avro() })
+  await source.schemas.register(':.eu:a', { schema: '["null","R"]', references: uses(':.:shared') })
+  await source.schemas.setSettings(':.eu:', { compatibility: 'NONE', mode: 'READONLY' })
+  expect(await target.run(`schema import ${source.url}/contexts/.eu`)).toMatchObject({ code: 0 })
+  expect(await target.schemas.listSubjects()).toEqual([':.eu:a', 'shared'])
+  expect([await target.schemas.getSettings(null), await target.schemas.getSettings(':.eu:')]).toEqual([
+    { compatibility: 'BACKWARD', mode: 'READWRITE' },
+    { compatibility: 'NONE', mode: 'READONLY' },
+  ])
+}, 60_000)
+
+it('keeps all of the metadata, adds it to the latest schema, and finds a version by it', async () => {
+  const { schemas, get, url } = await open()
+  const post = async (body) => {
+    const headers = { 'content-type': 'application/json' }
+    return (await fetch(`${url}/subjects/a/versions`, { method: 'POST', headers, body })).json()
+  }
+  expect(await post('{"metadata":{"properties":{"major":"1"}}}')).toMatchObject({ error_code: 42201 })
+  await schemas.register('a', { type: 'JSON', schema: {}, metadata: { properties: { note: '' } } })
+  expect((await schemas.getVersion('a')).metadata).toEqual({ properties: { note: '' } })
+  expect((await post('{"metadata":{"properties":{"n":0.12345678901234567890123}}}')).message).toContain(
+    'as a string',
+  )
+  expect(await post('{"metadata":{"properties":{"major":"1","n":0.5}}}')).toMatchObject({ version: 2 })
+  await post('{"metadata":{"properties":{"major":"2","confluent:version":"3"}}}')
+  await post(JSON.stringify({ ruleSet: RULES }))
+  expect(await schemas.getVersion('a')).toMatchObject({
+    version: 4,
+    type: 'JSON',
+    ruleSet: RULES,
+    metadata: { properties: { major: '2', 'confluent:version': '4' } },
+  })
+  const find = async (query) => {
+    const { version, error_code } = await get(`/subjects/a/metadata?${query}`)
+    return version ?? error_code
+  }
+  expect([
+    await find('key=major&value=1'),
+    await find('key=major&value=2'),
+    await find('key=major&value=2&key=confluent:version&value=3'),
+    await find('key=major&value=3'),
+  ]).toEqual([2, 4, 3, 40403])
 }, 60_000)
 
 it.each(['schema.registry.max.bytes', 'memory.state.max.bytes'])(
@@ -241,8 +299,25 @@ it('keeps the schemas of the last release, and stores nothing that it cannot rea
     ],
   }
 
-  await withRelease(previous, (schemas) => store(schemas, 'Old'))
-  await withRelease(MAIN, async (schemas) => {
+  const foreign = {}
+  const url = await foreignRegistry(foreign)
+  const metadata = { properties: { owner: 'a' } }
+  /** As the last release did, it leaves out what the cluster cannot store. */
+  const importForeign = async (broker, id) => {
+    foreign[`owned${id}`] = [{ id, schema: avro(), metadata }]
+    foreign[`nested${id}`] = [{ id: id + 1, schemaType: 'PROTOBUF', schema: NESTED.replace('A', `A${id}`) }]
+    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/metadata, which is left out[^]*counts map entries/),
+    })
+  }
+
+  await withRelease(previous, async (schemas, broker) => {
+    await importForeign(broker, 100)
+    await store(schemas, 'Old')
+  })
+  await withRelease(MAIN, async (schemas, broker) => {
+    await importForeign(broker, 200)
     await store(schemas, 'Mixed')
     await expectFound(schemas)
     for (const one of novelties)
@@ -256,6 +331,8 @@ it('keeps the schemas of the last release, and stores nothing that it cannot rea
     })
     for (const one of novelties) await schemas.register(one.subject, one)
     expect(await schemas.import(unchecked)).toBe(1)
+    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({ code: 0 })
+    for (const id of [100, 200]) expect(await schemas.getSchema(id)).toMatchObject({ metadata })
     await store(schemas, 'New')
     await expectFound(schemas)
     const idOf = (subject) => stored.find((one) => one.subject === subject).id

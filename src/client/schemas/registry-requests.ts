@@ -53,6 +53,15 @@ export class RegistryRequests {
     this.#remote = remote === undefined ? null : checkRemote(remote)
   }
 
+  /** For a URL that ends in `/contexts/NAME`: that context, and the requests to the whole registry. */
+  splitContext(): { readonly context: string; readonly requests: RegistryRequests } {
+    const [, url, name] =
+      /^(.*?\/\/.+)\/contexts\/(?::|%3A)?\.?([\w.-]+)(?::|%3A)?$/i.exec(this.#remote?.url ?? '') ?? []
+    return url === undefined || name === '.'
+      ? { context: '', requests: this }
+      : { context: `.${name!}`, requests: new RegistryRequests(this.cluster, { ...this.#remote, url }) }
+  }
+
   /**
    * @param check - Whether the response has the expected shape.
    * @throws {SchemaRegistryError | ClientError}

@@ -11,6 +11,7 @@ import type { RegistryRequests } from './registry-requests.ts'
 import {
   hasId,
   HIGHEST_ID,
+  isInteger,
   isString,
   isVersionBody,
   listOf,
@@ -20,7 +21,6 @@ import {
   toVersion,
   versionPath,
 } from './rest-shapes.ts'
-import type { SchemaRegistry } from './schema-registry.ts'
 import { SchemaRegistryError } from './schema-registry-error.ts'
 import type { SchemaCallOptions, SchemaExport, SchemaExportOptions, SchemaSettings } from './schema-types.ts'
 
@@ -33,19 +33,26 @@ const KNOWN_VALUES: Readonly<Record<keyof SchemaSettings, readonly unknown[]>> =
   mode: REGISTRY_MODES,
 }
 const UNSUPPORTED_CONFIGS = /^(alias|compatibilityGroup|(default|override)(Metadata|RuleSet))$/
+/** Some registries cut a list off without saying so. A shorter one is taken as complete, which saves a request for each subject. */
+const PAGE_ITEMS_MIN = 100
 
 export async function exportSchemas(
-  registry: SchemaRegistry,
-  requests: RegistryRequests,
-  { prefix = '', onError, ...options }: SchemaExportOptions,
+  given: RegistryRequests,
+  { prefix: ownPrefix = '', onError, ...options }: SchemaExportOptions,
 ): Promise<SchemaExport> {
-  const withDeleted = { ...options, deleted: true }
-  /** Other registries lack some routes and parameters, and refuse them in various ways. */
-  const ifSupported = <T>(call: Promise<T>): Promise<T | null> =>
-    call.catch((error: unknown) => {
-      if (error instanceof SchemaRegistryError && !error.retriable) return null
-      throw error
-    })
+  // Below a context's URL, the names of other contexts and the settings of the registry would mean that context's.
+  const { context: ownContext, requests } = given.splitContext()
+  const prefix = ownContext === '' ? ownPrefix : inContext(ownPrefix, ownContext)
+  const list = async <T>(target: string, isItem: (value: unknown) => value is T): Promise<Set<T>> => {
+    const read = (page: string): Promise<T[]> => requests.send('GET', page, null, options, listOf(isItem))
+    const items = new Set(await read(target))
+    for (let offset = 0; items.size >= offset + PAGE_ITEMS_MIN;) {
+      offset = items.size
+      const page = await ifSupported(read(`${target}${target.includes('?') ? '&' : '?'}offset=${offset}`))
+      for (const item of page ?? []) items.add(item)
+    }
+    return items
+  }
   /** What is deleted meanwhile is left out. */
   const read = <T>(subject: string, call: () => Promise<T>): Promise<T | null> =>
     orNull(Promise.resolve().then(call)).catch((error: unknown) => {
@@ -57,10 +64,8 @@ export async function exportSchemas(
       onError(subject, error)
       return null
     })
-  const listed = await registry.listSubjects(withDeleted)
-  const inContexts = await ifSupported(
-    requests.send('GET', '/subjects?deleted=true&subjectPrefix=%3A*%3A', null, options, listOf(isString)),
-  )
+  const listed = await list('/subjects?deleted=true', isString)
+  const inContexts = await ifSupported(list('/subjects?deleted=true&subjectPrefix=%3A*%3A', isString))
   const highest = await ifSupported(requests.send('GET', HIGHEST_ID, null, options, hasId))
   const names = new Set(
     [...listed, ...(inContexts ?? [])]
@@ -72,8 +77,8 @@ export async function exportSchemas(
   // The loop also reaches the referenced subjects that it adds.
   for (const subject of names) {
     const numbers = await read(subject, async () => ({
-      all: await registry.listVersions(subject, withDeleted),
-      live: new Set(await orNull(registry.listVersions(subject, options))),
+      all: await list(`/subjects/${subjectPath(subject)}/versions?deleted=true`, isInteger),
+      live: await orNull(list(`/subjects/${subjectPath(subject)}/versions`, isInteger)),
     }))
     for (const number of numbers?.all ?? []) {
       const body = await read(subject, () =>
@@ -83,7 +88,7 @@ export async function exportSchemas(
       // Confluent's registry numbers messages by their text.
       const isByText = highest === null && body.schemaType === 'PROTOBUF'
       const version = toVersion({ ...body, subject, ...(isByText && { messageIndexes: 'text' }) })
-      versions.push({ ...version, isDeleted: !numbers!.live.has(number) })
+      versions.push({ ...version, isDeleted: numbers!.live?.has(number) !== true })
       for (const reference of version.references) names.add(inContext(reference.subject, contextOf(subject)))
     }
     const settings = await read(subject, () => readSettings(requests, subject, options))
@@ -97,10 +102,19 @@ export async function exportSchemas(
   }
   return {
     highestId: versions.reduce((max, { id }) => Math.max(max, id), highest?.id ?? 0),
+    ...(highest === null && { isForeign: true }),
     ...(prefix === '' ? await readSettings(requests, null, options) : { settings: {} }),
     subjects,
     versions,
   }
+}
+
+/** Other registries lack some routes and parameters, and refuse them in various ways. */
+function ifSupported<T>(call: Promise<T>): Promise<T | null> {
+  return call.catch((error: unknown) => {
+    if (error instanceof SchemaRegistryError && !error.retriable) return null
+    throw error
+  })
 }
 
 async function readSettings(

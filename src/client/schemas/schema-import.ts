@@ -34,6 +34,8 @@ interface Verdict {
 
 interface Step {
   readonly version: Version
+  /** Before `#toStorable`. */
+  readonly original: Version
   /** The registry has a version of this number. */
   readonly exists: boolean
   verdict?: Verdict
@@ -57,6 +59,8 @@ export class SchemaImport {
   readonly #live = new Set<string>()
   #highestId = 0
   #predicts = false
+  /** The cluster is at feature level 4. */
+  #hasExtensions = false
 
   constructor(
     registry: SchemaRegistry,
@@ -102,6 +106,7 @@ export class SchemaImport {
     const highest = await this.#requests.send('GET', `${HIGHEST_ID}?import=true`, null, options, hasId)
     this.#highestId = highest.id
     this.#predicts = 'predictsImports' in highest
+    this.#hasExtensions = 'hasExtensions' in highest
     const existing = new Set<string>()
     const subjects = new Set(await registry.listSubjects({ ...options, deleted: true }))
     for (const subject of new Set(this.#contents.versions.map((one) => one.subject))) {
@@ -113,8 +118,9 @@ export class SchemaImport {
     }
     const texts = new Map<string, string>()
     let assumedBytes = 0
-    for (const version of inReferenceOrder(this.#contents.versions)) {
-      const step: Step = { version, exists: existing.has(keyOf(version)) }
+    for (const original of inReferenceOrder(this.#contents.versions)) {
+      const version = this.#toStorable(original)
+      const step: Step = { version, original, exists: existing.has(keyOf(version)) }
       const id = `${contextOf(version.subject)}:${version.id}`
       this.#steps.set(keyOf(version), step)
       if ((texts.get(id) ?? version.schema) !== version.schema)
@@ -130,6 +136,13 @@ export class SchemaImport {
       assumedBytes += versionBytes + (texts.has(id) ? 0 : schemaBytes)
       texts.set(id, version.schema)
     }
+  }
+
+  /** Release 0.2.0 imported such a version of another registry without these fields. A backup loses nothing: it is refused. */
+  #toStorable(version: Version): Version {
+    return this.#hasExtensions || this.#contents.isForeign !== true
+      ? version
+      : { ...version, metadata: undefined, messageIndexes: undefined }
   }
 
   async #write(): Promise<void> {
@@ -158,7 +171,7 @@ export class SchemaImport {
     trial: { readonly assumed: readonly Version[]; readonly assumedBytes: number } | null,
   ): Promise<void> {
     const { subject, version, id, isDeleted, messageIndexes } = step.version
-    if (!this.#predicts && messageIndexes !== undefined && /\bmap\s*</.test(step.version.schema)) {
+    if (!this.#predicts && messageIndexes !== undefined && mayNestAfterMap(step.version.schema)) {
       step.error = failure(
         step.version,
         'the broker would number its messages otherwise; upgrade the cluster',
@@ -288,10 +301,15 @@ export class SchemaImport {
     })
   }
 
-  #notesOn({ version, verdict }: Step): string[] {
+  #notesOn({ version, original, verdict }: Step): string[] {
     const notes = [
       verdict?.unchecked !== undefined && `is unchecked: ${verdict.unchecked}`,
       version.ruleSet !== undefined && 'has rules, which are stored but not run',
+      version.metadata !== original.metadata &&
+        'has metadata, which is left out; repeat the import after "millrace cluster upgrade"',
+      version.messageIndexes !== original.messageIndexes &&
+        mayNestAfterMap(version.schema) &&
+        'counts map entries among its nested messages, because it is stored below feature level 4',
       version.isDeleted && this.#live.has(keyOf(version)) && 'is deleted in the source, and not here',
     ]
     return notes.flatMap((note) => (note === false ? [] : `Version ${version.version} ${note}`))
@@ -310,6 +328,11 @@ function failure(
   return cause.includes('stands for two')
     ? new ClientError('CLIENT_BAD_FORMAT', message)
     : new SchemaRegistryError(message, status, errorCode)
+}
+
+function mayNestAfterMap(text: string): boolean {
+  const position = text.search(/\bmap\s*</)
+  return position >= 0 && /\b(message|group)\b/.test(text.slice(position))
 }
 
 /** Any other error is about the registry or the login, and ends the import. */

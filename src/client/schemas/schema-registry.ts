@@ -245,7 +245,7 @@ export class SchemaRegistry {
 
   /** Reads the subjects that start with `prefix`, with soft-deleted versions, settings and the subjects that they reference. */
   async export(options: SchemaExportOptions = {}): Promise<SchemaExport> {
-    return (await loadModule(() => import('./schema-export.ts'))).exportSchemas(this, this.#requests, options)
+    return (await loadModule(() => import('./schema-export.ts'))).exportSchemas(this.#requests, options)
   }
 
   /**

@@ -85,6 +85,8 @@ export interface SchemaDiffLine {
 export interface SchemaExport {
   /** New schemas get IDs above it. */
   readonly highestId: number
+  /** The source is not Millrace. Below feature level 4, an import then leaves out metadata and `messageIndexes` instead of failing. */
+  readonly isForeign?: true | undefined
   readonly settings: SchemaSettings
   /** The names of the source's settings that Millrace does not support. */
   readonly omittedSettings?: readonly string[] | undefined

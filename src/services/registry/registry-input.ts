@@ -2,7 +2,7 @@
 import type { AssumedVersion, VersionSelector } from './state/registry-queries.ts'
 import { invalidSchema } from './state/candidate.ts'
 import type { SchemaInput } from './state/candidate.ts'
-import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
+import { isList, isObject, parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { JsonObject } from '../../schemas/core/exact-json.ts'
 import {
   EXTRAS_LENGTH_MAX,
@@ -12,7 +12,7 @@ import {
 } from '../../schemas/core/limits.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import type { REGISTRY_ERRORS } from '../../schemas/core/registry-error.ts'
-import { quote } from '../../schemas/core/schema-fault.ts'
+import { quote, SchemaFault } from '../../schemas/core/schema-fault.ts'
 import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
 import { SCHEMA_ID_MAX, SCHEMA_TYPES } from '../../schemas/core/schema-types.ts'
 import type { SchemaReference } from '../../schemas/core/schema-types.ts'
@@ -74,6 +74,10 @@ export class RegistryInput {
     return this.#query.get(name) ?? ''
   }
 
+  texts(name: string): string[] {
+    return this.#query.getAll(name)
+  }
+
   /** Python's client writes `True` and `False`. */
   flag(name: string): boolean {
     const text = this.text(name).toLowerCase()
@@ -130,9 +134,11 @@ export class RegistryInput {
   }
 
   get schema(): SchemaInput {
-    const { schema, references } = this.body
-    if (typeof schema !== 'string' || schema.trim() === '')
-      throw invalidSchema(`"schema" must be its text as a string, found ${quote(schema)}`)
+    const { schema = null, references } = this.body
+    const [metadata, ruleSet] = [this.#extra('metadata'), this.#extra('ruleSet')]
+    const isOmitted = schema === null && (metadata !== undefined || ruleSet !== undefined)
+    if (!isOmitted && (typeof schema !== 'string' || schema.trim() === ''))
+      throw invalidSchema(`"schema" must be its text as a string, found ${quote(this.body['schema'])}`)
     const { subject } = this
     if (withoutContext(subject) === '')
       throw new RegistryError(
@@ -141,10 +147,10 @@ export class RegistryInput {
       )
     return {
       subject,
-      metadata: this.#extra('metadata'),
-      ruleSet: this.#extra('ruleSet'),
+      metadata,
+      ruleSet,
       type: this.choice('schemaType', SCHEMA_TYPES, 'INVALID_SCHEMA') ?? 'AVRO',
-      text: cleanText(schema),
+      text: typeof schema === 'string' ? cleanText(schema) : null,
       references: parseReferences(references ?? []),
       // Clients send `false` by default, which must not override the subject's config.
       normalizes: this.flag('normalize') || undefined,
@@ -193,12 +199,27 @@ export class RegistryInput {
   #extra(name: string): string | null | undefined {
     const value = withoutNulls(this.body[name], 0)
     if (value === undefined || value === null) return undefined
-    if (!isSet(value)) return null
+    if (isObject(value) ? isEmpty(value) : !isSet(value)) return null
     if (!isObject(value)) throw invalidSchema(`"${name}" must be an object, found ${quote(value)}`)
     const text = stringifyJson(value, { sortsKeys: true })
     if (text.length > EXTRAS_LENGTH_MAX)
       throw invalidSchema(`"${name}" has more than ${EXTRAS_LENGTH_MAX} characters`)
+    // Responses and clients read them as doubles.
+    if (
+      hasNumber(value) &&
+      stringifyJson(withoutNulls(this.#exactField(name), 0), { sortsKeys: true }) !== text
+    )
+      throw invalidSchema(`"${name}" has a number that a double would change; give it as a string`)
     return text
+  }
+
+  #exactField(name: string): unknown {
+    try {
+      return (parseJson(decodeText(this.#bytes)!, SCHEMA_DEPTH_MAX, { numbers: 'exact' }) as JsonObject)[name]
+    } catch (error) {
+      if (!(error instanceof SchemaFault)) throw error
+      throw new RegistryError('BAD_REQUEST', `Cannot read the request body: ${error.message}`)
+    }
   }
 
   #integer(name: string): number | null {
@@ -233,6 +254,15 @@ function isSet(value: unknown): boolean {
   return isObject(value) || isList(value)
     ? Object.values(value).some(isSet)
     : value !== undefined && value !== null && value !== false && value !== ''
+}
+
+/** Clients send `{}` or `{"properties":{}}` for none. */
+function isEmpty(value: unknown): boolean {
+  return (isObject(value) || isList(value)) && Object.values(value).every(isEmpty)
+}
+
+function hasNumber(value: unknown): boolean {
+  return isObject(value) || isList(value) ? Object.values(value).some(hasNumber) : typeof value === 'number'
 }
 
 /** Clients differ in whether they send an absent field as null. */

@@ -64,6 +64,7 @@ export const REGISTRY_ROUTES = new RouteTable([
   remove('/subjects/:subject', needs('DELETE'), ({ shard, owner, input }) =>
     shard.change(owner, (state) => deleteSubject(state, input.subject, input.flag('permanent'))),
   ),
+  get('/subjects/:subject/metadata', READ, schemas.versionWithMetadata),
   get('/subjects/:subject/versions', READ, schemas.listVersions),
   post('/subjects/:subject/versions', mayRegister, schemas.registerSchema),
   get('/subjects/:subject/versions/:version', READ, schemas.versionOfSubject),

@@ -13,6 +13,8 @@ import { keyOf } from './state/registry-state.ts'
 import type { RegistryState, SubjectVersion } from './state/registry-state.ts'
 import { schemaKey, splitKey } from './state/schema-record.ts'
 import type { SchemaKey, SchemaRecord, StoredSchema } from './state/schema-record.ts'
+import { isObject } from '../../schemas/core/exact-json.ts'
+import type { JsonObject } from '../../schemas/core/exact-json.ts'
 import { RegistryError } from '../../schemas/core/registry-error.ts'
 import { quote } from '../../schemas/core/schema-fault.ts'
 import { contextOf, inContext, withoutContext } from '../../schemas/core/subject-contexts.ts'
@@ -22,6 +24,8 @@ import type { Handle, RouteContext } from './registry-route.ts'
 
 /** `GET /schemas` returns this many unless it is given a limit. */
 const SCHEMAS_PER_PAGE = 1000
+/** Each key is searched for in the metadata of every version. */
+const METADATA_KEYS_MAX = 16
 const PAGE_CHARACTERS_MAX = 16 * 1024 * 1024
 
 interface SchemaBody {
@@ -47,6 +51,26 @@ export function versionOfSubject(context: RouteContext): Promise<SchemaBody> {
     return formatted(context, state, keyOf(found), versionFields(found))
   })
 }
+
+/** The latest version whose metadata has these properties, for a serializer's `use.latest.with.metadata`. */
+export const versionWithMetadata: Handle = (context) =>
+  context.shard.query((state) => {
+    const { input } = context
+    const [keys, values] = [input.texts('key'), input.texts('value')]
+    if (keys.length !== values.length || keys.length > METADATA_KEYS_MAX)
+      throw new RegistryError(
+        'BAD_REQUEST',
+        `Cannot search the metadata: expected up to ${METADATA_KEYS_MAX} pairs of "key" and "value"`,
+      )
+    const found = getVersions(state, input.subject, input.flag('deleted')).findLast((one) =>
+      hasProperties(schemaOf(state, one), keys, values),
+    )
+    if (found !== undefined) return formatted(context, state, keyOf(found), versionFields(found))
+    throw new RegistryError(
+      'SCHEMA_NOT_FOUND',
+      `Cannot find a version of subject ${quote(input.subject)} with that metadata`,
+    )
+  })
 
 export function asText(handle: (context: RouteContext) => Promise<SchemaBody>): Handle {
   return async (context) => (await handle(context)).schema
@@ -203,6 +227,19 @@ function usesOf(context: RouteContext, state: RegistryState): SubjectVersion[] {
     .filter(deletionFilter(input))
     .filter(({ subject }) => access.mayRead(subject))
     .sort((a, b) => (a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1))
+}
+
+function hasProperties(
+  { metadata }: StoredSchema,
+  keys: readonly string[],
+  values: readonly string[],
+): boolean {
+  if (metadata === undefined) return false
+  // Parsing every version's metadata would hold up the event loop.
+  const pairs = keys.map((key, index) => `${JSON.stringify(key)}:${JSON.stringify(values[index])}`)
+  if (!pairs.every((pair) => metadata.includes(pair))) return false
+  const { properties } = JSON.parse(metadata) as JsonObject
+  return isObject(properties) && keys.every((key, index) => properties[key] === values[index])
 }
 
 function deletionFilter(input: RegistryInput): (version: SubjectVersion) => boolean {

@@ -99,8 +99,10 @@ export const deleteMode: Handle = ({ shard, input: { scope: subject }, owner }) 
     result: { mode: ownMode(state, subject) },
   }))
 
-export const getHighestId: Handle = ({ shard, input }) =>
-  shard.query(({ highestId }) => ({ id: highestId, ...(input.flag('import') && { predictsImports: true }) }))
+export const getHighestId: Handle = ({ shard, input, missingUpgrade }) => {
+  const abilities = { predictsImports: true, ...(missingUpgrade === null && { hasExtensions: true }) }
+  return shard.query(({ highestId }) => ({ id: highestId, ...(input.flag('import') && abilities) }))
+}
 
 export const raiseHighestId: Handle = ({ shard, input, owner }) => {
   const id = input.number('id') ?? 0

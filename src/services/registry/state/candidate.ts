@@ -24,7 +24,8 @@ export type RunJob = <Job extends SchemaJob>(job: Job) => Promise<JobResults[Job
 export interface SchemaInput {
   readonly subject: string
   readonly type: SchemaType
-  readonly text: string
+  /** Null: the format, text and references of the latest version, for a request that gives only metadata or rules. */
+  readonly text: string | null
   /** Version -1 is the latest. */
   readonly references: readonly SchemaReference[]
   /** Undefined: as the subject is configured. */
@@ -57,11 +58,16 @@ export async function parseCandidate(
   run: RunJob,
   purpose: 'new' | 'lookup' | 'import',
 ): Promise<Candidate> {
-  const { type, subject, text, metadata, ruleSet, assumed } = input
+  const { subject, metadata, ruleSet, assumed } = input
+  const {
+    type,
+    text,
+    references: given,
+  } = input.text === null ? getLatest(state, subject) : { ...input, text: input.text }
   const isNew = purpose === 'new'
   const normalizes = input.normalizes ?? effectiveConfig(state, subject).normalize === true
   checkSize(text)
-  const targets = input.references.map((reference) => resolveReference(state, input, reference, isNew))
+  const targets = given.map((reference) => resolveReference(state, { ...input, type }, reference, isNew))
   const sorted = targets.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   const references = (normalizes ? sorted : targets).map(({ name, subject, version }) => ({
     name,
@@ -120,6 +126,12 @@ export function isSame(
 
 export function invalidSchema(cause: string): RegistryError {
   return new RegistryError('INVALID_SCHEMA', INVALID + cause)
+}
+
+function getLatest(state: RegistryState, subject: string): StoredSchema {
+  const latest = liveVersions(state, subject).at(-1)
+  if (latest !== undefined) return schemaOf(state, latest)
+  throw invalidSchema(`"schema" is missing, and subject ${quote(subject)} has no version to take it from`)
 }
 
 async function parseOrDigest(job: ParseJob, run: RunJob): Promise<Pick<Candidate, 'parsed' | 'unchecked'>> {

@@ -83,7 +83,8 @@ export async function register(
   const latest = isImport ? undefined : liveVersions(state, subject).at(-1)
   const inherit = (field: 'metadata' | 'ruleSet'): string | null =>
     (given[field] === undefined ? latest && schemaOf(state, latest)[field] : given[field]) ?? null
-  const candidate = { ...given, metadata: inherit('metadata'), ruleSet: inherit('ruleSet') }
+  const metadata = given.metadata === undefined ? withVersion(inherit('metadata'), version) : given.metadata
+  const candidate = { ...given, metadata, ruleSet: inherit('ruleSet') }
   const id = input.id ?? findId(state, context, candidate) ?? state.highestId + 1
   const stored = state.schemas.get(schemaKey(context, id))
   if (!isImport && version !== next) throw refuse(`the next version is ${next}, not ${version}`)
@@ -172,6 +173,11 @@ export async function compare(
   return []
 }
 
+/** Confluent's property `confluent:version` is the number of the version that has it. */
+function withVersion(metadata: string | null, version: number): string | null {
+  return metadata?.replace(/([{,]"confluent:version":)"\d+"/, `$1"${version}"`) ?? null
+}
+
 function findId(state: RegistryState, context: string, candidate: Candidate): number | undefined {
   const { hash, former } = candidate.parsed
   return [hash, former.hash]
@@ -182,7 +188,8 @@ function findId(state: RegistryState, context: string, candidate: Candidate): nu
 /** Below feature level 4, a schema is stored so that brokers of level 3 find and read it. */
 function toStored(candidate: Candidate, input: Registration, isImport: boolean): StoredSchema {
   const { parsed, references, unchecked } = candidate
-  const { type, owner, missingUpgrade } = input
+  const { type } = candidate.source
+  const { owner, missingUpgrade } = input
   const { hash, normalHash } = missingUpgrade === null ? parsed : parsed.former
   // An export says how its records are numbered.
   const numbersByText = input.isImport ? input.messageIndexes === 'text' : missingUpgrade === null
