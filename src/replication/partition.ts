@@ -117,7 +117,10 @@ export class Partition {
     this.#completeness = new LogCompleteness(ports.logger, log, options.nodeId)
     this.#highWatermark = Math.max(log.logStartOffset, Math.min(options.highWatermark, log.durableEndOffset))
     log.onDurable = (durableEndOffset) => this.#onDurable(durableEndOffset)
-    log.onCut = () => this.#clampHighWatermark()
+    log.onCut = () => {
+      this.#clampHighWatermark()
+      if (this.#role.kind === 'leader') this.#role.state.dataBatchCount++
+    }
     log.onRolledBack = (fromOffset) => this.#rolledBack(fromOffset)
     log.onFailed = () => this.stop('KAFKA_STORAGE_ERROR')
     log.compaction.copiedEndOffset = () => this.leaderState?.copying.endOffset ?? Infinity
@@ -712,7 +715,6 @@ export class Partition {
 
   #rolledBack(fromOffset: number): void {
     this.#waiters.failFrom(fromOffset, 'KAFKA_STORAGE_ERROR')
-    if (this.#role.kind === 'leader') this.#role.state.dataBatchCount++
     if (this.#role.kind === 'follower') this.#role.state.rolledBack(this.#followerWatcher)
     if (this.isEpochSpent) this.#options.onEpochSpent?.()
   }

@@ -3,7 +3,7 @@ import { FileError } from '../../env/index.ts'
 import { LogError } from '../../log/log-error.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { CHECKS_KEY, NO_KEY } from '../../records/append-conditions.ts'
-import { isControl, readBatchHeader } from '../../records/batch-header.ts'
+import { codecId, isControl, readBatchHeader } from '../../records/batch-header.ts'
 import { findBatchFault } from '../../records/batch-validator.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { RecordError } from '../../records/record-error.ts'
@@ -71,7 +71,15 @@ async function findHashes(
   const isWhole = header.baseOffset === baseOffset && header.recordCount === header.lastOffsetDelta + 1
   if (!isWhole || budget.bytes <= 0 || findBatchFault(batch, 0, batch.length) !== null) return null
   if (isControl(header.attributes)) return [NO_KEY]
-  const job = { batch, header, rules: ANY_RECORD, recompression: null, checks: CHECKS_KEY }
+  // Only the codec: a producer could not have set the flag for LogAppendTime.
+  const attributes = codecId(header.attributes)
+  const job = {
+    batch,
+    header: { ...header, attributes },
+    rules: ANY_RECORD,
+    recompression: null,
+    checks: CHECKS_KEY,
+  }
   const records = await validation.validate(job)
   if (records.kind === 'invalid') return null
   budget.bytes -= records.uncompressedBytes

@@ -1,8 +1,9 @@
 /** Conditions on a key, through the client and as raw batches, on three simulated brokers. */
 import { describe, expect, it } from 'vitest'
-import { KeyConflictError } from '../../../src/client.ts'
+import { KeyConflictError, text } from '../../../src/client.ts'
 import { checkConfigLevel } from '../../../src/metadata/config-levels.ts'
 import { TOPIC_RESOURCE } from '../../../src/metadata/cluster-image.ts'
+import { randomFrom } from '../../records/support/samples.ts'
 import { SESSION_MS } from '../../sim/support/sim-cluster.ts'
 import { peersOf } from './support.ts'
 import { withTopic } from './topic-support.ts'
@@ -101,10 +102,13 @@ describe('A key condition', () => {
     expect(await values()).toEqual(['x', 'y', 'x'])
   })
 
-  it.each(['none', 'gzip'])(
-    'K8: a new leader refuses only the keys that have changed (%s)',
-    async (compression) => {
-      const { cluster, run, client } = await withTopic(KEYED)
+  it.each([
+    ['none', 'CreateTime'],
+    ['gzip', 'LogAppendTime'],
+  ])(
+    'K8: a new leader refuses only the keys that have changed (%s, %s)',
+    async (compression, timestampType) => {
+      const { cluster, run, client } = await withTopic({ ...KEYED, 'message.timestamp.type': timestampType })
       const app = client('a')
       const producer = app.producer({ compression })
       await run(producer.sendAll([record('a'), record('b'), record('c')]))
@@ -239,6 +243,64 @@ describe('A key condition', () => {
     const late = await run(Promise.all(keys.map((key) => attempt(producer, key, 6000))))
     expect(late.filter((result) => typeof result === 'number')).toEqual([])
   })
+
+  it.each([
+    [true, 1],
+    [false, 2],
+  ])(
+    'K8: tells each send of a shared batch its outcome through lost responses and failovers (idempotent: %s)',
+    async (idempotent, seed) => {
+      const { cluster, run, client } = await withTopic(KEYED)
+      const below = randomFrom(seed + Number(process.env.SEED ?? 0))
+      const producers = ['a', 'b'].map((name) => client(name).producer({ idempotent, batchBytesMax: 400 }))
+      const sends = []
+      let endOffset = 0
+      for (let round = 0; round < 12; round++) {
+        const leader = cluster.leader('t')
+        const { network } = cluster.simulation
+        if (round % 3 === 1) network.cut(leader.name, 'a')
+        const started = Array.from({ length: 40 }, (_, index) => {
+          const send = {
+            key: `k${below(150)}`,
+            since: Math.max(0, endOffset - below(20)),
+            id: `${round}-${index}`,
+          }
+          sends.push(send)
+          return attempt(producers[index % 2], send.key, send.since, send.id)
+            .catch(({ code }) => code)
+            .then((outcome) => {
+              send.outcome = outcome
+              if (typeof outcome === 'number') endOffset = Math.max(endOffset, outcome + 1)
+            })
+        })
+        await cluster.pass(below(8))
+        if (round % 6 === 4) cluster.kill(leader, 'crash')
+        else if (round % 3 === 1) network.reset(leader.name, 'a')
+        network.heal()
+        await run(Promise.all(started))
+        if (round % 6 === 4) await run(cluster.revive(leader))
+        await cluster.untilWhole()
+      }
+      const log = []
+      const table = client('reader').table({
+        topic: 't',
+        value: text,
+        onChange: (change) => log.push(change),
+      })
+      await run(table.ready())
+      const isWrong = ({ key, since, id, outcome }) => {
+        const own = log.filter(({ value }) => value === id).map(({ offset }) => offset)
+        const first = log.find((one) => one.key === key && one.offset >= since)
+        if (own.length > 0 && String(own) !== String(first.offset)) return true
+        if (typeof outcome === 'number') return outcome !== own[0]
+        return outcome.startsWith('retry')
+          ? own.length > 0 || first === undefined
+          : outcome !== 'CLIENT_DELIVERY_UNKNOWN'
+      }
+      expect(sends.filter(isWrong)).toEqual([])
+      expect(sends.filter(({ outcome }) => /^retry/.test(outcome)).length).toBeGreaterThan(30)
+    },
+  )
 
   it('gets no final refusal from a deposed leader', async () => {
     const { cluster, produce } = await withTopic(KEYED)
