@@ -12,6 +12,10 @@ import { decode, encode, encodeJson, findings, parse, proto3, record, sourceOf }
 const SEED = seedFromEnv('exact values')
 const ROUNDS = Number(process.env.ROUNDS ?? 400)
 
+/** What protoc's `--descriptor_set_out` holds for `message A { map<string, string> m = 1; message B {} }`. */
+const WITH_JSON_NAMES =
+  'CgdhLnByb3RvIlcKAUESFwoBbRgBIAMoCzIJLkEuTUVudHJ5UgFtGjQKBk1FbnRyeRIQCgNrZXkYASABKAlSA2tleRIUCgV2YWx1ZRgCIAEoCVIFdmFsdWU6AjgBGgMKAUJiBnByb3RvMw=='
+
 const toJson = (type, schema, bytes) => stringifyJson(decode(type, schema, bytes, { isJson: true }))
 const roundTrip = (type, schema, json) => toJson(type, schema, encodeJson(type, schema, json))
 function unlessRefused(run) {
@@ -291,6 +295,20 @@ describe('Protobuf', () => {
     ])
     // A serializer that counts map entries is understood if the text's message does not fit, or does not exist.
     expect([read('text', 2, 10, 0), read('text', 3, 8, 1)]).toEqual(['c', 'd'])
+  })
+
+  it("keeps counting map entries in a descriptor without JSON names, as Python's serializer does", async () => {
+    const hasTwoNumberings = async (option) => {
+      const text = proto3(`message A { map<string, string> m = 1 ${option}; message B {} }`)
+      const { result } = await runSchemaJob({ kind: 'serialize', source: sourceOf('PROTOBUF', text) })
+      return [
+        (await parse('PROTOBUF', text)).hasTwoNumberings,
+        (await parse('PROTOBUF', result)).hasTwoNumberings,
+      ]
+    }
+    expect(await hasTwoNumberings('')).toEqual([true, false])
+    expect(await hasTwoNumberings('[json_name = "custom"]')).toEqual([true, false])
+    expect((await parse('PROTOBUF', WITH_JSON_NAMES)).hasTwoNumberings).toBe(true)
   })
 
   it.each([

@@ -26,7 +26,7 @@ export interface FormatRules<Parsed> {
 export interface SchemaTraits {
   /** What it uses that brokers of feature level 3 cannot parse. */
   readonly novelty: string | null
-  /** See `SchemaSource.messageIndexes`. */
+  /** See `SchemaSource.messageIndexes`. False if the schema shows which one its sender uses. */
   readonly hasTwoNumberings?: boolean
 }
 

@@ -21,9 +21,9 @@ export const protoRules: FormatRules<ProtoSchema> = {
     const former = parseProtoSchema(source, true)
     return (normalizes) => printProto(former, normalizes, true)
   },
-  traits: ({ importsFeatures, messages }) => ({
+  traits: ({ importsFeatures, messages, countsMapEntries }) => ({
     novelty: importsFeatures ? 'a built-in file of features' : null,
-    hasTwoNumberings: hasTwoNumberings(messages),
+    hasTwoNumberings: countsMapEntries !== true && hasTwoNumberings(messages),
   }),
   compare: compareProto,
 }

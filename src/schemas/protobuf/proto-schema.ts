@@ -6,7 +6,7 @@ import { ValueReader } from '../core/value-reader.ts'
 import { ValueWriter } from '../core/value-writer.ts'
 import { fromBase64, toBase64 } from '../core/values.ts'
 import { DESCRIPTOR_FILE, findBuiltInFile, findFeaturesFile } from './built-in-files.ts'
-import type { FileDescriptor } from './descriptor.ts'
+import type { FileDescriptor, MessageDescriptor } from './descriptor.ts'
 import { readMessage } from './proto-decoder.ts'
 import { writeMessage } from './proto-encoder.ts'
 import { descriptorFile, parseProto } from './proto-parser.ts'
@@ -18,6 +18,11 @@ export interface ProtoSchema {
   /** As given, or printed from the descriptor. */
   readonly text: string
   readonly file: FileDescriptor
+  /**
+   * It came as a descriptor with a field that has no `json_name`. Python's serializer sends such descriptors, and gives the entries of
+   * maps an index. That of JavaScript gives them none, and its library fills in every `json_name`.
+   */
+  readonly countsMapEntries?: boolean
   /** The top-level messages of the file. */
   readonly messages: readonly ProtoMessage[]
   /** Those of the file and its imports. */
@@ -39,8 +44,10 @@ export function parseProtoSchema(source: SchemaSource, isFormer = false): ProtoS
   if (bytes === null) return { text: source.text, ...link(parseProto(source.text, isFormer), source) }
   // Custom options can be decoded only after the imports are known. Parsing the printed text applies the parser's checks.
   const { descriptorTypes } = link(decodeFile(bytes, builtInTypes()), source)
-  const text = printProto(link(decodeFile(bytes, descriptorTypes, isFormer), source), false, isFormer)
-  return { text, ...link(parseProto(text, isFormer), source) }
+  const file = decodeFile(bytes, descriptorTypes, isFormer)
+  const countsMapEntries = file.message_type.some(lacksJsonName)
+  const text = printProto(link(file, source), false, isFormer)
+  return { text, countsMapEntries, ...link(parseProto(text, isFormer), source) }
 }
 
 /** Options that no imported file defines are left out. */
@@ -70,6 +77,10 @@ function decodeFile(bytes: Uint8Array, types: ProtoTypes, isFormer = false): Fil
       `it is neither .proto text nor a FileDescriptorProto in base64 (${error.message})`,
     )
   }
+}
+
+function lacksJsonName({ field, nested_type: nested }: MessageDescriptor): boolean {
+  return field.some((one) => one.json_name === undefined) || nested.some(lacksJsonName)
 }
 
 function link(file: FileDescriptor, { imports }: SchemaSource): Omit<ProtoSchema, 'text'> {
