@@ -35,6 +35,7 @@ import { renderDiskMetrics } from '../broker/disk/disk-metrics.ts'
 import { DiskWatchdog } from '../broker/disk/disk-watchdog.ts'
 import type { RequestDispatcher } from '../broker/dispatch/request-dispatcher.ts'
 import { Faults } from '../broker/faults.ts'
+import { restrictedUser } from '../broker/authorization/restricted-user.ts'
 import { httpAccess } from '../broker/http/http-access.ts'
 import { answerHttp } from '../broker/http/http-endpoint.ts'
 import { Certificates } from '../broker/network/certificates.ts'
@@ -191,6 +192,12 @@ export class Broker {
             replicasBehind: () =>
               broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
             metrics: () => broker?.scrapeMetrics() ?? '',
+            holdResponse: (bytes) => {
+              const user = principal && restrictedUser(config, principal)
+              const limits = broker === null ? null : broker.#components.limits
+              if (user === null || limits === null || request.whenSent === undefined) return true
+              return limits.unsent.hold(user, bytes, request.whenSent)
+            },
             access: () => {
               const authorizer = broker !== null && broker.#isServing ? broker.#components.authorizer : null
               return httpAccess(config, authorizer, request, principal)

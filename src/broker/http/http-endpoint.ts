@@ -16,6 +16,8 @@ export interface HealthSources {
   /** Which of its replicas are outside the ISR; null if none is. */
   readonly replicasBehind: () => string | null
   readonly metrics: () => string | Promise<string>
+  /** Counts a large response until it has left. False if the client must first read its earlier ones. */
+  readonly holdResponse?: (bytes: number) => boolean
   /** Whether the client may describe the cluster. */
   readonly access: () => HttpAccess
 }
@@ -74,7 +76,9 @@ const ROUTES = new RouteTable<Route<'anyone' | 'describes-cluster', Handle>>([
     authorize: 'describes-cluster',
     handle(sources) {
       const text = sources.metrics()
-      return typeof text === 'string' ? metricsResponse(text) : text.then(metricsResponse)
+      return typeof text === 'string'
+        ? metricsResponse(text, sources)
+        : text.then((body) => metricsResponse(body, sources))
     },
   },
 ])
@@ -106,6 +110,12 @@ function probeResponse(state: string, reasons: readonly string[], sources: Healt
   return { status: 503, headers: PLAIN_TEXT, body: `${text}\n` }
 }
 
-function metricsResponse(body: string): HttpResponse {
+function metricsResponse(body: string, { holdResponse }: HealthSources): HttpResponse {
+  if (holdResponse?.(body.length) === false)
+    return {
+      status: 429,
+      headers: { ...PLAIN_TEXT, 'retry-after': '1' },
+      body: "Cannot serve metrics: the user's unread responses exceed its share of memory.in.flight.max.bytes. Read them, and retry\n",
+    }
   return { status: 200, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }, body }
 }

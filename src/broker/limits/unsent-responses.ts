@@ -43,6 +43,14 @@ export class UnsentResponses {
     this.#budget.add(charge.user, bytes)
   }
 
+  /** Counts an HTTP response until it has left. False, and nothing is counted, if `isFull`. */
+  hold(user: string, bytes: number, whenSent: Promise<void>): boolean {
+    if (this.isFull(user)) return false
+    this.#budget.add(user, bytes)
+    void whenSent.then(() => this.#budget.add(user, -bytes))
+    return true
+  }
+
   /** Counts a response of at most `bytes` while it is read from disk. */
   async whileReading<T>(user: string, bytes: number, reading: Promise<T>): Promise<T> {
     const wholeBytes = Math.ceil(bytes)

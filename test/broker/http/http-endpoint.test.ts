@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { answerHttp } from '../../../src/broker/http/http-endpoint.ts'
+import { SharedBudget } from '../../../src/broker/limits/shared-budget.ts'
+import { UnsentResponses } from '../../../src/broker/limits/unsent-responses.ts'
 import { samplesOf } from '../../support/metric-samples.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 import { SimBroker } from '../support/sim-broker.ts'
@@ -39,6 +41,26 @@ describe('The HTTP side of a listener', () => {
       'text/plain; version=0.0.4; charset=utf-8',
       'some 1\n',
     ])
+  })
+
+  it("refuses metrics while the user's unread responses fill its share", async () => {
+    const budget = new SharedBudget(20, 50)
+    const unsent = new UnsentResponses({ monotonicMs: () => 0 }, budget)
+    let markSent
+    const whenSent = new Promise((resolve) => (markSent = resolve))
+    const scrape = (user) =>
+      answerHttp(
+        { method: 'GET', path: '/metrics', headers: new Map() },
+        {
+          access: () => 'allowed',
+          metrics: () => 'some 1\n',
+          holdResponse: (bytes) => unsent.hold(user, bytes, whenSent),
+        },
+      ).status
+    expect(['a', 'a', 'a', 'b'].map(scrape)).toEqual([200, 200, 429, 200])
+    markSent()
+    await whenSent
+    expect([budget.usedBytes, scrape('a')]).toEqual([0, 200])
   })
 
   it('tells a lost visitor where to go, and lets nobody write', () => {
