@@ -200,6 +200,26 @@ it('keeps all of the metadata, adds it to the latest schema, and finds a version
   ]).toEqual([2, 4, 3, 40403])
 }, 60_000)
 
+it('finds a version whether or not a client sends empty fields or repeats a reference', async () => {
+  const { schemas } = await open()
+  const ruleSet = { domainRules: [{ name: 'a', params: {} }], migrationRules: [] }
+  const id = await schemas.register('a', { schema: avro(), ruleSet })
+  expect(await schemas.register('a', { schema: avro(), ruleSet: { domainRules: [{ name: 'a' }] } })).toBe(id)
+  expect((await schemas.getSchema(id)).ruleSet).toEqual(ruleSet)
+  const using = (...references) => schemas.register('b', { schema: '["null","R"]', references })
+  expect(await using(...uses('a'), ...uses('a'))).toBe(await using(...uses('a')))
+  await expect(using(...uses('a'), ...uses('b'))).rejects.toThrow('two references')
+})
+
+it('keeps the message indexes of a schema when only its metadata changes', async () => {
+  const { schemas } = await open()
+  const definition = { type: 'PROTOBUF', schema: NESTED }
+  const versions = [{ ...definition, subject: 'a', version: 1, id: 1, references: [], isDeleted: false }]
+  await schemas.import({ highestId: 1, settings: {}, subjects: [], versions })
+  const id = await schemas.register('a', { ...definition, metadata: { properties: { a: 'b' } } })
+  expect([id, (await schemas.getSchema(id)).messageIndexes]).toEqual([2, undefined])
+})
+
 it.each(['schema.registry.max.bytes', 'memory.state.max.bytes'])(
   'predicts which subjects exceed %s',
   async (setting) => {

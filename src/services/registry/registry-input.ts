@@ -309,8 +309,8 @@ function countValues(text: string): number {
 function parseReferences(value: unknown): SchemaReference[] {
   if (!isList(value) || value.length > IMPORTS_MAX)
     throw invalidSchema(`"references" must be an array of at most ${IMPORTS_MAX} items`)
-  const names = new Set<string>()
-  return value.map((item, index) => {
+  const byName = new Map<string, SchemaReference>()
+  for (const [index, item] of value.entries()) {
     const { name, subject, version } = isObject(item) ? item : {}
     if (
       typeof name !== 'string' ||
@@ -322,10 +322,12 @@ function parseReferences(value: unknown): SchemaReference[] {
       throw invalidSchema(
         `reference ${index} needs a "name" of at most ${REFERENCE_NAME_LENGTH_MAX} characters, a "subject" and a "version"`,
       )
-    if (names.has(name)) throw invalidSchema(`two references have the name ${quote(name)}`)
-    names.add(name)
-    return { name, subject, version }
-  })
+    const earlier = byName.get(name)
+    if (earlier !== undefined && (earlier.subject !== subject || earlier.version !== version))
+      throw invalidSchema(`two references have the name ${quote(name)}`)
+    byName.set(name, { name, subject, version })
+  }
+  return [...byName.values()]
 }
 
 function isId(value: unknown): value is number {

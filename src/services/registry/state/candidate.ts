@@ -119,9 +119,22 @@ export function isSame(
   return (
     (stored[key] === parsed[key] || (stored.isExact !== true && stored[key] === parsed.former[key])) &&
     (['metadata', 'ruleSet'] as const).every(
-      (field) => candidate[field] === undefined || candidate[field] === (stored[field] ?? null),
+      (field) => candidate[field] === undefined || isSameExtra(candidate[field], stored[field] ?? null),
     )
   )
+}
+
+/** Clients differ in whether they send an empty list or object, such as `"migrationRules":[]`. */
+function isSameExtra(a: string | null, b: string | null): boolean {
+  const withoutEmpty = (text: string): string =>
+    /\{\}|\[\]/.test(text)
+      ? JSON.stringify(JSON.parse(text, (_key, item: unknown) => (hasNoMembers(item) ? undefined : item)))
+      : text
+  return a === b || (a !== null && b !== null && withoutEmpty(a) === withoutEmpty(b))
+}
+
+function hasNoMembers(value: unknown): boolean {
+  return typeof value === 'object' && value !== null && Object.keys(value).length === 0
 }
 
 export function invalidSchema(cause: string): RegistryError {

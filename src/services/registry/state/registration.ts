@@ -99,7 +99,15 @@ export async function register(
   if (state.versionsOf(subject).length >= VERSIONS_MAX)
     throw refuse(`it has ${VERSIONS_MAX} versions; delete some permanently`)
 
-  const schema = stored ?? toStored(candidate, input, isImport)
+  let schema = stored ?? toStored(candidate, input, isImport)
+  // New metadata or rules do not change how the producers of a text number its messages.
+  const previous = latest && schemaOf(state, latest)
+  if (
+    stored === undefined &&
+    previous !== undefined &&
+    isSame(previous, { ...given, metadata: undefined, ruleSet: undefined })
+  )
+    schema = { ...schema, messageIndexes: previous.messageIndexes }
   const findings = isImport ? [] : await compare(candidate, planComparison(state, subject, null), run)
   if (findings.length > 0) {
     const level = effectiveConfig(state, subject).compatibilityLevel
