@@ -351,7 +351,10 @@ it('keeps the schemas of the last release, and stores nothing that it cannot rea
     })
     for (const one of novelties) await schemas.register(one.subject, one)
     expect(await schemas.import(unchecked)).toBe(1)
-    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({ code: 0 })
+    expect(await runCommand(['schema', 'import', url, '-b', broker.bootstrap])).toMatchObject({
+      code: 0,
+      err: expect.stringContaining('gets the metadata'),
+    })
     for (const id of [100, 200]) expect(await schemas.getSchema(id)).toMatchObject({ metadata })
     await store(schemas, 'New')
     await expectFound(schemas)

@@ -301,7 +301,7 @@ export class SchemaImport {
     })
   }
 
-  #notesOn({ version, original, verdict }: Step): string[] {
+  #notesOn({ version, original, exists, verdict }: Step): string[] {
     const notes = [
       verdict?.unchecked !== undefined && `is unchecked: ${verdict.unchecked}`,
       version.ruleSet !== undefined && 'has rules, which are stored but not run',
@@ -310,6 +310,7 @@ export class SchemaImport {
       version.messageIndexes !== original.messageIndexes &&
         mayNestAfterMap(version.schema) &&
         'counts map entries among its nested messages, because it is stored below feature level 4',
+      exists && (verdict?.schemaBytes ?? 0) > 0 && 'gets the metadata that an earlier import left out',
       version.isDeleted && this.#live.has(keyOf(version)) && 'is deleted in the source, and not here',
     ]
     return notes.flatMap((note) => (note === false ? [] : `Version ${version.version} ${note}`))
