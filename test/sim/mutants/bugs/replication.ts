@@ -243,8 +243,8 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'high-watermark-above-a-log-that-begins-anew',
     file: 'src/replication/partition.ts',
-    find: '    log.onCut = () => this.#clampHighWatermark()\n',
-    replace: '',
+    find: 'log.onCut = () => {\n      this.#clampHighWatermark()\n',
+    replace: 'log.onCut = () => {\n',
     what: 'a follower that begins anew in the middle of a batch keeps its high watermark, above the end of its log',
     breaks: ['R12'],
     scenarios: ['RP-17'],
