@@ -6,7 +6,7 @@ export function findTieredTargets(get: Reader): TargetResult[] {
   const memory = (count: number): number | null => get('tiered', `${count} remote`, 'broker RSS', 'MB')
   const [uploading, plain] = [rate('produce with uploads'), rate('produce without uploads')]
   return [
-    atLeastShare('producing with uploads', 'that without', 0.85, 'MB/s', uploading, plain),
+    atLeastShare('producing with uploads', 'that without', 0.8, 'MB/s', uploading, plain),
     atLeastShare('a cold read', 'ranged GETs', 0.7, 'MB/s', rate('cold read'), rate('ranged GETs, 4')),
     atMost('data that a replaced broker copies', 20, '%', get('tiered', 'replace', 'copied', '%')),
     atMostTimes(

@@ -389,47 +389,43 @@ describe('X32: valid requests, cut and flipped', () => {
     return state % bound
   }
 
-  it.each(['tcp', 'ws'] as const)(
-    'over %s the broker answers or closes, whatever comes',
-    async (scheme) => {
-      const violations = metric('millrace_violations_total')
-      let count = 0
-      for (const { name, version, frame } of requests) {
-        const mutants: Buffer[] = []
-        const step = scheme === 'tcp' ? 3 : 11
-        for (let size = 1 + below(step); size < frame.length; size += step)
-          mutants.push(frame.subarray(0, size))
-        for (let position = below(step); position < frame.length; position += step) {
-          const copy = Buffer.from(frame)
-          copy[position]! ^= 1 << below(8)
-          mutants.push(copy)
-        }
-        // Each on a connection of its own, a few at a time; one that waits for its answer waits for no more than its deadline.
-        for (let first = 0; first < mutants.length; first += 20) {
-          await Promise.all(
-            mutants.slice(first, first + 20).map(async (mutant) => {
-              const attacker = await open(scheme)
-              attacker.send(mutant)
-              // A sound request behind it: it is answered unless the connection is closed, and then all is over, too.
-              attacker.send(encodeRequest('ApiVersions', 0, 99, null, {}))
-              for (;;) {
-                const answer = await attacker.receive().catch(() => null)
-                if (answer === null) break
-                if (Buffer.from(answer).readInt32BE(0) === 99) break
-              }
-              attacker.close()
-              count++
-            }),
-          )
-        }
-        const sound = await outcome(scheme, frame)
-        if (name !== 'Produce' && sound !== null) decodeResponse(name, version, sound)
+  it.each(['tcp', 'ws'] as const)('over %s the broker answers or closes, whatever comes', async (scheme) => {
+    const violations = metric('millrace_violations_total')
+    let count = 0
+    for (const { name, version, frame } of requests) {
+      const mutants: Buffer[] = []
+      const step = scheme === 'tcp' ? 3 : 11
+      for (let size = 1 + below(step); size < frame.length; size += step)
+        mutants.push(frame.subarray(0, size))
+      for (let position = below(step); position < frame.length; position += step) {
+        const copy = Buffer.from(frame)
+        copy[position]! ^= 1 << below(8)
+        mutants.push(copy)
       }
-      expect(count).toBeGreaterThan(requests.length)
-      expect(metric('millrace_violations_total')).toBeGreaterThan(violations)
-    },
-    60_000,
-  )
+      // Each on a connection of its own, a few at a time; one that waits for its answer waits for no more than its deadline.
+      for (let first = 0; first < mutants.length; first += 20) {
+        await Promise.all(
+          mutants.slice(first, first + 20).map(async (mutant) => {
+            const attacker = await open(scheme)
+            attacker.send(mutant)
+            // A sound request behind it: it is answered unless the connection is closed, and then all is over, too.
+            attacker.send(encodeRequest('ApiVersions', 0, 99, null, {}))
+            for (;;) {
+              const answer = await attacker.receive().catch(() => null)
+              if (answer === null) break
+              if (Buffer.from(answer).readInt32BE(0) === 99) break
+            }
+            attacker.close()
+            count++
+          }),
+        )
+      }
+      const sound = await outcome(scheme, frame)
+      if (name !== 'Produce' && sound !== null) decodeResponse(name, version, sound)
+    }
+    expect(count).toBeGreaterThan(requests.length)
+    expect(metric('millrace_violations_total')).toBeGreaterThan(violations)
+  })
 })
 
 it('X28: the far ends of every number are answered, and mean nothing bad', async () => {

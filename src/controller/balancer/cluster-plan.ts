@@ -156,7 +156,7 @@ function checkRacks(image: ClusterImage, name: string, from: readonly number[], 
   if (countRacks(to) >= needed) return
   throw refusal(
     'INVALID_REPLICA_ASSIGNMENT',
-    `${name} needs ${needed} ${hasRacks ? 'racks' : 'machines'}, and the brokers offer ${countRacks(to)}. Add a broker in another one, or allow shared racks`,
+    `${name} needs ${needed} ${hasRacks ? 'racks' : 'machines'}, and the brokers offer ${countRacks(to)}. Add a broker in another one, or allow shared racks (--allow-shared-racks)`,
   )
 }
 
