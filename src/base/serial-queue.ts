@@ -13,7 +13,7 @@ export class SerialQueue {
 
   /** @param waitingMax - Tasks that may wait; one more is a defect of the caller, who must apply back-pressure. */
   constructor(waitingMax: number) {
-    this.#queue = fastq.promise((task: () => Promise<unknown>) => task(), 1)
+    this.#queue = fastq.promise(start, 1)
     this.#waitingMax = waitingMax
   }
 
@@ -32,6 +32,15 @@ export class SerialQueue {
   /** Resolves when everything pushed before the call has settled. */
   async idle(): Promise<void> {
     await this.#queue.push(() => Promise.resolve())
+  }
+}
+
+/** fastq would leave a synchronous exception uncaught, and the queue stuck. An async function would delay every task by two microtasks. */
+function start(task: () => Promise<unknown>): Promise<unknown> {
+  try {
+    return task()
+  } catch (error) {
+    return Promise.reject(error as Error)
   }
 }
 

@@ -23,6 +23,19 @@ describe('SerialQueue', () => {
     expect(results.map((result) => result.status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
   })
 
+  it('rejects a task that throws before it returns a promise, and runs the next', async () => {
+    const queue = new SerialQueue(10)
+    const throwing = () => {
+      throw new Error('at once')
+    }
+    await expect(queue.run(throwing)).rejects.toThrow('at once')
+    expect(queue.depth).toBe(0)
+    const results = await Promise.allSettled(
+      [async () => 1, throwing, async () => 2].map((task) => queue.run(task)),
+    )
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
+  })
+
   it('refuses more tasks than its bound', async () => {
     const queue = new SerialQueue(1)
     const never = queue.run(() => new Promise<void>(() => undefined))

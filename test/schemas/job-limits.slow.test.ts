@@ -55,12 +55,12 @@ it('serves a user between the slow checks of another, through a broker that does
   onTestFinished(() => client.close())
   await client.schemas().register('names', { schema: '"string"' })
   const [{ partitions }] = await client.admin().describeTopics(['__millrace_schemas'])
-  const send = async (user, path, body) => {
+  const send = async (user, path, body, broker = brokers[2 - partitions[0].leader]) => {
     const headers = {
       authorization: `Basic ${btoa(`${user}:${PASSWORD}`)}`,
       'content-type': 'application/json',
     }
-    const response = await fetch(`http://${brokers[2 - partitions[0].leader].bootstrap}${path}`, {
+    const response = await fetch(`http://${broker.bootstrap}${path}`, {
       method: 'POST',
       headers,
       body: JSON.stringify(body),
@@ -81,4 +81,24 @@ it('serves a user between the slow checks of another, through a broker that does
   await Promise.race(checks)
   expect([await lookUp(), doneCount < 6]).toEqual([200, true])
   await Promise.all(checks)
+
+  // The deadline of a request passes while it waits for its user's turn.
+  const tenant = new Client({
+    bootstrap: brokers[0].bootstrap,
+    logger: silentLogger,
+    sasl: { mechanism: 'PLAIN', username: 'tenant', password: PASSWORD },
+  })
+  onTestFinished(() => tenant.close())
+  await tenant.schemas().listSubjects()
+  const busy = brokers.map((broker) => send('tenant', '/compatibility/subjects/wide/versions', slow, broker))
+  let errorCode
+  let isBusy = true
+  void Promise.allSettled(busy).then(() => (isBusy = false))
+  while (isBusy && errorCode === undefined)
+    await tenant
+      .schemas()
+      .check('wide', { schema: '"int"' }, { timeoutMs: 20 })
+      .catch((error) => (errorCode = error.errorCode ?? error.code))
+  await Promise.all(busy)
+  expect([errorCode, await lookUp()]).toEqual([42901, 200])
 }, 120_000)
