@@ -40,7 +40,7 @@ function start(task: () => Promise<unknown>): Promise<unknown> {
   try {
     return task()
   } catch (error) {
-    return Promise.reject(error as Error)
+    return Promise.reject(error instanceof Error ? error : new Error(String(error)))
   }
 }
 
