@@ -1,5 +1,5 @@
 /** Encodes and decodes the keys and values of coordinator records. */
-import { ByteReader } from '../bytes/byte-reader.ts'
+import type { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'

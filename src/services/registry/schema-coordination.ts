@@ -1,5 +1,4 @@
 /** The registry's topic and, while this broker leads it, its shard. Nothing runs until the first write creates the topic. */
-import { countRecoveries } from '../../controller/recovered-image.ts'
 import { SCHEMA_CODEC } from './state/schema-record.ts'
 import type { SchemaRecord } from './state/schema-record.ts'
 import { SchemaShard } from './state/schema-shard.ts'

@@ -1,8 +1,8 @@
 /** Expected offsets and fencing tokens, through the client and as raw batches, on three simulated brokers. */
 import { describe, expect, it } from 'vitest'
-import { FencedError, OffsetConflictError, text } from '../../../src/client.ts'
+import { FencedError, OffsetConflictError } from '../../../src/client.ts'
 import { SESSION_MS } from '../../sim/support/sim-cluster.ts'
-import { gate, KEYS_TOPIC, peersOf, start } from './support.ts'
+import { gate, KEYS_TOPIC, peersOf } from './support.ts'
 import { withTopic } from './topic-support.ts'
 
 const CONDITIONAL = { 'conditional.append.enable': 'true' }
