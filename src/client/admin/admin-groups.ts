@@ -307,19 +307,24 @@ export async function forEachGroup<T>(
   checkList(attempted, groupIds, 'billing')
   await requests.cluster.connect(options.signal)
   const results = new Map<string, T>()
-  const failures: ItemFailure[] = []
-  const waiting = [...new Set(groupIds)]
+  const failures = new Map<string, ItemFailure>()
+  const distinct = [...new Set(groupIds)]
+  const waiting = [...distinct]
   const work = async (): Promise<void> => {
     for (let groupId = waiting.shift(); groupId !== undefined; groupId = waiting.shift()) {
       try {
         results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
       } catch (error) {
-        failures.push(asFailure(groupId, error))
+        failures.set(groupId, asFailure(groupId, error))
       }
     }
   }
   await Promise.all(Array.from({ length: GROUPS_AT_ONCE }, work))
-  throwFailures(attempted, failures)
+  // In the order given, not that of the responses: the first one decides the error's code.
+  throwFailures(
+    attempted,
+    distinct.flatMap((groupId) => failures.get(groupId) ?? []),
+  )
   return groupIds.map((groupId) => results.get(groupId)!)
 }
 
