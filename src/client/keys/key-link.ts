@@ -64,7 +64,7 @@ export class KeyLink {
     this.#coordinator = new GroupCoordinator(cluster, '', 'key store')
   }
 
-  /** Holds back later writes until `start` has settled. */
+  /** Holds back later writes until `start` has settled. @internal */
   precedeWrites(start: Promise<unknown>): void {
     const starting: Promise<unknown> = Promise.allSettled([this.#starting, start]).then(() => {
       if (this.#starting === starting) this.#starting = undefined

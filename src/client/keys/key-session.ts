@@ -54,7 +54,7 @@ export class KeySession {
   readonly link: KeyLink
   readonly leases: LeaseKeeper
   readonly poller: WatchPoller
-  /** Shared by all watches and observers. */
+  /** Shared by all watches and observers. @internal */
   readonly slice: TimeSlice
   /** Leased keys on their way, until they are kept or given up. */
   readonly #creations = new Set<Promise<unknown>>()
@@ -70,7 +70,7 @@ export class KeySession {
     this.slice = new TimeSlice(cluster.ports.clock)
   }
 
-  /** Aborts when the client starts to close. Keys can still be read and written, but nothing new can wait or hold a lock. */
+  /** Aborts when the client starts to close. Keys can still be read and written, but nothing new can wait or hold a lock. @internal */
   get stopSignal(): AbortSignal {
     return this.#stopping.signal
   }
@@ -79,6 +79,7 @@ export class KeySession {
     return this.stopSignal.aborted || this.link.cluster.isClosed
   }
 
+  /** @internal */
   get hasWork(): boolean {
     return this.#works.size > 0
   }
@@ -150,7 +151,7 @@ export class KeySession {
     }
   }
 
-  /** Runs the work under a lock. A closing client keeps the lock until it has settled. */
+  /** Runs the work under a lock. A closing client keeps the lock until it has settled. @internal */
   async hold<T>(lease: KeptLease, work: () => T | Promise<T>): Promise<T> {
     let settle = (): void => undefined
     this.#works.set(lease, new Promise<void>((resolve) => (settle = resolve)))
@@ -162,7 +163,7 @@ export class KeySession {
     }
   }
 
-  /** The current revision, for a watch that starts now. It outlasts outages, and this client's later writes wait for it. */
+  /** The current revision, for a watch that starts now. It outlasts outages, and this client's later writes wait for it. @internal */
   findStart(prefix: string, signal: AbortSignal): Promise<number> {
     const call = { attempted: `Cannot watch ${show(prefix)}`, signal }
     const find = async (): Promise<number> => {
@@ -234,7 +235,7 @@ export class KeySession {
     await pause(ports.clock, RETRY_MS, 'Cannot retry', closeSignal).catch(() => undefined)
   }
 
-  /** Ends watches and waits, aborts the work under locks, and waits for that within the client's close timeout. */
+  /** Ends watches and waits, aborts the work under locks, and waits for that within the client's close timeout. @internal */
   stop(): Promise<void> {
     this.#stopping.abort(closedError())
     this.poller.close(closedError())

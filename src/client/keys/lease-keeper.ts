@@ -65,7 +65,7 @@ export class KeptLease implements Lease {
     this.#ending.abort(reason)
   }
 
-  /** Revokes it in the background. */
+  /** Revokes it in the background. @internal */
   release(): void {
     this.end(REVOKED)
     this.#waitForRelease ??= this.#keeper.revocations.revoke(this.id, this.ttlMs, this.#name)
@@ -94,6 +94,7 @@ export class KeptLease implements Lease {
 const REVOKED = new CoordinationError('LEASE_EXPIRED', 'Cannot keep the lease: its holder has revoked it')
 
 export class LeaseKeeper {
+  /** @internal */
   readonly revocations: Revocations
   readonly #link: KeyLink
   readonly #leases = new Set<KeptLease>()

@@ -66,7 +66,7 @@ export class WatchPoller {
     return () => void this.#remove(item)
   }
 
-  /** Polls for a watch that is no longer full. */
+  /** Polls for a watch that is no longer full. @internal */
   resume(item: PolledItem): void {
     if (!this.#all.has(item)) return
     this.#items.add(item)
