@@ -105,7 +105,7 @@ export class Producer<K = Payload, V = Payload> {
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
-    const error = recordFault(record) ?? this.#stateError(signal)
+    const error = recordFault(record, conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
     this.#fields.check(record)
     return isSendTraced()
@@ -145,7 +145,7 @@ export class Producer<K = Payload, V = Payload> {
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
-    const error = recordsFault(records) ?? this.#stateError(signal)
+    const error = recordsFault(records, conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
     if (conditions?.isAtomic === true && records.some(({ topic }) => topic !== records[0]!.topic))
       return refuse(conditions, spreadError(conditions))

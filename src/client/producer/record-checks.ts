@@ -4,6 +4,8 @@ import { ClientError } from '../client-error.ts'
 import type { SendableRecord, WriteOptions } from './producer-options.ts'
 import { editDistance } from '../../base/edit-distance.ts'
 import type { Logger } from '../../env/index.ts'
+import type { SendConditions } from './send-conditions.ts'
+import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 const RECORD_PARTS: Readonly<Record<keyof SendableRecord, true>> = {
   topic: true,
@@ -22,12 +24,13 @@ const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
 }
 
 /** Why something cannot be sent as a record; null: it may be one. Called for every record. */
-export function recordFault(record: unknown): ClientError | null {
+export function recordFault(record: unknown, conditions: SendConditions | null): ClientError | null {
   const { topic, value, expectedOffset, keyUnchangedSince } = (record ?? {}) as Partial<
     SendableRecord<unknown, unknown>
   > &
     WriteOptions
-  if (expectedOffset !== undefined || keyUnchangedSince !== undefined) {
+  // Such a field is never the send's condition. It is harmless only if the options have one.
+  if ((expectedOffset !== undefined || keyUnchangedSince !== undefined) && !hasOffsetCondition(conditions)) {
     const name = expectedOffset === undefined ? 'keyUnchangedSince' : 'expectedOffset'
     const message = `Cannot send a record with the field ${name}: it is an option. Use send(record, { ${name} })`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
@@ -46,16 +49,22 @@ export function recordFault(record: unknown): ClientError | null {
 }
 
 /** As `recordFault`, for many: the first that there is. */
-export function recordsFault(records: unknown): ClientError | null {
+export function recordsFault(records: unknown, conditions: SendConditions | null): ClientError | null {
   if (!Array.isArray(records)) {
     const message = `Cannot send ${show(records)}: expected an array of records`
     return new ClientError('CLIENT_BAD_ARGUMENT', message)
   }
   for (const record of records as readonly unknown[]) {
-    const fault = recordFault(record)
+    const fault = recordFault(record, conditions)
     if (fault !== null) return fault
   }
   return null
+}
+
+function hasOffsetCondition(conditions: SendConditions | null): boolean {
+  return (
+    conditions !== null && Math.max(conditions.expectedOffset, conditions.keyUnchangedSince) !== NO_CONDITION
+  )
 }
 
 /** Distinct unknown fields, and topics with an undefined value, that one producer warns about. */

@@ -107,3 +107,13 @@ it('forwards a consumed record with its headers, but without the conditions of i
     currentOffset: 2,
   })
 })
+
+it('accepts a record that has a field with its condition if the options have it too, as 0.2.0 did', async () => {
+  const { run, client, values } = await withTopic(CONDITIONAL)
+  const producer = client('a').producer()
+  const [first, second] = [0, 1].map((expectedOffset) => ({ ...record('x'), expectedOffset }))
+  await run(producer.send(first, { expectedOffset: first.expectedOffset }))
+  await run(producer.sendAll([second], { expectedOffset: second.expectedOffset }))
+  await expect(run(producer.sendAll([second], { token: 1 }))).rejects.toThrow('it is an option')
+  expect(await values()).toEqual(['x', 'x'])
+})
