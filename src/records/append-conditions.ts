@@ -15,6 +15,8 @@ export const FENCING_TOKEN_HEADER = 'millrace-fencing-token'
 export const KEY_CONDITION_HEADER = 'millrace-key-unchanged-since'
 
 export const NO_CONDITION = -1
+/** A leader lists the keys of a batch in memory, and a small compressed batch can hold millions. */
+export const KEYED_RECORDS_MAX = 65_536
 /** The hash of a null key. */
 export const NO_KEY = -1
 
@@ -27,7 +29,7 @@ export interface AppendConditions {
   /** The offset that the batch's first record must get, or `NO_CONDITION`. */
   readonly expectedOffset: number
   readonly token: number
-  /** Null without `CHECKS_KEY`. */
+  /** Null without `CHECKS_KEY`, and above `KEYED_RECORDS_MAX`: the leader then assumes that the batch has every key. */
   readonly keys: BatchKeys | null
 }
 
@@ -59,7 +61,8 @@ export function readConditions(
   const cursor = new VarintCursor(bytes, start)
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
-  const keys: BatchKeys | null = (checks & CHECKS_KEY) === 0 ? null : { hashes: [], unchangedSince: [] }
+  const keys: BatchKeys | null =
+    (checks & CHECKS_KEY) === 0 || recordCount > KEYED_RECORDS_MAX ? null : { hashes: [], unchangedSince: [] }
   for (let index = 0; index < recordCount; index++) {
     cursor.varint()
     cursor.position++
@@ -73,7 +76,7 @@ export function readConditions(
       const nameLength = skipBytes(cursor)
       const isOffset = (checks & CHECKS_OFFSET) !== 0 && endsWith(cursor, nameLength, OFFSET_NAME)
       const isToken = (checks & CHECKS_TOKEN) !== 0 && endsWith(cursor, nameLength, TOKEN_NAME)
-      const isKey = keys !== null && endsWith(cursor, nameLength, KEY_NAME)
+      const isKey = (checks & CHECKS_KEY) !== 0 && endsWith(cursor, nameLength, KEY_NAME)
       const valueLength = skipBytes(cursor)
       if (!isOffset && !isToken && !isKey) continue
       const name = isKey ? KEY_CONDITION_HEADER : isOffset ? EXPECTED_OFFSET_HEADER : FENCING_TOKEN_HEADER
@@ -83,6 +86,8 @@ export function readConditions(
           `header ${name} of record ${index} is malformed, expected a decimal number from 0 to 2^53 - 1`,
         )
       if (isKey) {
+        if (keys === null)
+          return invalid(`it has the header ${name}, so it may have at most ${KEYED_RECORDS_MAX} records`)
         if (keys.hashes[index] === NO_KEY)
           return invalid(`record ${index} has the header ${name}, but no key`)
         if (keys.unchangedSince.length > index) return invalid(`record ${index} has the header ${name} twice`)

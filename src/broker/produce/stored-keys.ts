@@ -83,5 +83,5 @@ async function findHashes(
   const records = await validation.validate(job)
   if (records.kind === 'invalid') return null
   budget.bytes -= records.uncompressedBytes
-  return records.conditions!.keys!.hashes
+  return records.conditions!.keys?.hashes ?? null
 }

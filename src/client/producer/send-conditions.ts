@@ -7,6 +7,7 @@ import {
   EXPECTED_OFFSET_HEADER,
   FENCING_TOKEN_HEADER,
   KEY_CONDITION_HEADER,
+  KEYED_RECORDS_MAX,
   NO_CONDITION,
 } from '../../records/append-conditions.ts'
 import type { RecordInput } from '../../records/batch-builder.ts'
@@ -84,7 +85,7 @@ export function mayJoin(
   if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
   if (conditions.keyUnchangedSince !== NO_CONDITION)
-    return !batch.isAtomic && batch.keys?.has(key!.join()) === false
+    return !batch.isAtomic && batch.recordCount < KEYED_RECORDS_MAX && batch.keys?.has(key!.join()) === false
   if (batch.keys !== null) return false
   return conditions.expectedOffset === (batch.expectedOffset === NO_CONDITION ? NO_CONDITION : endOf(batch))
 }

@@ -302,6 +302,17 @@ describe('A key condition', () => {
     },
   )
 
+  it('K8: keeps nothing for each record of a huge batch, and still counts its keys', async () => {
+    const { run, client, produce } = await withTopic({ ...KEYED, 'max.message.bytes': '4000000' })
+    const producer = client('a').producer()
+    const plain = Array(65_536).fill([])
+    expect(await produce([[[HEADER, '0']], ...plain])).toMatch(/^INVALID_RECORD .* at most 65536 records/)
+    expect(await run(attempt(producer, 'other', 0))).toBe(0)
+    expect(await produce([[], ...plain])).toBe(1)
+    for (const since of [1, 65_537]) expect(await run(attempt(producer, 'k', since))).toBe('retry from 65538')
+    expect(await run(attempt(producer, 'k', 65_538))).toBe(65_538)
+  })
+
   it('gets no final refusal from a deposed leader', async () => {
     const { cluster, produce } = await withTopic(KEYED)
     const host = cluster.leader('t')
