@@ -4,7 +4,7 @@
  *
  * Invariants (docs/development/faults.md G6, CG-1):
  * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
- *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load answers nobody. Only
+ *   broker leads, so they are there to stay. Anything else is a failure, and a state that failed to load serves no request. Only
  *   a read-only shard (shard-writer.ts) stops earlier.
  * - Nothing of the state holds on to what was read: values are copied out of the pieces.
  * - No record is skipped. A state without one could return a stale offset, and its writes would let compaction remove the

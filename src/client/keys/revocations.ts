@@ -14,7 +14,7 @@ const LAST_WAIT_MS = 1000
 interface Revocation {
   /** Of the lock or service; null for a plain lease. */
   readonly name: string | null
-  /** Monotonic: when the lease expires if its coordinator stays. Nobody waits beyond it. */
+  /** Monotonic: when the lease expires if its coordinator stays. No caller waits beyond it. */
   readonly expiresAtMs: number
   readonly done: Promise<void>
 }
