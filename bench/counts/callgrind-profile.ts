@@ -7,6 +7,7 @@
 import { Costs, type Frame } from './costs.ts'
 
 const COLLECTOR = /Scaveng|MarkCompact|Marking(?!Barrier)|Sweep|CollectGarbage/
+const FULL_COLLECTION = /18IncrementalMarking(5Start|4Step)E|20MarkCompactCollector14CollectGarbageE/
 const COMPILER = /8compiler|8baseline|8Compiler|Deoptimiz/
 
 interface Code extends Frame {
@@ -19,6 +20,10 @@ export function readCallgrindProfile(dump: string, perfMap: string): Costs {
   const findCode = codeFinder(perfMap)
   const costs = new Costs()
   for (const [context, instructions] of selfCosts(dump)) {
+    if (FULL_COLLECTION.test(context))
+      throw new Error(
+        'Cannot count instructions: a full garbage collection ran during the count. Count fewer partitions.',
+      )
     const names = context.split("'")
     const generatedIndex = names.findIndex((name) => name.startsWith('0x'))
     const native = names.slice(0, generatedIndex < 0 ? undefined : generatedIndex).join()

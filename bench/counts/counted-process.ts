@@ -2,12 +2,13 @@
  * The process that is counted. It warms up its workload, then runs it between two marks. For instructions a mark is a call that
  * callgrind watches for; for bytes it starts or stops V8's sampling heap profiler, and the profile goes to standard output.
  *
- * Each workload needs a process of its own: the full collections that one causes would discard the optimized code of the next.
+ * Each workload needs a process of its own: V8 would optimize the next for the types that it saw in the first.
  */
 import { readFileSync, writeSync } from 'node:fs'
 import { Session } from 'node:inspector/promises'
 import { getPriority } from 'node:os'
 import { setFlagsFromString } from 'node:v8'
+import { Ballast } from './ballast.ts'
 import { WARM, type Plan, type Unit } from './plan.ts'
 import { prepareWorkload, simulateCheckout } from './workloads.ts'
 
@@ -18,12 +19,16 @@ const SAMPLE_BYTES = 32
 
 const unit = process.argv[2] as Unit
 const plan = JSON.parse(process.argv[3]!) as Plan
+const ballast = new Ballast((plan.warmUpRounds + WARM_UP_RUNS + plan.rounds) * plan.partitions)
 const world = await simulateCheckout(plan.root)
 const round = await world.run(() => prepareWorkload(world, plan.workload, plan.partitions))
 
 const repeat = (count: number) =>
   world.run(async () => {
-    for (let index = 0; index < count; index++) await round()
+    for (let index = 0; index < count; index++) {
+      ballast.makeRoom(plan.partitions)
+      await round()
+    }
   })
 
 for (let run = 0; run < WARM_UP_RUNS; run++) await repeat(Math.ceil(plan.warmUpRounds / WARM_UP_RUNS))

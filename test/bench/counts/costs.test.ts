@@ -54,6 +54,14 @@ describe('readCallgrindProfile()', () => {
       'broker: append src/log/log-core.ts: 30',
     ])
   })
+
+  it.each([
+    '_ZN2v88internal18IncrementalMarking5StartENS0_16GarbageCollectorE',
+    '_ZN2v88internal18IncrementalMarking4StepEdNS0_10StepOriginE',
+    '_ZN2v88internal20MarkCompactCollector14CollectGarbageEv',
+  ])('rejects a count that a full collection disturbed: %s', (symbol) => {
+    expect(() => read(dumpOf({ '0x1000': 500, [`${symbol}'0x1000`]: 1 }))).toThrow('full garbage collection')
+  })
 })
 
 describe('findGrowth()', () => {
