@@ -6,23 +6,33 @@
  */
 import { RecordError } from '../record-error.ts'
 
-/** Below this many bytes a loop beats the call of a built-in copy. */
-const LOOP_BYTES_MAX = 16
+/** Up to this many bytes, a loop is faster than the call of a built-in copy. */
+const LOOP_BYTES_MAX = 96
+/** A loop copies two words in each step, so it can read and write up to 7 bytes too many. Later output overwrites them. */
+const STEP_BYTES = 8
+const WORD_BYTES = 4
 
 export class BoundedOutput {
+  readonly #source: Uint8Array
+  readonly #sourceWords: DataView
   #bytes: Uint8Array
+  #words: DataView
   #size = 0
   readonly #sizeMax: number
   readonly #codec: string
 
   /**
+   * @param source - The compressed bytes.
    * @param capacity - Room to begin with; a good guess saves copies. The caller has made sure that the input can need it.
    * @param sizeMax - Bytes that may ever come out.
    */
-  constructor(codec: string, capacity: number, sizeMax: number) {
+  constructor(codec: string, source: Uint8Array, capacity: number, sizeMax: number) {
     this.#codec = codec
     this.#sizeMax = sizeMax
+    this.#source = source
+    this.#sourceWords = new DataView(source.buffer, source.byteOffset, source.length)
     this.#bytes = new Uint8Array(Math.min(capacity, sizeMax))
+    this.#words = new DataView(this.#bytes.buffer)
   }
 
   /** Bytes put out so far. */
@@ -40,18 +50,15 @@ export class BoundedOutput {
     return this.#bytes.subarray(start, this.#size)
   }
 
-  /** Puts out `source[start, end)`, which must lie within it. */
-  append(source: Uint8Array, start: number, end: number): void {
+  /** Appends `source[start, end)`, which must lie within it. */
+  append(start: number, end: number): void {
     const length = end - start
     const position = this.#size
     this.#reserve(length)
-    if (length <= LOOP_BYTES_MAX) {
-      const bytes = this.#bytes
-      for (let index = 0; index < length; index++) bytes[position + index] = source[start + index]!
-    } else {
-      this.#bytes.set(source.subarray(start, end), position)
-    }
     this.#size = position + length
+    if (this.#canLoop(length) && end + STEP_BYTES <= this.#source.length)
+      copyWords(this.#sourceWords, start, this.#words, position, length)
+    else this.#bytes.set(this.#source.subarray(start, end), position)
   }
 
   /**
@@ -64,7 +71,10 @@ export class BoundedOutput {
     this.#reserve(length)
     const bytes = this.#bytes
     const end = position + length
-    if (length <= LOOP_BYTES_MAX) {
+    this.#size = end
+    if (distance >= WORD_BYTES && this.#canLoop(length)) {
+      copyWords(this.#words, position - distance, this.#words, position, length)
+    } else if (length <= LOOP_BYTES_MAX) {
       for (; position < end; position++) bytes[position] = bytes[position - distance]!
     } else {
       // Each round copies all of the pattern there is, so that its length doubles: a long run costs few calls.
@@ -75,16 +85,31 @@ export class BoundedOutput {
         position += count
       }
     }
-    this.#size = end
+  }
+
+  /** Whether `copyWords` may write the last `length` bytes of the output. */
+  #canLoop(length: number): boolean {
+    return length <= LOOP_BYTES_MAX && this.#size + STEP_BYTES <= this.#bytes.length
   }
 
   #reserve(length: number): void {
     const needed = this.#size + length
-    if (needed <= this.#bytes.length) return
+    if (needed > this.#bytes.length) this.#grow(needed)
+  }
+
+  #grow(needed: number): void {
     if (needed > this.#sizeMax) throw tooLarge(this.#codec, this.#sizeMax)
     const grown = new Uint8Array(Math.min(this.#sizeMax, Math.max(needed, 2 * this.#bytes.length)))
     grown.set(this.#bytes.subarray(0, this.#size))
     this.#bytes = grown
+    this.#words = new DataView(grown.buffer)
+  }
+}
+
+function copyWords(source: DataView, from: number, target: DataView, to: number, length: number): void {
+  for (let index = 0; index < length; index += STEP_BYTES) {
+    target.setInt32(to + index, source.getInt32(from + index, true), true)
+    target.setInt32(to + index + WORD_BYTES, source.getInt32(from + index + WORD_BYTES, true), true)
   }
 }
 

@@ -63,7 +63,7 @@ export const lz4: Codec = { name: 'lz4', id: 3, compress, decompress }
 
 function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
   if (bytes.length === 0) throw malformed('lz4', 'it is empty')
-  const output = new BoundedOutput('lz4', 4 * bytes.length, sizeMax)
+  const output = new BoundedOutput('lz4', bytes, 4 * bytes.length, sizeMax)
   for (let position = 0; position < bytes.length;) {
     const magic = wordAt(bytes, position)
     if (magic === FRAME_MAGIC) position = inflateFrame(bytes, position + 4, output)
@@ -123,7 +123,7 @@ function inflateFrame(bytes: Uint8Array, start: number, output: BoundedOutput): 
       throw malformed('lz4', `a block claims ${size} bytes, with ${bytes.length - position} left`)
     }
     const blockStart = output.size
-    if ((sizeField & STORED_BIT) !== 0) output.append(bytes, position, end)
+    if ((sizeField & STORED_BIT) !== 0) output.append(position, end)
     else {
       const historyStart = (flags & FLAG_INDEPENDENT) !== 0 ? blockStart : outputStart
       inflateBlock(bytes, position, end, output, historyStart, blockStart + blockSizeMax)
@@ -175,7 +175,7 @@ function inflateBlock(
     }
     if (literalSize > outputEndMax - output.size)
       throw malformed('lz4', 'a block holds more than its frame allows')
-    output.append(bytes, position, position + literalSize)
+    output.append(position, position + literalSize)
     position += literalSize
     if (position === end) return
 

@@ -46,13 +46,13 @@ function isXerial(bytes: Uint8Array): boolean {
 function inflateRaw(bytes: Uint8Array, sizeMax: number): Uint8Array {
   const size = claimedSize(bytes, 0, bytes.length)
   if (size > sizeMax) throw tooLarge('snappy', sizeMax)
-  const output = new BoundedOutput('snappy', size, size)
+  const output = new BoundedOutput('snappy', bytes, size, size)
   inflateBlock(bytes, 0, bytes.length, output)
   return output.finish()
 }
 
 function inflateXerial(bytes: Uint8Array, sizeMax: number): Uint8Array {
-  const output = new BoundedOutput('snappy', 4 * bytes.length, sizeMax)
+  const output = new BoundedOutput('snappy', bytes, 4 * bytes.length, sizeMax)
   for (let position = XERIAL_HEADER_BYTES; position < bytes.length;) {
     if (bytes.length - position < 4) throw malformed('snappy', 'a block size is truncated')
     const blockSize = int32At(bytes, position)
@@ -104,7 +104,7 @@ function inflateBlock(bytes: Uint8Array, start: number, end: number, output: Bou
       if (size > end - position)
         throw malformed('snappy', `a literal claims ${size} bytes, with ${end - position} left`)
       if (size > outputEnd - output.size) throw malformed('snappy', 'it holds more than its size says')
-      output.append(bytes, position, position + size)
+      output.append(position, position + size)
       position += size
     } else {
       const isShort = (tag & 3) === 1

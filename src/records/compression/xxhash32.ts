@@ -16,15 +16,16 @@ export function xxHash32(bytes: Uint8Array, start: number, end: number): number 
   let position = start
   let hash = PRIME_5
   if (end - start >= 16) {
+    const words = new DataView(bytes.buffer, bytes.byteOffset, end)
     let lane1 = (PRIME_1 + PRIME_2) | 0
     let lane2 = PRIME_2 | 0
     let lane3 = 0
     let lane4 = -PRIME_1 | 0
     for (; position + 16 <= end; position += 16) {
-      lane1 = round(lane1, wordAt(bytes, position))
-      lane2 = round(lane2, wordAt(bytes, position + 4))
-      lane3 = round(lane3, wordAt(bytes, position + 8))
-      lane4 = round(lane4, wordAt(bytes, position + 12))
+      lane1 = round(lane1, words.getInt32(position, true))
+      lane2 = round(lane2, words.getInt32(position + 4, true))
+      lane3 = round(lane3, words.getInt32(position + 8, true))
+      lane4 = round(lane4, words.getInt32(position + 12, true))
     }
     hash = rotate(lane1, 1) + rotate(lane2, 7) + rotate(lane3, 12) + rotate(lane4, 18)
   }
