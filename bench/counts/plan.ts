@@ -23,9 +23,9 @@ const V8_FLAGS = [
   '--predictable-gc-schedule',
   '--hash-seed=1',
   '--random-seed=1',
-  // As in a broker (src/env/node/broker-heap.ts).
-  '--min-semi-space-size=2',
-  '--max-semi-space-size=2',
+  // As in a busy broker (src/env/node/broker-heap.ts).
+  '--min-semi-space-size=8',
+  '--max-semi-space-size=8',
   // A full collection costs as much as hundreds of rounds, and discards optimized code.
   '--initial-old-space-size=2048',
   // Functions are optimized after an eighth of the usual work, which shortens the warm-up as much.

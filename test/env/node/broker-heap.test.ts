@@ -1,6 +1,9 @@
-/** Collections that brokers ask for on versions of V8 that would need full ones. */
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
+import { pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
 import {
   BYTES_BETWEEN_COLLECTIONS,
@@ -8,6 +11,7 @@ import {
   NEEDS_YOUNG_COLLECTIONS,
   readIntoBuffers,
 } from '../../../src/env/node/broker-heap.ts'
+import { REPOSITORY } from '../../support/repository.ts'
 
 interface Collection {
   readonly kind: number
@@ -43,3 +47,38 @@ it.skipIf(!NEEDS_YOUNG_COLLECTIONS)(
     expect(globalThis.gc, 'nobody else is given it').toBeUndefined()
   },
 )
+
+/** The largest semi-space, in MiB, of a new process whose objects survive for 40 turns. */
+async function semiSpaceAfter(bytesPerTurn: number): Promise<number> {
+  const url = pathToFileURL(join(REPOSITORY, 'dist/src/env/node/broker-heap.js')).href
+  const program = `
+    import { setImmediate, setTimeout } from 'node:timers/promises'
+    import { getHeapSpaceStatistics } from 'node:v8'
+    import { readIntoBuffers, tuneBrokerHeap } from ${JSON.stringify(url)}
+    tuneBrokerHeap()
+    readIntoBuffers(2 ** 20)
+    await setTimeout(200)
+    const kept = []
+    let largest = 0
+    for (let turn = 0; turn < 300; turn++) {
+      readIntoBuffers(${bytesPerTurn})
+      kept[turn % 40] = Array.from({ length: 10_000 }, (_, index) => ({ index }))
+      const space = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
+      largest = Math.max(largest, space.space_used_size + space.space_available_size)
+      await setImmediate()
+    }
+    process.stdout.write(String(largest / 2 ** 20))`
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program])
+  return Number(stdout)
+}
+
+it('lets the young generation grow to 8 MiB under load, and no further', async () => {
+  const size = await semiSpaceAfter(2 ** 18)
+
+  expect(size).toBeGreaterThan(7)
+  expect(size).toBeLessThan(14) // From Node 24, pages that the stack refers to count on top.
+})
+
+it('keeps the young generation small for work that reads nothing', async () => {
+  expect(await semiSpaceAfter(0)).toBeLessThan(7)
+})
