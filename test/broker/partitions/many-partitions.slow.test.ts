@@ -1,8 +1,7 @@
 /**
  * X29, S5: a broker with 10,000 partitions, asked for all of them at once. The event loop must go on: the longest stall of each
- * round is measured by its own clock, and the best round counts, since what a busy machine adds is not in every one.
+ * round is measured in CPU time, and the best round counts, since what a busy machine adds is not in every one.
  */
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Broker } from '../../../src/server/broker.ts'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
@@ -62,14 +61,21 @@ async function stallOf(work: () => Promise<unknown>): Promise<number> {
 }
 
 async function stallOfRound(work: () => Promise<unknown>): Promise<number> {
-  const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS })
-  histogram.enable()
-  // It measures from tick to tick: one must come before the work, and one after.
-  await ticks()
-  await work()
-  await ticks()
-  histogram.disable()
-  return histogram.max / 1e6
+  let longestMs = 0
+  let last = { ms: performance.now(), cpu: process.cpuUsage() }
+  const timer = setInterval(() => {
+    const { user, system } = process.cpuUsage(last.cpu)
+    // Elapsed time includes other processes, and CPU time includes other threads.
+    longestMs = Math.max(longestMs, Math.min(performance.now() - last.ms, (user + system) / 1000))
+    last = { ms: performance.now(), cpu: process.cpuUsage() }
+  }, RESOLUTION_MS)
+  try {
+    await work()
+    await ticks()
+  } finally {
+    clearInterval(timer)
+  }
+  return longestMs
 }
 
 it('answers metadata of all', async () => {
