@@ -1,6 +1,7 @@
 /** The core without a driver: the quorum scenarios of docs/development/faults.md, each as the shortest story that shows it. */
 import { describe, expect, it } from 'vitest'
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
+import { RECOVERY_EPOCH_STEP } from '../../src/raft/core-state.ts'
 import { World } from './support/core-world.ts'
 
 const roleOf = (world: World, id: number): string => world.node(id).core.role.kind
@@ -60,6 +61,22 @@ describe('RaftCore', () => {
     }))
     world.deliver(other)
     expect(grantsOf(world, 2)).toEqual([])
+  })
+
+  // The recovered quorum contacts only the nodes that it knows, which excludes voters added in the lost metadata.
+  it('M13: a leader from before a recovery loses its vote when it contacts a recovered node', () => {
+    const world = new World(3)
+    world.elect(1)
+    const { state } = world.node(1).core
+    world.node(2).core.state.enterEpoch(state.epoch + RECOVERY_EPOCH_STEP)
+    world.take('*', '*')
+
+    const message = state.addressed(2, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] }, 1)
+    world.node(2).step({ kind: 'message', message })
+    world.node(2).persist()
+    world.deliver(world.take('2', '1'))
+
+    expect([roleOf(world, 1) === 'leader', state.isVoter], 'M13').toEqual([false, false])
   })
 
   it('MQ-1: a vote in an epoch that was known before is durable before the answer, too', () => {

@@ -105,6 +105,26 @@ describe('A topic acknowledged from memory', () => {
     },
   )
 
+  it.each([
+    ['power cut', true],
+    ['close', false],
+  ] as const)(
+    'R1: its only replica returns after a %s; the election is unclean: %s',
+    async (how, isUnclean) => {
+      const { cluster, states } = await start(`only replica ${how}`, [1], {
+        durability: 'os',
+        'min.insync.replicas': '1',
+      })
+      await send(cluster, numbered('a', 10))
+      await cluster.restart(cluster.host(1), how)
+      await cluster.untilWhole()
+      expect(
+        states.some(({ isRecovering }) => isRecovering),
+        'R1',
+      ).toBe(isUnclean)
+    },
+  )
+
   it('RP-13: a topic acknowledged from disks loses nothing, whoever is back first', async () => {
     for (const order of [
       [1, 2, 3],

@@ -488,6 +488,22 @@ describe('A failover and a return', () => {
     expect(await world.values(east, 't'), 'MR3').toEqual(['0:a', '1:b', '2:whole', '3:new'])
   })
 
+  it('MR3: leave no transaction open that began long before the truncation', async () => {
+    const world = await failedOver({}, async (each) => {
+      const first = await begin(each, each.east, 'x', [['t', 'whole']])
+      await each.send(each.east, 't', Array(20).fill('filler'))
+      await begin(each, each.east, 'y', [['t', 'open']])
+      await each.run(first.commit())
+    })
+    const { east, west } = world
+    const { tails, resumeOffsets } = await world.command('return', west, east, { timeoutMs: 120_000 })
+    world.follow(west, east)
+    await world.pass(3000)
+    expect([tails[0].commonEndOffset, resumeOffsets.get('t-0')], 'MR3').toEqual([23, 2])
+    const values = await world.values(east, 't')
+    expect([values.length, values[2], values.at(-1)], 'MR3').toEqual([24, '2:whole', '23:new'])
+  })
+
   it('MR6: refuse a return in the wrong direction, when both clusters have taken over once', async () => {
     const world = await failedOver({})
     const { east, west } = world

@@ -142,7 +142,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     what: 'Former voters that formed a quorum never learn of the recovery.',
     breaks: ['M13'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/quorum-recovery.test.ts', name: 'M13: two former voters' } },
+    catcher: { test: { file: 'test/raft/raft-core.test.ts', name: 'M13: a leader from before' } },
   },
   {
     id: 'incomplete-voter-votes',
