@@ -61,7 +61,7 @@ function selfCosts(dump: string): Map<string, number> {
 function codeFinder(perfMap: string): (address: number) => Code | null {
   const codes: Code[] = []
   for (const line of perfMap.split('\n')) {
-    const match = /^(?:0x)?([\da-f]+) ([\da-f]+) (?:JS|Eval|Script):[~^+*]?(.*) (\S*?)(?::\d+)*$/.exec(line)
+    const match = /^(?:0x)?([\da-f]+) ([\da-f]+) (?:JS|Eval|Script):[~^+*]?'?(.*) (\S*?)(?::\d+)*$/.exec(line)
     if (match === null) continue
     const start = Number.parseInt(match[1]!, 16)
     codes.push({ start, end: start + Number.parseInt(match[2]!, 16), name: match[3]!, url: match[4]! })

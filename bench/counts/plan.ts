@@ -17,7 +17,7 @@ export type Unit = 'instructions' | 'bytes'
 /** The counted process writes this line when it is warm, and goes on when its standard input ends. */
 export const WARM = 'warm'
 
-const V8_FLAGS = [
+export const V8_FLAGS = [
   // One thread, and no decision that depends on the time.
   '--predictable',
   '--predictable-gc-schedule',
@@ -29,7 +29,9 @@ const V8_FLAGS = [
   // A full collection costs as much as hundreds of rounds, and discards optimized code.
   '--initial-old-space-size=2048',
   // Functions are optimized after an eighth of the usual work, which shortens the warm-up as much.
-  '--interrupt-budget=16384',
+  ...(Number.parseInt(process.versions.node, 10) === 20
+    ? ['--interrupt-budget=16384']
+    : ['--invocation-count-for-turbofan=375', '--invocation-count-for-maglev=62']),
   '--expose-gc',
 ]
 

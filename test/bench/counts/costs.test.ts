@@ -6,7 +6,7 @@ const PERF_MAP = `
 1000 100 JS:~collected file:///m/dist/src/client/old.js:1:1
 1000 100 JS:*append file:///m/dist/src/log/log-core.js:10:5
 2000 100 JS:^get size file:///m/dist/src/bytes/byte-writer.js:3:5
-3000 100 JS:*send file:///m/dist/src/client/producer.js:7:1
+3000 100 JS:*'send file:///m/dist/src/client/producer.js:7:1
 4000 100 JS:*#step file:///m/dist/src/env/sim/simulation.js:9:1
 5000 100 JS:*processImmediate node:internal/timers:435:28
 `
