@@ -37,6 +37,8 @@ let bytesSinceCollection = 0
 
 export function tuneBrokerHeap(): void {
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`)
+  // Up to Node 22, the start of a worker thread resets the growth factor.
+  if (growthFactor === null) process.on('worker', (worker) => worker.once('online', applyGrowthFactor))
   setGrowthFactor(1)
   // On busy cores, waiting for the helper threads takes longer than the collection: up to 9 ms.
   setFlagsFromString('--no-parallel-scavenge')
@@ -73,6 +75,10 @@ function limitYoungGeneration(): void {
 function setGrowthFactor(factor: number): void {
   if (factor === growthFactor) return
   growthFactor = factor
-  setFlagsFromString(`--semi-space-growth-factor=${factor}`)
+  applyGrowthFactor()
   if (factor > 1) setTimeout(setGrowthFactor, GROWTH_WINDOW_MS, 1).unref()
+}
+
+function applyGrowthFactor(): void {
+  setFlagsFromString(`--semi-space-growth-factor=${growthFactor}`)
 }

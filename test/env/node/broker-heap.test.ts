@@ -49,15 +49,18 @@ it.skipIf(!NEEDS_YOUNG_COLLECTIONS)(
 )
 
 /** The largest semi-space, in MiB, of a new process whose objects survive for 40 turns. */
-async function semiSpaceAfter(bytesPerTurn: number): Promise<number> {
+async function semiSpaceAfter(bytesPerTurn: number, startsWorker = false): Promise<number> {
   const url = pathToFileURL(join(REPOSITORY, 'dist/src/env/node/broker-heap.js')).href
   const program = `
+    import { once } from 'node:events'
     import { setImmediate, setTimeout } from 'node:timers/promises'
     import { getHeapSpaceStatistics } from 'node:v8'
+    import { Worker } from 'node:worker_threads'
     import { readIntoBuffers, tuneBrokerHeap } from ${JSON.stringify(url)}
     tuneBrokerHeap()
     readIntoBuffers(2 ** 20)
     await setTimeout(200)
+    if (${startsWorker}) await once(new Worker('', { eval: true, execArgv: [] }), 'exit')
     const kept = []
     let largest = 0
     for (let turn = 0; turn < 300; turn++) {
@@ -81,4 +84,8 @@ it('lets the young generation grow to 8 MiB under load, and no further', async (
 
 it('keeps the young generation small for work that reads nothing', async () => {
   expect(await semiSpaceAfter(0)).toBeLessThan(7)
+})
+
+it('keeps the limit after a worker thread has started', async () => {
+  expect(await semiSpaceAfter(0, true)).toBeLessThan(7)
 })
