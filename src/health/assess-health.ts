@@ -91,19 +91,23 @@ interface Placed extends PartitionDescription {
   readonly minInsyncReplicas: number
   /** Replicas that a reassignment is adding: they do not count as missing. */
   readonly adding: readonly number[]
+  /** Replicas whose broker has responded, although their log may be offline. */
+  readonly running: readonly number[]
 }
 
 export function assessHealth(facts: HealthFacts): Health {
   const { cluster, topics, quorum, reassignments } = facts
   const moving = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.adding]))
   const balancing = new Set(facts.balancerMoves?.map((one) => `${one.topic}-${one.partition}`))
+  const runningIds = new Set(facts.logDirs.map(({ brokerId }) => brokerId))
   const partitions = topics.flatMap(({ name: topic, partitions: all }) =>
     all.map((one): Placed => {
       const name = `${topic}-${one.partition}`
       const adding = moving.get(name) ?? []
       const replicaCount = one.replicas.length - (balancing.has(name) ? adding.length : 0)
       const minInsyncReplicas = Math.min(facts.minInsyncReplicas.get(topic) ?? 1, replicaCount)
-      return { ...one, name, topic, minInsyncReplicas, adding }
+      const running = one.replicas.filter((id) => runningIds.has(id))
+      return { ...one, name, topic, minInsyncReplicas, adding, running }
     }),
   )
   const removing = new Map(reassignments.map((one) => [`${one.topic}-${one.partition}`, one.removing]))
@@ -198,9 +202,9 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
   const elect = `\`millrace topic elect ${topics.length === 1 ? topics[0]! : '--all-topics'} --unclean\``
   const advice =
     complete.length > 0
-      ? `Start ${brokers(complete, 'or')} to restore all committed records; as the last resort, ${elect}`
+      ? `${adviceToStart(found, complete, 'or')} to restore all committed records; as the last resort, ${elect}`
       : absent.length > 0
-        ? `Start ${brokers(absent, 'or')} (last known eligible leader); then, as the last resort, ${elect}`
+        ? `${adviceToStart(found, absent, 'or')} (last known eligible leader); then, as the last resort, ${elect}`
         : `No replica is known to have every committed record. Start all replicas; if they run, their logs are damaged or have diverged (see /readyz and the broker logs). As the last resort, ${elect} continues with the newest log, and the others set aside what it lacks`
   return [
     {
@@ -320,8 +324,16 @@ function corruptSegments({ logDirs }: HealthFacts, partitions: readonly Placed[]
 function adviceToJoin(found: readonly Placed[], ids: readonly number[]): string {
   const areDown = ids.every((id) => found.some(({ offlineReplicas }) => offlineReplicas.includes(id)))
   return areDown
-    ? `Start ${brokers(ids, 'and')}; replicas join again when they have caught up`
+    ? `${adviceToStart(found, ids, 'and')}; replicas join again when they have caught up`
     : `Wait for ${brokers(ids, 'and')} to catch up: see LAG in \`millrace topic describe ${found[0]!.topic}\``
+}
+
+function adviceToStart(found: readonly Placed[], ids: readonly number[], word: 'and' | 'or'): string {
+  const runningIds = ids.filter((id) => found.some(({ running }) => running.includes(id)))
+  const stoppedIds = ids.filter((id) => !runningIds.includes(id))
+  if (runningIds.length === 0) return `Start ${brokers(ids, word)}`
+  const fault = `what /readyz reports on ${brokers(runningIds, word)}`
+  return stoppedIds.length === 0 ? `Fix ${fault}` : `Start ${brokers(stoppedIds, word)} ${word} fix ${fault}`
 }
 
 function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly Placed[]): Finding {

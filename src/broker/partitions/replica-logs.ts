@@ -2,7 +2,7 @@
  * Opens, removes and quarantines the logs of this broker's replicas for the partition registry. A failure is recorded
  * for its partition and logged, and does not affect other partitions.
  */
-import type { Logger } from '../../env/index.ts'
+import { FileError, type Logger } from '../../env/index.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogConfig } from '../../log/log-config.ts'
 import { LogError, MissingStartError } from '../../log/log-error.ts'
@@ -230,7 +230,8 @@ export class ReplicaLogs {
 
   #recordFault(topic: string, partition: number, served: LogFaults, error: Error): void {
     served.faults.set(partition, error)
-    this.#logger.error('Cannot use the log of a partition; the partition is offline', {
+    const remedy = error instanceof FileError ? '. Fix the cause; the broker keeps retrying' : ''
+    this.#logger.error(`Cannot use the log of a partition; the partition is offline${remedy}`, {
       event: 'partition.offline',
       topic,
       partition,

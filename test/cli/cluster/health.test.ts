@@ -142,6 +142,30 @@ describe('assessHealth()', () => {
     expect(lost!.advice).toContain('millrace topic elect t --unclean')
   })
 
+  it.each([
+    { leader: null, isr: [3] },
+    { leader: null, isr: [], lastKnownEligibleLeaders: [3], offlineReplicas: [3] },
+    { isr: [1, 2], offlineReplicas: [3] },
+  ])('does not say to start a broker that responds: %j', (partition) => {
+    const logDirs = [{ brokerId: 3, path: '/d', usableBytes: 0 }]
+
+    const advice = assessHealth(facts(partition, { logDirs }))
+      .findings.map((each) => each.advice)
+      .join()
+
+    expect(advice).toContain('Fix what /readyz reports on broker 3')
+    expect(advice).not.toContain('Start')
+  })
+
+  it('tells the stopped from the running among those who can lead', () => {
+    const logDirs = [{ brokerId: 3, path: '/d', usableBytes: 9e9 }]
+    const given = facts({ leader: null, isr: [], eligibleLeaderReplicas: [2, 3] }, { logDirs })
+
+    expect(assessHealth(given).findings[0]!.advice).toMatch(
+      /^Start broker 2 or fix what .* broker 3 to restore/,
+    )
+  })
+
   it('does not take replicas for missing that a move is still making', () => {
     const reassignments = [{ topic: 't', partition: 0, replicas: [1, 2, 3, 4], adding: [4], removing: [3] }]
     expect(found(facts({ replicas: [1, 2, 3, 4] }, { reassignments }))).toEqual(['healthy'])
