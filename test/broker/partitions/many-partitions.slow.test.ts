@@ -61,13 +61,14 @@ async function stallOf(work: () => Promise<unknown>): Promise<number> {
 }
 
 async function stallOfRound(work: () => Promise<unknown>): Promise<number> {
+  const { clock } = nodeEnv()
   let longestMs = 0
-  let last = { ms: performance.now(), cpu: process.cpuUsage() }
+  let last = { ms: clock.monotonicMs(), cpu: process.cpuUsage() }
   const timer = setInterval(() => {
     const { user, system } = process.cpuUsage(last.cpu)
     // Elapsed time includes other processes, and CPU time includes other threads.
-    longestMs = Math.max(longestMs, Math.min(performance.now() - last.ms, (user + system) / 1000))
-    last = { ms: performance.now(), cpu: process.cpuUsage() }
+    longestMs = Math.max(longestMs, Math.min(clock.monotonicMs() - last.ms, (user + system) / 1000))
+    last = { ms: clock.monotonicMs(), cpu: process.cpuUsage() }
   }, RESOLUTION_MS)
   try {
     await work()

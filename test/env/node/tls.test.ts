@@ -166,16 +166,19 @@ it('tells a slow reader from a stalled one within one large write', async () => 
   await once(socket, 'data')
   accepted[0]!.send([Buffer.alloc(60e6)])
   const { writer } = accepted[0] as unknown as { writer: SocketWriter }
+  // The connection's periodic check would overwrite this test's times with those of the real clock.
+  const isStalled = writer.isStalled.bind(writer)
+  writer.isStalled = () => false
   const readMore = async () => {
     const target = socket.resume().bytesRead + 12e6
     while (socket.bytesRead < target) await once(socket, 'data')
     socket.pause()
   }
   await readMore()
-  expect([writer.isStalled(0, 10), writer.isStalled(10, 10)]).toEqual([false, true])
+  expect([isStalled(0, 10), isStalled(10, 10)]).toEqual([false, true])
   await readMore()
   expect(writer.bufferedBytes).toBeGreaterThan(0)
-  expect(writer.isStalled(20, 10)).toBe(false)
+  expect(isStalled(20, 10)).toBe(false)
 })
 
 it('masks WebSocket frames randomly on unencrypted connections beyond loopback', async () => {
