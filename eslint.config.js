@@ -2,9 +2,6 @@
 // switches that miss a case, conditions that are always true).
 import tseslint from 'typescript-eslint'
 
-// Inferring the types of the tests is a quarter of the run. .ci/run leaves it to its part `test-promises`.
-const UNTYPED_TESTS = process.env.LINT_TESTS_WITHOUT_TYPES ? ['test/**'] : []
-
 export default tseslint.config(
   {
     ignores: [
@@ -61,7 +58,7 @@ export default tseslint.config(
     },
   },
   {
-    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**', ...UNTYPED_TESTS],
+    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
     extends: [tseslint.configs.disableTypeChecked],
   },
   {

@@ -1,7 +1,5 @@
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BUILT, fromBuild } from './test/support/from-build.ts'
-import { ROTATED_TESTS } from './test/support/rotated-tests.ts'
-import { currentTurn, filesLeftOut } from './test/support/rotation.ts'
 
 /**
  * They change the working directory, the environment or the language, or weigh the memory of their process. The files of all other
@@ -42,10 +40,9 @@ export default defineConfig(({ mode }) => {
         'test/support/end-of-file.ts',
         'test/support/equal-bytes.ts',
         'test/support/quiet-logs.ts',
-        'test/support/take-turns.ts',
       ],
       // The projects add their own lists to this one.
-      exclude: [...configDefaults.exclude, ...filesLeftOut(ROTATED_TESTS, currentTurn())],
+      exclude: [...configDefaults.exclude],
       server: { deps: { external: [BUILT] } },
       // One more than the cores that it is made for: tests with real processes wait a good deal.
       maxWorkers: 3,

@@ -3,8 +3,8 @@
 # they are (`environment`), for run.sh. What a registry or the machine refuses is named, and its rows are not run.
 #
 #   bash test/compat/install.sh <directory>
-#   bash test/compat/install.sh <directory> streams|flink    only that engine, for npm run test:long
-#   bash test/compat/install.sh <directory> definitions      only Kafka and its message definitions
+#   bash test/compat/install.sh <directory> streams|flink    only that engine, for the job `long`
+#   bash test/compat/install.sh <directory> commit           only the Java and Python clients, Kafka and its message definitions
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 cache=$1
@@ -108,19 +108,23 @@ install_engine() {
 }
 
 case ${2:-} in
-  '') ;;
+  '' | commit) ;;
   streams) install_engine streams kafka/pom.xml; exit ;;
   flink) install_engine flink engines/flink/pom.xml; exit ;;
-  definitions) install_kafka kafka kafka/pom.xml; extract_definitions; exit 0 ;;
-  *) echo "Cannot install $2: expected streams, flink or definitions" >&2; exit 2 ;;
+  *) echo "Cannot install $2: expected streams, flink or commit" >&2; exit 2 ;;
 esac
 
-install_node &
 install_debian &
 install_python &
-# One after the other: both write to Maven's local repository.
-{ install_java; install_kafka kafka kafka/pom.xml; extract_definitions; install_kafka kafka-3.9 kafka/pom-3.9.xml; } &
-install_go &
+if [ -z "${2:-}" ]; then
+  install_node &
+  install_go &
+fi
+# One after the other: all write to Maven's local repository.
+install_java
+install_kafka kafka kafka/pom.xml
+extract_definitions
+if [ -z "${2:-}" ]; then install_kafka kafka-3.9 kafka/pom-3.9.xml; fi
 wait
 
 cat >"$cache/environment" <<ENVIRONMENT

@@ -9,7 +9,7 @@ export default defineConfig({
   test: {
     include: ['test/compat/**/*.test.ts'],
     exclude: [...configDefaults.exclude, '**/*.long.test.ts'],
-    setupFiles: ['test/support/end-of-file.ts', 'test/support/take-turns.ts'],
+    setupFiles: ['test/support/end-of-file.ts'],
     testTimeout: 180_000,
     hookTimeout: 180_000,
     pool: 'forks',

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Installs the tools of test/e2e/deploy, and MinIO, into DIRECTORY/bin, which the caller adds to PATH:
+# Installs the tools of test/e2e/deploy, MinIO and actionlint into DIRECTORY/bin, which the caller adds to PATH:
 #
 #   bash test/support/install-deploy-tools.sh DIRECTORY [long]
 #
-# Prometheus and promtool are unpacked from Debian's package, which needs no root and starts no service. Helm, Compose
-# and MinIO come from conda-forge. A tool that cannot be installed is reported, and its tests are skipped.
+# Prometheus and promtool are unpacked from Debian's package, which needs no root and starts no service. The other
+# tools come from conda-forge. A tool that cannot be installed is reported, and its tests are skipped.
 #
 # `long` adds Kubernetes and etcd from conda-forge. As root, it also installs Debian's buildah, debootstrap and
 # systemd-container on the machine.
@@ -37,7 +37,7 @@ install_root_tools() {
     DEBIAN_FRONTEND=noninteractive timeout 600 apt-get install -y -qq --no-install-recommends buildah debootstrap systemd-container
 }
 
-conda_tools=(helm docker-compose minio)
+conda_tools=(helm docker-compose minio actionlint)
 root_tools=()
 if [ "${2:-}" = long ]; then
   conda_tools+=(etcd kube-apiserver)
@@ -49,6 +49,7 @@ fi
   has helm || install_conda kubernetes-helm helm
   has docker-compose || install_conda docker-compose docker-compose
   has minio || install_conda minio-server minio
+  has actionlint || install_conda actionlint actionlint
   if [ "${2:-}" = long ]; then
     has etcd || install_conda etcd etcd
     has kube-apiserver || install_conda kubernetes-server kube-apiserver kube-controller-manager

@@ -5,3 +5,8 @@ export function seedFromEnv(test: string): number {
   console.log(`${test}: SEED=${seed}`)
   return seed
 }
+
+/** The first operation of a sweep that takes every `stride`th, so that other seeds reach the others. */
+export function firstOperation(seed: number, stride: number): number {
+  return 1 + (seed % stride)
+}

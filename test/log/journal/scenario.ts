@@ -1,8 +1,7 @@
 /** A run through everything that meets the journal, and a way to inject a fault at each of its disk operations. */
 import type { DiskOperationKind } from '../../../src/env/sim/sim-disk.ts'
-import { seedFromEnv } from '../../support/seed.ts'
+import { firstOperation, seedFromEnv } from '../../support/seed.ts'
 import { JournalFixture } from './fixture.ts'
-import { firstOperation } from '../../support/rotation.ts'
 
 export const SEED = seedFromEnv('journal faults')
 const OTHER_TOPIC_ID = 'b3RoZXItdG9waWMtaWQtMQ'

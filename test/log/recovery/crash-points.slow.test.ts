@@ -11,9 +11,8 @@ import type { PartitionLog } from '../../../src/log/partition-log.ts'
 import { ProducerState } from '../../../src/log/state/producer-state.ts'
 import { batchSizeAt, readBatchHeader } from '../../../src/records/batch-header.ts'
 import { verifyDirectory } from '../../../src/log/inspect/verify.ts'
-import { seedFromEnv } from '../../support/seed.ts'
+import { firstOperation, seedFromEnv } from '../../support/seed.ts'
 import { logConfig, makeBatch, readAll, TOPIC_ID, whenDurable } from '../support.ts'
-import { firstOperation } from '../../support/rotation.ts'
 
 const SEED = seedFromEnv('crash points')
 /** Each takes every few of the operations, from one that the seed draws; CRASH_STRIDE=1, as in `npm run test:long`, all of them. */

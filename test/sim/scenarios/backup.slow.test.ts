@@ -127,7 +127,8 @@ async function injectFaults({ cluster, endMs }) {
   }
 }
 
-const SEEDS = process.env.SEED === undefined ? [1, 2] : [seedFromEnv('backup')]
+const FIRST = process.env.SEED === undefined ? 1 : seedFromEnv('backup')
+const SEEDS = [FIRST, FIRST + 1]
 
 it.each(SEEDS)('T7, T8: every backup is exact, seed %s', { timeout: 120_000 }, async (seed) => {
   const world = await startWorld(`backup ${seed}`)

@@ -145,7 +145,7 @@ function expectAgreement(copy, original, topics, label) {
 }
 
 const ENDINGS = ['switch', 'failover', 'consistent failover']
-const FIRST = process.env.SEED === undefined ? Number(process.env.ROTATION ?? 0) : seedFromEnv('mirror')
+const FIRST = process.env.SEED === undefined ? 0 : seedFromEnv('mirror')
 const RUNS = Array.from({ length: Number(process.env.MIRROR_SEEDS ?? 3) }, (_, index) => [
   ENDINGS[(FIRST + index) % 3],
   FIRST + index,

@@ -4,6 +4,8 @@ import { seedFromEnv } from '../../support/seed.ts'
 import { listSweepCases, runSweepCase } from '../support/stopped-sweep.ts'
 
 const SEED = seedFromEnv('stopped cluster')
+/** `SHARD=2/6` runs the second of six parts. */
+const [SHARD, SHARD_COUNT] = (process.env.SHARD ?? '1/1').split('/').map(Number)
 
-for (const sweepCase of await listSweepCases())
-  it(`R20: ${sweepCase.name}`, () => runSweepCase(sweepCase, SEED))
+for (const [index, sweepCase] of (await listSweepCases()).entries())
+  if (index % SHARD_COUNT === SHARD - 1) it(`R20: ${sweepCase.name}`, () => runSweepCase(sweepCase, SEED))

@@ -7,5 +7,12 @@ const SEED = seedFromEnv('stopped cluster')
 /** A prime, so that the cases differ in every dimension. */
 const STRIDE = 149
 
-for (const [index, sweepCase] of (await listSweepCases()).entries())
-  if ((index + SEED) % STRIDE === 0) it(`R20: ${sweepCase.name}`, () => runSweepCase(sweepCase, SEED))
+const CASES = await listSweepCases()
+
+for (let sample = 0; sample * STRIDE < CASES.length; sample++) {
+  const sweepCase = CASES[(sample * STRIDE + (SEED % STRIDE)) % CASES.length]
+  it(`R20: sample ${sample + 1} of the sweep`, () => {
+    console.log(sweepCase.name)
+    return runSweepCase(sweepCase, SEED)
+  })
+}

@@ -1,0 +1,101 @@
+# The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
+# on two cores. .github/workflows/ci.yml gets the shards from `.ci/run list`.
+
+JOBS=(compat chaos mutants sweeps package long)
+declare -A SHARD_COUNTS=([compat]=3 [chaos]=2 [mutants]=6 [sweeps]=12 [package]=2 [long]=4)
+
+DIFFERENTIAL=test/compat/differential/differential.test.ts
+STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
+
+# shards_of <job...>
+shards_of() {
+  local job
+  for job in "$@"; do seq -f "$job-%g" "${SHARD_COUNTS[$job]}"; done
+}
+
+job_compat() {
+  case $1 in
+    1 | 2) compat_step "compat-$1" "other clients and Kafka's tools: $1 of 2" --exclude "$DIFFERENTIAL" --shard "$1/2" ;;
+    3) compat_step differential 'comparison with Kafka' "$DIFFERENTIAL" ;;
+  esac
+}
+
+# chaos_step <id> <arguments of chaos...>
+chaos_step() { step "$1" 1800 "chaos: ${*:2}" npm run --silent chaos -- "${@:2}"; }
+
+job_chaos() {
+  case $1 in
+    1)
+      chaos_step chaos-processes --kills 30 --pauses 10 --restarts 3 --partitions 10 --network-faults 6 --disk-faults 0 --corruptions 0 --power-cuts 0
+      chaos_step chaos-disks --kills 6 --pauses 2 --restarts 2 --partitions 2 --network-faults 2 --disk-faults 22 --corruptions 6 --power-cuts 5
+      LINK_CUTS=3 vitest_step link-cuts 1800 'every kind of network partition' --project slow test/e2e/cluster-faults.slow.test.ts
+      ;;
+    2)
+      chaos_step chaos-secure --secure
+      chaos_step chaos-five --brokers 5 --kills 24 --pauses 10 --restarts 3 --partitions 10 --network-faults 6 \
+        --disk-faults 18 --corruptions 3 --power-cuts 7
+      ;;
+  esac
+}
+
+# Without SEED: each mutant names a test that catches it with its default seed.
+job_mutants() {
+  local share="$1/${SHARD_COUNTS[mutants]}"
+  step "mutants-$1" 5400 "mutants: $share" env -u SEED npm run --silent sim -- --planted --share "$share"
+}
+
+job_sweeps() {
+  case $1 in
+    [1-6]) SHARD="$1/6" vitest_step "sweeps-$1" 5400 "damage to a stopped cluster: $1 of 6" --project long "$STOPPED_SWEEP" ;;
+    7) CRASH_STRIDE=1 vitest_step sweeps-7 5400 'every crash point of a log' "${SLOW[@]}" test/log ;;
+    8) SIM_STRIDE=1 vitest_step sweeps-8 5400 'every crash point of a broker' "${SLOW[@]}" test/sim/scenarios/broker-crash.slow.test.ts ;;
+    *)
+      local from=$((SEED + ($1 - 9) * 500))
+      step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500
+      ;;
+  esac
+}
+
+# The newest Node runs what depends on its version: sockets, files, processes and codecs.
+test_newest_node() {
+  local newest
+  newest="node-linux-$(node -p process.arch)"
+  if ! timeout 180 npm install --prefix "$scratch/newest" --no-save --ignore-scripts --silent "$newest"; then
+    skip 'the newest Node' 'npm could not install it'
+    return
+  fi
+  PATH="$scratch/newest/node_modules/$newest/bin:$PATH" vitest_step newest 600 'the newest Node' \
+    --project sharing --project alone --project slow \
+    test/env/node test/records test/bench/counts/plan.test.ts \
+    test/e2e/cli.slow.test.ts test/e2e/kill.slow.test.ts test/node/one-url.test.ts
+}
+
+job_package() {
+  case $1 in
+    1)
+      vitest_step package-1 5400 'installation, other runtimes and released tests' --project long test/package
+      test_newest_node
+      ;;
+    2) vitest_step package-2 5400 'the image, the unit and the chart' --project long test/e2e/deploy ;;
+  esac
+}
+
+job_long() {
+  local bench=(--toy --data-dir "$scratch/data" --results "$scratch/results")
+  case $1 in
+    1) vitest_step long-1 5400 'Kafka Streams, Connect and Flink' --project long test/compat ;;
+    2) vitest_step long-2 5400 'limits at full size' --project long test/limits ;;
+    3)
+      vitest_step long-3 5400 'instruction counts' --project long test/bench
+      step bench 1200 'benchmark at toy size' node dist/bench/main.js "${bench[@]}"
+      step compare 600 'comparison at toy size' node dist/bench/main.js compare millrace --client millrace "${bench[@]}"
+      ;;
+    4)
+      # Selected by exclusion, so that a new file is in some shard.
+      local files
+      mapfile -t files < <(find test -name node_modules -prune -o -name '*.long.test.ts' -print |
+        grep -vE "^(test/(compat|limits|bench|package|e2e/deploy)/|$STOPPED_SWEEP)")
+      vitest_step long-4 5400 'the other long tests' --project long "${files[@]}"
+      ;;
+  esac
+}

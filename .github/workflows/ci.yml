@@ -1,0 +1,63 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+    inputs:
+      jobs:
+        description: Jobs or shards of .ci/run
+        default: commit compat chaos mutants sweeps package long
+
+permissions:
+  contents: read
+
+jobs:
+  plan:
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      shards: ${{ steps.list.outputs.shards }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        shell: bash
+        env:
+          NAMES: ${{ inputs.jobs || (github.event_name == 'schedule' && 'all') || 'commit' }}
+        run: |
+          read -ra names <<<"$NAMES"
+          shards=$(bash .ci/run list "${names[@]}" | jq -Rnc '[inputs]')
+          echo "shards=$shards" >>"$GITHUB_OUTPUT"
+
+  run:
+    name: ${{ matrix.shard }}, Node ${{ matrix.node }}
+    needs: plan
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON(needs.plan.outputs.shards) }}
+        node: ['22', 'lts/*']
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The release gate builds earlier commits.
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: '21'
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: bash .ci/run "$NAME"
+        env:
+          NAME: ${{ matrix.shard }}
