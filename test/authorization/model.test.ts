@@ -43,42 +43,38 @@ function expected(list, topic) {
   return allowed.includes('DESCRIBE') ? allowed.reduce((mask, each) => mask + 2 ** Operation[each], 0) : null
 }
 
-it.each([1, 2])(
-  'every broker enforces exactly the acknowledged ACLs (A5), seed %i',
-  { timeout: 60_000 },
-  async (seed) => {
-    const settings = { 'metadata.log.max.record.bytes.between.snapshots': '1000' }
-    const { cluster, connect, admin: first } = await startSecured({ seed: `acls ${seed}`, settings })
-    await createTopics(first, TOPICS, [1, 2, 3])
-    let list = []
-    for (const [round, [removed, ...added]] of fc
-      .sample(fc.tuple(entry, entry, entry, entry, entry), { seed, numRuns: 24 })
-      .entries()) {
-      const admin = await connect('admin', (round % 3) + 1)
-      const creations = added.map(({ user, sign, operation, pattern, host }) =>
-        acl(user, `${sign}${operation} TOPIC ${pattern}`, host),
-      )
-      expect(errorsOf(await admin('CreateAcls', { creations }))).toEqual([])
-      expect(
-        errorsOf(await admin('DeleteAcls', { filters: [{ ...EVERY_ACL, hostFilter: removed.host }] })),
-      ).toEqual([])
-      list = [...list, ...added].filter(({ host }) => host !== removed.host)
-      if (round % 6 === 5) {
-        await cluster.restart(cluster.controller, 'crash')
-        await cluster.untilWhole()
-      }
-      for (const { id, broker } of cluster.hosts) {
-        expect(broker.image.acls.byId.size).toBe(new Set(list.map((each) => JSON.stringify(each))).size)
-        const alice = await connect('alice', id)
-        const { topics } = await alice('Metadata', { topics: null, includeTopicAuthorizedOperations: true })
-        const actual = TOPICS.map(
-          (topic) => topics.find(({ name }) => name === topic)?.topicAuthorizedOperations ?? null,
-        )
-        expect(actual, `round ${round}, broker ${id}`).toEqual(TOPICS.map((topic) => expected(list, topic)))
-      }
+it.each([1, 2])('every broker enforces exactly the acknowledged ACLs (A5), seed %i', async (seed) => {
+  const settings = { 'metadata.log.max.record.bytes.between.snapshots': '1000' }
+  const { cluster, connect, admin: first } = await startSecured({ seed: `acls ${seed}`, settings })
+  await createTopics(first, TOPICS, [1, 2, 3])
+  let list = []
+  for (const [round, [removed, ...added]] of fc
+    .sample(fc.tuple(entry, entry, entry, entry, entry), { seed, numRuns: 24 })
+    .entries()) {
+    const admin = await connect('admin', (round % 3) + 1)
+    const creations = added.map(({ user, sign, operation, pattern, host }) =>
+      acl(user, `${sign}${operation} TOPIC ${pattern}`, host),
+    )
+    expect(errorsOf(await admin('CreateAcls', { creations }))).toEqual([])
+    expect(
+      errorsOf(await admin('DeleteAcls', { filters: [{ ...EVERY_ACL, hostFilter: removed.host }] })),
+    ).toEqual([])
+    list = [...list, ...added].filter(({ host }) => host !== removed.host)
+    if (round % 6 === 5) {
+      await cluster.restart(cluster.controller, 'crash')
+      await cluster.untilWhole()
     }
-  },
-)
+    for (const { id, broker } of cluster.hosts) {
+      expect(broker.image.acls.byId.size).toBe(new Set(list.map((each) => JSON.stringify(each))).size)
+      const alice = await connect('alice', id)
+      const { topics } = await alice('Metadata', { topics: null, includeTopicAuthorizedOperations: true })
+      const actual = TOPICS.map(
+        (topic) => topics.find(({ name }) => name === topic)?.topicAuthorizedOperations ?? null,
+      )
+      expect(actual, `round ${round}, broker ${id}`).toEqual(TOPICS.map((topic) => expected(list, topic)))
+    }
+  }
+})
 
 it('needs a constant number of lookups among 10,000 ACLs', () => {
   const builder = new ImageBuilder(EMPTY_IMAGE)

@@ -61,7 +61,7 @@ async function start(brokers, settings = AUTHORIZER) {
 it.each([
   ['without an authorizer', {}],
   ['for a super user', AUTHORIZER],
-])('enforces a token’s scope, also when forwarded, %s (A4)', { timeout: 60_000 }, async (_, settings) => {
+])('enforces a token’s scope, also when forwarded, %s (A4)', async (_, settings) => {
   const { addresses } = await start(3, settings)
   const token = await createToken({ secret, user: 'admin', topics: ['room-*'], groups: ['g'] })
   for (const address of addresses) {
@@ -101,7 +101,7 @@ it('serves probes to anyone, and metrics with DESCRIBE on the cluster', async ()
   expect(await status('/metrics', alice)).toBe(200)
 })
 
-it('millrace acl grants, lists and revokes, and denials exit with 4', { timeout: 60_000 }, async () => {
+it('millrace acl grants, lists and revokes, and denials exit with 4', async () => {
   const { cli } = await start(1)
   const listed = async (words) =>
     JSON.parse((await cli(`${words} -o json`)).out).map(({ operation }) => operation)
@@ -170,7 +170,6 @@ it('admin.deleteAcls rejects filters that would match more than intended', async
 
 it.each(['tcp', 'ws'])(
   'appends throttled acks=0 requests of a client that has disconnected: %s',
-  { timeout: 60_000 },
   async (scheme) => {
     const { addresses, admin, cli } = await start(1, { 'quota.window.num': 2 })
     await cli('quota set --user alice --produce 5000')

@@ -20,4 +20,4 @@ it('omits control characters and flags in every shell, and for bash whatever nee
   const eventually = (...words) => expect.poll(() => offered(...words), { timeout: 20_000 })
   await eventually('--line', 'millrace group describe ').toEqual(PLAIN)
   await eventually('--', 'group', 'describe', '').toEqual([...PLAIN, ...QUOTED].sort())
-}, 60_000)
+})

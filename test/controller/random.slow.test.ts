@@ -31,5 +31,4 @@ it.each([false, true])(
     for (const [name, count] of sums)
       if (name !== 'unclean' || allowsUnclean) expect(count, name).toBeGreaterThan(10)
   },
-  30_000,
 )

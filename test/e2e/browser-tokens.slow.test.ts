@@ -13,44 +13,41 @@ import { chromium, skipUnless } from '../support/programs.ts'
 const program = chromium()
 
 skipUnless(program)('a page with a scoped token', () => {
-  it(
-    'keeps its position while it refreshes the token, and stays within the scope',
-    { timeout: 120_000 },
-    async () => {
-      const { security, settings } = await createTestSecurity({
-        'websocket.origins': 'http://127.0.0.1:*',
-        'connections.max.reauth.ms': 2500,
-      })
-      const broker = await startBroker({ settings })
-      onTestFinished(() => broker.close())
-      const scram = credentials('SCRAM-SHA-512', security.username, security.password)
-      await clientOf(broker.url, scram)
-        .admin()
-        .createTopics(['chat', 'private'].map((name) => ({ name, partitions: 1 })))
+  it('keeps its position while it refreshes the token, and stays within the scope', async () => {
+    const { security, settings } = await createTestSecurity({
+      'websocket.origins': 'http://127.0.0.1:*',
+      'connections.max.reauth.ms': 2500,
+    })
+    const broker = await startBroker({ settings })
+    onTestFinished(() => broker.close())
+    const scram = credentials('SCRAM-SHA-512', security.username, security.password)
+    await clientOf(broker.url, scram)
+      .admin()
+      .createTopics(['chat', 'private'].map((name) => ({ name, partitions: 1 })))
 
-      const application = createServer(async (_, response) => {
-        const token = await createToken({
-          secret: security.tokenSecret,
-          user: security.username,
-          topics: ['chat'],
-          groups: ['page-*'],
-          operations: ['READ', 'WRITE'],
-        })
-        response.writeHead(200, { 'access-control-allow-origin': '*' }).end(token)
-      }).listen(0, '127.0.0.1')
-      onTestFinished(() => void application.close())
-      await once(application, 'listening')
-      const tokenUrl = `http://127.0.0.1:${application.address().port}`
-
-      const publicKey = new X509Certificate(settings['ssl.keystore.certificate.chain']).publicKey.export({
-        type: 'spki',
-        format: 'der',
+    const application = createServer(async (_, response) => {
+      const token = await createToken({
+        secret: security.tokenSecret,
+        user: security.username,
+        topics: ['chat'],
+        groups: ['page-*'],
+        operations: ['READ', 'WRITE'],
       })
-      const { report } = await openPage({
-        command: program.command,
-        trustedKeyHash: createHash('sha256').update(publicKey).digest('base64'),
-        policy: `default-src 'none'; script-src 'self'; connect-src wss://${broker.bootstrap} ${tokenUrl}`,
-        script: `
+      response.writeHead(200, { 'access-control-allow-origin': '*' }).end(token)
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void application.close())
+    await once(application, 'listening')
+    const tokenUrl = `http://127.0.0.1:${application.address().port}`
+
+    const publicKey = new X509Certificate(settings['ssl.keystore.certificate.chain']).publicKey.export({
+      type: 'spki',
+      format: 'der',
+    })
+    const { report } = await openPage({
+      command: program.command,
+      trustedKeyHash: createHash('sha256').update(publicKey).digest('base64'),
+      policy: `default-src 'none'; script-src 'self'; connect-src wss://${broker.bootstrap} ${tokenUrl}`,
+      script: `
         import { Client } from '/bundle/millrace.js'
         import { done } from '/report.js'
         const bootstrap = 'wss://${broker.bootstrap}'
@@ -79,17 +76,16 @@ skipUnless(program)('a page with a scoped token', () => {
           scram: await codeOf(new Client({ bootstrap, sasl: ${JSON.stringify(scram)} }).connect()),
           plaintext: await new Client({ bootstrap: 'ws://${broker.bootstrap}', tls: true }).connect().catch(String),
         })`,
-      })
-      const { value, violations } = await report
-      expect(value).toEqual({
-        offsets: value.offsets?.map((_, index) => index),
-        topic: 'TOPIC_AUTHORIZATION_FAILED',
-        group: 'GROUP_AUTHORIZATION_FAILED',
-        anonymous: 'SASL_AUTHENTICATION_FAILED',
-        scram: 'ok',
-        plaintext: expect.stringContaining('use a wss:// address'),
-      })
-      expect(violations).toEqual([])
-    },
-  )
+    })
+    const { value, violations } = await report
+    expect(value).toEqual({
+      offsets: value.offsets?.map((_, index) => index),
+      topic: 'TOPIC_AUTHORIZATION_FAILED',
+      group: 'GROUP_AUTHORIZATION_FAILED',
+      anonymous: 'SASL_AUTHENTICATION_FAILED',
+      scram: 'ok',
+      plaintext: expect.stringContaining('use a wss:// address'),
+    })
+    expect(violations).toEqual([])
+  })
 })

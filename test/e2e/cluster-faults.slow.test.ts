@@ -248,5 +248,4 @@ it.skipIf(noNamespaces !== null)(
     const scene = await Scene.open({ directory: temporaryDirectory('cluster-links'), namespaces })
     await cutOff(scene, 'links', [FROM_ALL, FROM_BROKERS, FROM_CLIENTS].slice(0, LINK_CUTS))
   },
-  90_000,
 )

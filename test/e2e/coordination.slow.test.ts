@@ -86,40 +86,34 @@ skipUnless(go)('three broker processes', () => {
 })
 
 describe('the examples', () => {
-  it(
-    'three workers elect a leader; suspended past its lease, it is replaced and its write is refused',
-    { timeout: 60_000 },
-    async () => {
-      await using broker = await startBroker()
-      const start = (name) => startNode('examples/singleton-worker.mjs', broker.bootstrap, name, '2000')
-      const first = start('a')
-      await first.line((line) => line.startsWith('Wrote tick'))
-      const others = [start('b'), start('c')]
-      await Promise.all(others.map((worker) => worker.line((line) => line === 'The leader is a')))
+  it('three workers elect a leader; suspended past its lease, it is replaced and its write is refused', async () => {
+    await using broker = await startBroker()
+    const start = (name) => startNode('examples/singleton-worker.mjs', broker.bootstrap, name, '2000')
+    const first = start('a')
+    await first.line((line) => line.startsWith('Wrote tick'))
+    const others = [start('b'), start('c')]
+    await Promise.all(others.map((worker) => worker.line((line) => line === 'The leader is a')))
 
-      process.kill(first.pid, 'SIGSTOP')
-      await until('another leads', () =>
-        others.some(({ outLines }) => outLines.some((line) => line.startsWith('Wrote tick'))),
-      )
-      process.kill(first.pid, 'SIGCONT')
+    process.kill(first.pid, 'SIGSTOP')
+    await until('another leads', () =>
+      others.some(({ outLines }) => outLines.some((line) => line.startsWith('Wrote tick'))),
+    )
+    process.kill(first.pid, 'SIGCONT')
 
-      await first.line((line) => line.includes("does not hold the topic's lock"))
-      await first.line((line) => line.startsWith('Campaigning'))
-      const ticks = []
-      const consumer = broker
-        .client()
-        .consumer({ topics: ['ticks'], from: 'beginning', untilEnd: true, value: text })
-      for await (const { value } of consumer) ticks.push(value[0])
-      expect(ticks.join('')).toMatch(/^a+(b+|c+)$/)
-      expect(
-        (await Promise.all([first, ...others].map((worker) => worker.kill('SIGTERM')))).map(
-          ({ code }) => code,
-        ),
-      ).toEqual([0, 0, 0])
-    },
-  )
+    await first.line((line) => line.includes("does not hold the topic's lock"))
+    await first.line((line) => line.startsWith('Campaigning'))
+    const ticks = []
+    const consumer = broker
+      .client()
+      .consumer({ topics: ['ticks'], from: 'beginning', untilEnd: true, value: text })
+    for await (const { value } of consumer) ticks.push(value[0])
+    expect(ticks.join('')).toMatch(/^a+(b+|c+)$/)
+    expect(
+      (await Promise.all([first, ...others].map((worker) => worker.kill('SIGTERM')))).map(({ code }) => code),
+    ).toEqual([0, 0, 0])
+  })
 
-  it('concurrent withdrawals never overdraw the account', { timeout: 60_000 }, async () => {
+  it('concurrent withdrawals never overdraw the account', async () => {
     await using broker = await startBroker()
     const account = (amount) =>
       run(process.execPath, [join(REPOSITORY, 'examples/account.mjs'), amount, broker.bootstrap])
@@ -134,25 +128,21 @@ describe('millrace lock', () => {
   const lock = (broker, ...words) =>
     startNode('dist/cli/main.js', 'lock', '-b', broker.bootstrap, 'job', ...words)
 
-  it(
-    'passes the token, arguments, signals and exit code, and waits its turn',
-    { timeout: 60_000 },
-    async () => {
-      await using broker = await startBroker()
-      const script = 'trap "exit 7" TERM; echo "$MILLRACE_LOCK_TOKEN $*"; while :; do sleep 0.05; done'
-      const holder = lock(broker, '--', 'sh', '-c', script, 'sh', '-b', '$(id)', '--help')
-      expect(await holder.line()).toBe('1 -b $(id) --help')
-      const busy = lock(broker, '--wait', '0s', '--', 'echo', 'never')
-      expect([(await busy.exited).code, busy.outLines]).toEqual([1, []])
-      const waiter = lock(broker, '--', 'no-such-program')
-      await until('it waits', async () => (await broker.client().keys().listLocks())[0].waiters.length === 1)
-      expect((await holder.kill('SIGTERM')).code).toBe(7)
-      expect((await waiter.exited).code).toBe(127)
-      expect(await broker.client().keys().listLeases()).toEqual([])
-    },
-  )
+  it('passes the token, arguments, signals and exit code, and waits its turn', async () => {
+    await using broker = await startBroker()
+    const script = 'trap "exit 7" TERM; echo "$MILLRACE_LOCK_TOKEN $*"; while :; do sleep 0.05; done'
+    const holder = lock(broker, '--', 'sh', '-c', script, 'sh', '-b', '$(id)', '--help')
+    expect(await holder.line()).toBe('1 -b $(id) --help')
+    const busy = lock(broker, '--wait', '0s', '--', 'echo', 'never')
+    expect([(await busy.exited).code, busy.outLines]).toEqual([1, []])
+    const waiter = lock(broker, '--', 'no-such-program')
+    await until('it waits', async () => (await broker.client().keys().listLocks())[0].waiters.length === 1)
+    expect((await holder.kill('SIGTERM')).code).toBe(7)
+    expect((await waiter.exited).code).toBe(127)
+    expect(await broker.client().keys().listLeases()).toEqual([])
+  })
 
-  it('holds the lock until the whole process group has ended', { timeout: 60_000 }, async () => {
+  it('holds the lock until the whole process group has ended', async () => {
     await using broker = await startBroker()
     const file = join(temporaryDirectory('lock'), 'log')
     const job = `trap 'sleep 1; echo old >>"$0"; exit' TERM; echo ready; while :; do sleep 0.05; done`
@@ -178,7 +168,7 @@ describe('millrace lock', () => {
     expect((await holder.kill('SIGTERM')).code).toBe(143)
   })
 
-  it('kills the command and its children when the lock is lost', { timeout: 60_000 }, async () => {
+  it('kills the command and its children when the lock is lost', async () => {
     await using broker = await startBroker()
     const holder = lock(broker, '--ttl', '3s', '--', 'sh', '-c', 'trap "" TERM; sleep 600 & echo $!; wait')
     await holder.line()

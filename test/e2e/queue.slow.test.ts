@@ -29,9 +29,9 @@ function connect() {
   return client
 }
 
-describe('as against Kafka', { timeout: 90_000 }, () => queueSuite(newClient))
+describe('as against Kafka', () => queueSuite(newClient))
 
-describe('locks', { timeout: 90_000 }, () => {
+describe('locks', () => {
   it('aborts the signal of a handler whose lock has expired, and reports the delivery as unconfirmed', async () => {
     const client = connect()
     const jobs = await createQueue(client, ['slow'], { lockDurationMs: 1000 })
@@ -70,7 +70,7 @@ describe('locks', { timeout: 90_000 }, () => {
   })
 })
 
-describe('dead letters', { timeout: 90_000 }, () => {
+describe('dead letters', () => {
   let topicCount = 0
 
   async function failAll(client, values, { deadLetterTopic = `dead-${++topicCount}`, configs = {} } = {}) {
@@ -164,7 +164,7 @@ describe('dead letters', { timeout: 90_000 }, () => {
   })
 })
 
-it('examples/work-queue.mjs retries one job and dead-letters another', { timeout: 90_000 }, async () => {
+it('examples/work-queue.mjs retries one job and dead-letters another', async () => {
   const { code, out, err } = await run(process.execPath, [
     join(import.meta.dirname, '../../examples/work-queue.mjs'),
     broker.bootstrap,
@@ -181,7 +181,7 @@ it('examples/work-queue.mjs retries one job and dead-letters another', { timeout
 const browser = chromium()
 
 skipUnless(browser)('a page in Chromium', () => {
-  it('works a queue, retries, and redrives a dead letter', { timeout: 120_000 }, async () => {
+  it('works a queue, retries, and redrives a dead letter', async () => {
     const client = connect()
     await client.admin().createTopics([{ name: 'page-dead' }])
     const { name, emptied } = await createQueue(client, ['good', 'flaky', 'bad'], {

@@ -112,77 +112,73 @@ it(
   },
 )
 
-it(
-  'runs Kafka’s layout with a dedicated controller, and its plan files with a throttle',
-  { timeout: 90_000 },
-  async () => {
-    const directory = temporaryDirectory('dedicated')
-    const ports = await reservePorts(3)
-    const common = [
-      `cluster.id=${newClusterId()}`,
-      `controller.quorum.voters=1@127.0.0.1:${ports[0]}`,
-      'controller.listener.names=CONTROLLER',
-      'listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT',
+it('runs Kafka’s layout with a dedicated controller, and its plan files with a throttle', async () => {
+  const directory = temporaryDirectory('dedicated')
+  const ports = await reservePorts(3)
+  const common = [
+    `cluster.id=${newClusterId()}`,
+    `controller.quorum.voters=1@127.0.0.1:${ports[0]}`,
+    'controller.listener.names=CONTROLLER',
+    'listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT',
+  ]
+  for (const [index, port] of ports.entries()) {
+    const [role, listener] = index === 0 ? ['controller', 'CONTROLLER'] : ['broker', 'PLAINTEXT']
+    const own = [
+      `node.id=${index + 1}`,
+      `process.roles=${role}`,
+      `listeners=${listener}://127.0.0.1:${port}`,
+      `log.dirs=${join(directory, `${index}`)}`,
     ]
-    for (const [index, port] of ports.entries()) {
-      const [role, listener] = index === 0 ? ['controller', 'CONTROLLER'] : ['broker', 'PLAINTEXT']
-      const own = [
-        `node.id=${index + 1}`,
-        `process.roles=${role}`,
-        `listeners=${listener}://127.0.0.1:${port}`,
-        `log.dirs=${join(directory, `${index}`)}`,
-      ]
-      writeFileSync(join(directory, `${index}.properties`), [...common, ...own].join('\n'))
-      const child = execFile(process.execPath, [
-        MAIN,
-        'start',
-        '--config',
-        join(directory, `${index}.properties`),
-      ])
-      onTestFinished(async () => {
-        const exited = new Promise((resolve) =>
-          child.exitCode === null ? child.once('exit', resolve) : resolve(null),
-        )
-        child.kill('SIGKILL')
-        await exited
-      })
-      await new Promise((resolve, reject) => {
-        child.stdout!.once('data', resolve)
-        child.once('exit', () => reject(new Error(`Node ${index + 1} did not start`)))
-      })
-    }
-    const { run, attempt } = commandAt(`127.0.0.1:${ports[1]}`)
-    await run('topic create orders --partitions 2')
-    await run('consume orders --group billing --exit-at-end')
-    expect(JSON.parse((await run('cluster describe -o json')).out)).toMatchObject({
-      controllerId: 1,
-      brokers: [{ id: 2 }, { id: 3 }],
-    })
-
-    const plan = join(directory, 'plan.json')
-    const writePlan = (second: number) =>
-      writeFileSync(
-        plan,
-        JSON.stringify({
-          version: 1,
-          partitions: [2, second].map((id, partition) => ({
-            topic: 'orders',
-            partition,
-            replicas: [id],
-            log_dirs: ['any'],
-          })),
-        }),
+    writeFileSync(join(directory, `${index}.properties`), [...common, ...own].join('\n'))
+    const child = execFile(process.execPath, [
+      MAIN,
+      'start',
+      '--config',
+      join(directory, `${index}.properties`),
+    ])
+    onTestFinished(async () => {
+      const exited = new Promise((resolve) =>
+        child.exitCode === null ? child.once('exit', resolve) : resolve(null),
       )
-    const before = (await run('topic describe orders')).out
-    writePlan(9)
-    expect((await attempt(`cluster reassign ${plan}`)).err).toContain('Cannot find broker 9')
-    expect((await run('topic describe orders')).out).toBe(before)
-    writePlan(2)
-    expect((await attempt(`cluster reassign ${plan} --verify`)).code).toBe(1)
-    await run(`cluster reassign ${plan} --throttle 1MiB`)
-    expect((await run('broker config 2')).out).toContain('follower.replication.throttled.rate\t1048576')
-    await run(`cluster reassign ${plan} --wait --verify`)
-    expect((await run('broker config 2')).out).not.toContain('throttled')
-    expect((await run('cluster balance --run')).err).toMatch(/copying 1 replica[^]*finished/)
-  },
-)
+      child.kill('SIGKILL')
+      await exited
+    })
+    await new Promise((resolve, reject) => {
+      child.stdout!.once('data', resolve)
+      child.once('exit', () => reject(new Error(`Node ${index + 1} did not start`)))
+    })
+  }
+  const { run, attempt } = commandAt(`127.0.0.1:${ports[1]}`)
+  await run('topic create orders --partitions 2')
+  await run('consume orders --group billing --exit-at-end')
+  expect(JSON.parse((await run('cluster describe -o json')).out)).toMatchObject({
+    controllerId: 1,
+    brokers: [{ id: 2 }, { id: 3 }],
+  })
+
+  const plan = join(directory, 'plan.json')
+  const writePlan = (second: number) =>
+    writeFileSync(
+      plan,
+      JSON.stringify({
+        version: 1,
+        partitions: [2, second].map((id, partition) => ({
+          topic: 'orders',
+          partition,
+          replicas: [id],
+          log_dirs: ['any'],
+        })),
+      }),
+    )
+  const before = (await run('topic describe orders')).out
+  writePlan(9)
+  expect((await attempt(`cluster reassign ${plan}`)).err).toContain('Cannot find broker 9')
+  expect((await run('topic describe orders')).out).toBe(before)
+  writePlan(2)
+  expect((await attempt(`cluster reassign ${plan} --verify`)).code).toBe(1)
+  await run(`cluster reassign ${plan} --throttle 1MiB`)
+  expect((await run('broker config 2')).out).toContain('follower.replication.throttled.rate\t1048576')
+  await run(`cluster reassign ${plan} --wait --verify`)
+  expect((await run('broker config 2')).out).not.toContain('throttled')
+  expect((await run('cluster balance --run')).err).toMatch(/copying 1 replica[^]*finished/)
+})

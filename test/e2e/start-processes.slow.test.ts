@@ -127,7 +127,7 @@ describe('one machine', () => {
 
     expect(await read(client, 'events')).toEqual(['a', 'a', 'b', 'b', 'c', 'c'])
     expect((await supervisor.kill('SIGHUP')).code).toBe(0)
-  }, 120_000)
+  })
 
   it("runs from Kafka's server.properties, and later admits a second machine", async () => {
     const port = await reservePortRange(5)

@@ -97,7 +97,7 @@ function startWriter(client) {
 
 skipUnless(minio())('a cluster with a bucket', () => {
   let server
-  beforeAll(async () => void (server = await startMinio()), 90_000)
+  beforeAll(async () => void (server = await startMinio()))
   afterAll(() => server?.stop())
 
   const settingsFor = (prefix, endpoint = server.endpoint) => {
@@ -216,77 +216,63 @@ skipUnless(minio())('a cluster with a bucket', () => {
     },
   )
 
-  it(
-    'is rehearsed with read-only access, and gets a deleted topic back, under load',
-    { timeout: 120_000 },
-    async () => {
-      const settings = { ...settingsFor('manual'), 'remote.log.restore.point.retention.ms': '86400000' }
-      const { broker, client } = await startSingle(settings)
-      const millrace = async ({ bootstrap }, ...args) => {
-        const result = await runCommand([...args, '-b', String(bootstrap)], '', {})
-        expect(result).toMatchObject({ code: 0 })
-        return result.out
-      }
-      await client
-        .admin()
-        .createTopics([
-          ...['events', 'orders'].map((name) => ({ name, partitions: 1, configs: TIERED })),
-          { name: 'table', partitions: 1, configs: { 'cleanup.policy': 'compact' } },
-        ])
-      const writer = startWriter(client)
-      onTestFinished(() => void (writer.isStopped = true))
-      for (let index = 0; index < 20; index++)
-        await client.producer().send({ topic: 'orders', value: `${index}|${PADDING}` })
-      await until('transactions commit', () => writer.committedCount >= 10, 60_000)
-      const orders = await read(client, 'orders')
-      await millrace(broker, 'cluster', 'restore-point')
-      const [id] = (await millrace(broker, 'cluster', 'restore-points', 'pin')).split('\t')
+  it('is rehearsed with read-only access, and gets a deleted topic back, under load', async () => {
+    const settings = { ...settingsFor('manual'), 'remote.log.restore.point.retention.ms': '86400000' }
+    const { broker, client } = await startSingle(settings)
+    const millrace = async ({ bootstrap }, ...args) => {
+      const result = await runCommand([...args, '-b', String(bootstrap)], '', {})
+      expect(result).toMatchObject({ code: 0 })
+      return result.out
+    }
+    await client
+      .admin()
+      .createTopics([
+        ...['events', 'orders'].map((name) => ({ name, partitions: 1, configs: TIERED })),
+        { name: 'table', partitions: 1, configs: { 'cleanup.policy': 'compact' } },
+      ])
+    const writer = startWriter(client)
+    onTestFinished(() => void (writer.isStopped = true))
+    for (let index = 0; index < 20; index++)
+      await client.producer().send({ topic: 'orders', value: `${index}|${PADDING}` })
+    await until('transactions commit', () => writer.committedCount >= 10, 60_000)
+    const orders = await read(client, 'orders')
+    await millrace(broker, 'cluster', 'restore-point')
+    const [id] = (await millrace(broker, 'cluster', 'restore-points', 'pin')).split('\t')
 
-      const readOnly = await S3FaultProxy.start(server.endpoint, 1)
-      onTestFinished(() => readOnly.close())
-      let writeCount = 0
-      readOnly.intercept = ({ method }) =>
-        method !== 'GET' && ++writeCount > 0 ? { status: 403, code: 'AccessDenied' } : undefined
-      const drill = await startSingle(settingsFor('manual', readOnly.endpoint))
-      await millrace(drill.broker, 'restore', '--from-bucket', '--rehearse', '--replication-factor', '1')
-      await millrace(broker, 'topic', 'delete', 'orders', '--yes')
-      const deletedMs = Date.now()
-      const newestMs = async () => (await client.admin().listRestorePoints()).at(-3).timestampMs
-      await until(
-        'later points have replaced the newest two',
-        async () => (await newestMs()) > deletedMs + 5000,
-        60_000,
-      )
-      const rehearsed = await read(drill.client, 'events')
-      expect([rehearsed.length % 5, rehearsed.length >= 50]).toEqual([0, true])
-      expect(rehearsed).toEqual((await read(client, 'events')).slice(0, rehearsed.length))
-      expect(await read(drill.client, 'orders')).toEqual(orders)
-      expect(await read(drill.client, 'table')).not.toEqual([])
-      for (const each of [broker, drill.broker]) await millrace(each, 'cluster', 'health')
-      await drill.client.close()
-      await drill.broker.stop()
-      expect(writeCount).toBe(0)
-      await millrace(broker, 'cluster', 'restore-points', 'unpin', id)
+    const readOnly = await S3FaultProxy.start(server.endpoint, 1)
+    onTestFinished(() => readOnly.close())
+    let writeCount = 0
+    readOnly.intercept = ({ method }) =>
+      method !== 'GET' && ++writeCount > 0 ? { status: 403, code: 'AccessDenied' } : undefined
+    const drill = await startSingle(settingsFor('manual', readOnly.endpoint))
+    await millrace(drill.broker, 'restore', '--from-bucket', '--rehearse', '--replication-factor', '1')
+    await millrace(broker, 'topic', 'delete', 'orders', '--yes')
+    const deletedMs = Date.now()
+    const newestMs = async () => (await client.admin().listRestorePoints()).at(-3).timestampMs
+    await until(
+      'later points have replaced the newest two',
+      async () => (await newestMs()) > deletedMs + 5000,
+      60_000,
+    )
+    const rehearsed = await read(drill.client, 'events')
+    expect([rehearsed.length % 5, rehearsed.length >= 50]).toEqual([0, true])
+    expect(rehearsed).toEqual((await read(client, 'events')).slice(0, rehearsed.length))
+    expect(await read(drill.client, 'orders')).toEqual(orders)
+    expect(await read(drill.client, 'table')).not.toEqual([])
+    for (const each of [broker, drill.broker]) await millrace(each, 'cluster', 'health')
+    await drill.client.close()
+    await drill.broker.stop()
+    expect(writeCount).toBe(0)
+    await millrace(broker, 'cluster', 'restore-points', 'unpin', id)
 
-      expect(await millrace(broker, 'cluster', 'restore-points')).toContain('deleted-topic')
-      await millrace(broker, 'restore', '--from-bucket', '--topic', 'orders')
-      await millrace(
-        broker,
-        'restore',
-        '--from-bucket',
-        '--topic',
-        'events',
-        '--at',
-        '3s',
-        '--prefix',
-        'old-',
-      )
-      expect(await read(client, 'orders')).toEqual(orders)
-      expect((await read(client, 'old-events')).slice(0, rehearsed.length)).toEqual(rehearsed)
-      writer.isStopped = true
-      await writer.done
-    },
-  )
+    expect(await millrace(broker, 'cluster', 'restore-points')).toContain('deleted-topic')
+    await millrace(broker, 'restore', '--from-bucket', '--topic', 'orders')
+    await millrace(broker, 'restore', '--from-bucket', '--topic', 'events', '--at', '3s', '--prefix', 'old-')
+    expect(await read(client, 'orders')).toEqual(orders)
+    expect((await read(client, 'old-events')).slice(0, rehearsed.length)).toEqual(rehearsed)
+    writer.isStopped = true
+    await writer.done
+  })
 
   it.each([
     [{ 'remote.log.storage.s3.secret.access.key': 'wrong-secret' }, /credentials|denied|signature/i],

@@ -105,21 +105,17 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
     ],
   }
 
-  it.each(Object.keys(FLOODS))(
-    'stops a flood of %s, and serves another user',
-    async (kind) => {
-      const [error, send] = FLOODS[kind]
-      const host = await startSmallBroker()
-      const tenant = await host.connect('tenant')
-      let serial = 0
-      while (!errorsOf(await send(tenant, serial, host.topicId)).includes(error))
-        expect(++serial).toBeLessThan(3000)
-      expect(serial).toBeGreaterThan(0)
-      await host.expectOtherServed()
-      host.expectHealthy()
-    },
-    120_000,
-  )
+  it.each(Object.keys(FLOODS))('stops a flood of %s, and serves another user', async (kind) => {
+    const [error, send] = FLOODS[kind]
+    const host = await startSmallBroker()
+    const tenant = await host.connect('tenant')
+    let serial = 0
+    while (!errorsOf(await send(tenant, serial, host.topicId)).includes(error))
+      expect(++serial).toBeLessThan(3000)
+    expect(serial).toBeGreaterThan(0)
+    await host.expectOtherServed()
+    host.expectHealthy()
+  })
 
   it('withstands one user who fills its shares of several budgets at once', async () => {
     const host = await startSmallBroker()
@@ -162,7 +158,7 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
     const other = await host.connect('other')
     for (let index = 0; index < 20; index++)
       expect(errorsOf(await produce(other, ['other-topic'], recordsOf(900_000)))).toEqual([])
-  }, 60_000)
+  })
 
   it('holds few responses for 200 connections that read none', async () => {
     const host = await startSmallBroker({ 'log.tail.cache.bytes': '0' })
@@ -174,7 +170,7 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
     }
     for (let index = 0; index < 100; index++) await host.expectOtherServed()
     host.expectHealthy(400)
-  }, 60_000)
+  })
 
   it('serves another user between the pipelined requests of one', async () => {
     const host = await startSmallBroker()
@@ -188,5 +184,5 @@ describe.runIf(process.platform === 'linux')('A broker with a heap of 256 MB', (
     await raw.receive()
     await host.expectOtherServed()
     expect(raw.unreadCount).toBeLessThan(800)
-  }, 60_000)
+  })
 })

@@ -133,7 +133,7 @@ it('reads a thousand groups in a few requests, and those of the other brokers wh
   const some = await world.run(readPositions(client, TOPICS, { timeoutMs: 5000 }))
   expect([codesOf(some.findings), some.isComplete]).toEqual([['error position-unreadable broker 2'], false])
   expect(some.groups.length).toBeGreaterThan(500)
-}, 30_000)
+})
 
 it('keeps copied positions from expiring, also while the source is unreachable', async () => {
   const settings = { 'offsets.retention.minutes': 1, 'offsets.retention.check.interval.ms': 5000 }

@@ -194,7 +194,7 @@ describe('a quorum over Peers', () => {
     expect(errors.split('\n').length, 'said once for each link, not for each attempt').toBeLessThanOrEqual(4)
   })
 
-  it('keeps what it acknowledged whatever happens to nodes and links', { timeout: 60_000 }, async () => {
+  it('keeps what it acknowledged whatever happens to nodes and links', async () => {
     const marks = { elections: 0, acked: 0, disconnects: 0, refusals: 0, snapshots: 0 }
     for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
       const world = await live(seed)

@@ -291,5 +291,5 @@ describe('Replicas in any weather', () => {
 
   it('S7: do the same with the same seed', async () => {
     expect(await runSeed(FIRST_SEED)).toBe(await runSeed(FIRST_SEED))
-  }, 100_000)
+  })
 })

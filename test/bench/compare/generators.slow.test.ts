@@ -30,7 +30,7 @@ beforeAll(async () => {
     readonly pids = brokers.nodeIds.map((id) => brokers.broker(id).pid)
   }
   cluster = new TopicCluster({ onClose: (task) => closers.push(task) }, new Servers())
-}, 60_000)
+})
 
 afterAll(async () => {
   for (const close of closers) await close()

@@ -86,7 +86,7 @@ describe.each([
   ['ws', false],
   ['ws', true],
 ])('Pooled fetch buffers over %s, TLS %s', (scheme, usesTls) => {
-  it('R9: are reused only after a slow or closing connection has sent them', LONG, async () => {
+  it('R9: are reused only after a slow or closing connection has sent them', async () => {
     const { broker, fast, expected, puts, leasedCount, stall } = await start(scheme, usesTls)
     expect(expected.a.length).toBeGreaterThan(RECORD_COUNT * VALUE_BYTES)
     expect(puts).toHaveBeenCalled()
@@ -116,7 +116,7 @@ describe.each([
   })
 })
 
-it('returns the buffers of an attempt that found fewer than minBytes', LONG, async () => {
+it('returns the buffers of an attempt that found fewer than minBytes', async () => {
   const { fast, expected, leasedCount } = await start('tcp', false)
   const records = await read(fast, 'a', { minBytes: 2 ** 25, maxWaitMs: 200 })
   expect(records.equals(expected.a)).toBe(true)

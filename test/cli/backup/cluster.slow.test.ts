@@ -177,7 +177,7 @@ it('works on a secured cluster with the documented ACLs, and fails without them'
   expect(manifestOf(join(directory, 'backup'))).toMatchObject({ isExact: true })
   expect(manifestOf(join(directory, 'backup')).sections).toEqual({})
   expect(await millrace('restore', '--prefix', 'kept.', '--keep-offsets')).toMatchObject({ code: 0 })
-}, 120_000)
+})
 
 it('adds users, ACLs and quotas only with --security, and replaces none', async () => {
   const directory = temporaryDirectory('backup-security')
@@ -235,4 +235,4 @@ it('adds users, ACLs and quotas only with --security, and replaces none', async 
     })
   }
   await logIn('bob', 'the new password', 'SCRAM-SHA-256')
-}, 120_000)
+})

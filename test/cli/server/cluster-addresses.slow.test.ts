@@ -21,7 +21,7 @@ it.for([
   ['tcp-only', '--set listeners=kafka://127.0.0.1:0'],
   ['two-listeners', '--set listeners=PLAINTEXT://localhost:0,http://127.0.0.1:0'],
   ['path', '--port 0 --set websocket.path=/kafka'],
-])('replicates with %s', { timeout: 120_000 }, async ([name, flags], { skip }) => {
+])('replicates with %s', async ([name, flags], { skip }) => {
   if (name === 'ipv6' && !hasIpv6) skip()
   const args = `start --brokers 2 -o json --set min.insync.replicas=2 ${flags}`.split(' ')
   const cluster = new LineProcess(process.execPath, [
@@ -40,44 +40,40 @@ it.for([
   }
 })
 
-it(
-  'forms a cluster of two voters and a plain broker from KAFKA_* variables',
-  { timeout: 120_000 },
-  async () => {
-    const addresses = (await reservePorts(2)).map((port) => `127.0.0.1:${port}`)
-    const nodes = [...addresses, null].map((controller, index) => {
-      const env = {
-        CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qg',
-        KAFKA_NODE_ID: String(index),
-        KAFKA_PROCESS_ROLES: controller === null ? 'broker' : 'broker,controller',
-        KAFKA_LISTENERS: `${controller === null ? '' : `CONTROLLER://${controller},`}INTERNAL://127.0.0.1:0`,
-        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: 'CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT',
-        KAFKA_CONTROLLER_LISTENER_NAMES: 'CONTROLLER',
-        KAFKA_CONTROLLER_QUORUM_VOTERS: `0@${addresses[0]},1@${addresses[1]}`,
-        KAFKA_DEFAULT_REPLICATION_FACTOR: '3',
-        KAFKA_MIN_INSYNC_REPLICAS: '3',
-        KAFKA_NUM_PARTITIONS: '3',
-        KAFKA_LOG_DIRS: join(directory, `node${index}`),
-      }
-      return new LineProcess(
-        process.execPath,
-        [join(REPOSITORY, 'dist/cli/main.js'), 'start', '--kafka-env', '-o', 'json'],
-        { env },
-      )
-    })
-    try {
-      const [line] = await Promise.all(nodes.map((node) => node.line()))
-      const environment = { MILLRACE_BOOTSTRAP: JSON.parse(line).listeners[0].bootstrap }
-      expect(await runCommand(['topic', 'create', 't'], '', environment)).toMatchObject({ code: 0 })
-      for (const partition of ['0', '1', '2'])
-        expect(
-          await runCommand(['produce', 't', '--partition', partition], 'one\n', environment),
-        ).toMatchObject({ code: 0 })
-    } finally {
-      await Promise.all(nodes.map((node) => node.kill('SIGKILL')))
+it('forms a cluster of two voters and a plain broker from KAFKA_* variables', async () => {
+  const addresses = (await reservePorts(2)).map((port) => `127.0.0.1:${port}`)
+  const nodes = [...addresses, null].map((controller, index) => {
+    const env = {
+      CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qg',
+      KAFKA_NODE_ID: String(index),
+      KAFKA_PROCESS_ROLES: controller === null ? 'broker' : 'broker,controller',
+      KAFKA_LISTENERS: `${controller === null ? '' : `CONTROLLER://${controller},`}INTERNAL://127.0.0.1:0`,
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: 'CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT',
+      KAFKA_CONTROLLER_LISTENER_NAMES: 'CONTROLLER',
+      KAFKA_CONTROLLER_QUORUM_VOTERS: `0@${addresses[0]},1@${addresses[1]}`,
+      KAFKA_DEFAULT_REPLICATION_FACTOR: '3',
+      KAFKA_MIN_INSYNC_REPLICAS: '3',
+      KAFKA_NUM_PARTITIONS: '3',
+      KAFKA_LOG_DIRS: join(directory, `node${index}`),
     }
-  },
-)
+    return new LineProcess(
+      process.execPath,
+      [join(REPOSITORY, 'dist/cli/main.js'), 'start', '--kafka-env', '-o', 'json'],
+      { env },
+    )
+  })
+  try {
+    const [line] = await Promise.all(nodes.map((node) => node.line()))
+    const environment = { MILLRACE_BOOTSTRAP: JSON.parse(line).listeners[0].bootstrap }
+    expect(await runCommand(['topic', 'create', 't'], '', environment)).toMatchObject({ code: 0 })
+    for (const partition of ['0', '1', '2'])
+      expect(
+        await runCommand(['produce', 't', '--partition', partition], 'one\n', environment),
+      ).toMatchObject({ code: 0 })
+  } finally {
+    await Promise.all(nodes.map((node) => node.kill('SIGKILL')))
+  }
+})
 
 const plan = (settings) => planAddresses(loadBrokerConfig({ flags: flagsOf(settings) }), 2)
 

@@ -49,76 +49,70 @@ it.each([SimCluster, GatewayCluster])(
 it.each([
   ['keeps sessions', 0],
   ['often has no session, as an older release', 3],
-])(
-  'K4: watches that come, stall and go miss nothing while the coordinator %s',
-  { timeout: 120_000 },
-  async (_, dropsOneIn) => {
-    const cluster = await SimCluster.start({ seed: seedFromEnv('watch sessions') })
-    const { network } = cluster.simulation
-    const { clock, random } = cluster.simulation.env('app')
-    const idle = (ms) => new Promise((resolve) => clock.after(random.below(ms), resolve))
-    const { update } = WatchSessions.prototype
-    if (dropsOneIn > 0)
-      spyOn(WatchSessions.prototype, 'update').mockImplementation(function (request) {
-        if (random.below(dropsOneIn) > 0) return update.call(this, request)
-        this.drop(request.pollId)
-        return null
-      })
-    const [writer, keys] = ['writer', 'app'].map((name) => cluster.client(name).keys())
-    await cluster.run(writer.get('k'))
-    const all = collect(writer.watch('', { afterRevision: 0 }))
-    for (const { name } of cluster.hosts) network.delay(name, 'app', [0, 40])
-    let isRunning = true
-    const watches = []
-    const writing = (async () => {
-      while (isRunning) {
-        const key = `${random.below(3)}${random.below(3)}`
-        await writer.put(key, new Uint8Array(random.below(8) === 0 ? 200_000 : 1)).catch(() => undefined)
-        await idle(120)
-      }
+])('K4: watches that come, stall and go miss nothing while the coordinator %s', async (_, dropsOneIn) => {
+  const cluster = await SimCluster.start({ seed: seedFromEnv('watch sessions') })
+  const { network } = cluster.simulation
+  const { clock, random } = cluster.simulation.env('app')
+  const idle = (ms) => new Promise((resolve) => clock.after(random.below(ms), resolve))
+  const { update } = WatchSessions.prototype
+  if (dropsOneIn > 0)
+    spyOn(WatchSessions.prototype, 'update').mockImplementation(function (request) {
+      if (random.below(dropsOneIn) > 0) return update.call(this, request)
+      this.drop(request.pollId)
+      return null
+    })
+  const [writer, keys] = ['writer', 'app'].map((name) => cluster.client(name).keys())
+  await cluster.run(writer.get('k'))
+  const all = collect(writer.watch('', { afterRevision: 0 }))
+  for (const { name } of cluster.hosts) network.delay(name, 'app', [0, 40])
+  let isRunning = true
+  const watches = []
+  const writing = (async () => {
+    while (isRunning) {
+      const key = `${random.below(3)}${random.below(3)}`
+      await writer.put(key, new Uint8Array(random.below(8) === 0 ? 200_000 : 1)).catch(() => undefined)
+      await idle(120)
+    }
+  })()
+  const watchAWhile = async () => {
+    const prefix = `${random.below(3)}${random.below(3)}`.slice(0, random.below(3))
+    const one = {
+      prefix,
+      afterRevision: Math.max(0, all.length - random.below(10)),
+      seen: [],
+      isOpen: true,
+    }
+    watches.push(one)
+    const count = 1 + random.below(random.below(4) === 0 ? 400 : 5)
+    for await (const { revision } of keys.watch(prefix, { afterRevision: one.afterRevision })) {
+      if (one.seen.push(revision) === count) break
+      if (isRunning && random.below(60) === 0) await idle(10_000)
+    }
+    one.isOpen = false
+    await idle(300)
+  }
+  for (let index = 0; index < 8; index++)
+    void (async () => {
+      while (isRunning) await watchAWhile()
     })()
-    const watchAWhile = async () => {
-      const prefix = `${random.below(3)}${random.below(3)}`.slice(0, random.below(3))
-      const one = {
-        prefix,
-        afterRevision: Math.max(0, all.length - random.below(10)),
-        seen: [],
-        isOpen: true,
-      }
-      watches.push(one)
-      const count = 1 + random.below(random.below(4) === 0 ? 400 : 5)
-      for await (const { revision } of keys.watch(prefix, { afterRevision: one.afterRevision })) {
-        if (one.seen.push(revision) === count) break
-        if (isRunning && random.below(60) === 0) await idle(10_000)
-      }
-      one.isOpen = false
-      await idle(300)
-    }
-    for (let index = 0; index < 8; index++)
-      void (async () => {
-        while (isRunning) await watchAWhile()
-      })()
-    for (let round = 0; round < 8; round++) {
-      await cluster.pass(4500)
-      const host = cluster.leader(KEYS_TOPIC)
-      if (round === 0) await cluster.restart(host, 'crash')
-      else network.reset('app', host.name)
-    }
-    isRunning = false
-    await cluster.run(writing)
-    await cluster.pass(12_000)
+  for (let round = 0; round < 8; round++) {
+    await cluster.pass(4500)
+    const host = cluster.leader(KEYS_TOPIC)
+    if (round === 0) await cluster.restart(host, 'crash')
+    else network.reset('app', host.name)
+  }
+  isRunning = false
+  await cluster.run(writing)
+  await cluster.pass(12_000)
 
-    expect(watches.length).toBeGreaterThan(15)
-    for (const { prefix, afterRevision, seen, isOpen } of watches) {
-      const due = all.filter(
-        ({ revision, changes }) => revision > afterRevision && changes[0].key.startsWith(prefix),
-      )
-      expect(seen, 'K4').toEqual(
-        due.slice(0, isOpen ? Infinity : seen.length).map(({ revision }) => revision),
-      )
-    }
-  },
-)
+  expect(watches.length).toBeGreaterThan(15)
+  for (const { prefix, afterRevision, seen, isOpen } of watches) {
+    const due = all.filter(
+      ({ revision, changes }) => revision > afterRevision && changes[0].key.startsWith(prefix),
+    )
+    expect(seen, 'K4').toEqual(due.slice(0, isOpen ? Infinity : seen.length).map(({ revision }) => revision))
+  }
+})
 
 // On a real broker, because code takes no time in a simulation.
 it.each([1, 100])('%i watches with a backlog and a busy handler let the event loop turn', async (count) => {

@@ -4,24 +4,20 @@ import { RejectError, silentLogger } from '../../../src/index.ts'
 import { Cluster, startBroker } from '../../../src/testing.ts'
 import { createQueue, gate, numbered } from './suite.ts'
 
-it(
-  'acknowledges at the next leader a record that it acquired from one that crashed',
-  { timeout: 90_000 },
-  async () => {
-    await using cluster = await Cluster.start({ brokers: 3 })
-    await using client = cluster.client({ logger: silentLogger })
-    const jobs = await createQueue(client, ['held'], { lockDurationMs: 60_000 })
-    const [started, finish] = [gate(), gate()]
-    const worker = jobs.work(() => (started.open(), finish.opened))
-    await started.opened
-    await cluster.kill(cluster.leaderOf(jobs.name))
-    finish.open()
-    await worker.settle(1)
-    expect(worker.settled).toEqual(['held 1 accepted'])
-  },
-)
+it('acknowledges at the next leader a record that it acquired from one that crashed', async () => {
+  await using cluster = await Cluster.start({ brokers: 3 })
+  await using client = cluster.client({ logger: silentLogger })
+  const jobs = await createQueue(client, ['held'], { lockDurationMs: 60_000 })
+  const [started, finish] = [gate(), gate()]
+  const worker = jobs.work(() => (started.open(), finish.opened))
+  await started.opened
+  await cluster.kill(cluster.leaderOf(jobs.name))
+  finish.open()
+  await worker.settle(1)
+  expect(worker.settled).toEqual(['held 1 accepted'])
+})
 
-it('needs the documented permissions, and fails without them', { timeout: 90_000 }, async () => {
+it('needs the documented permissions, and fails without them', async () => {
   await using broker = await startBroker({ secure: true })
   await using owner = broker.client({ logger: silentLogger })
   const admin = owner.admin()
@@ -64,7 +60,7 @@ it('needs the documented permissions, and fails without them', { timeout: 90_000
   expect(await client.admin().redriveDeadLetters(name)).toBe(1)
 })
 
-it('lets timers run and acknowledges between handlers that never wait', { timeout: 90_000 }, async () => {
+it('lets timers run and acknowledges between handlers that never wait', async () => {
   await using broker = await startBroker()
   await using client = broker.client({ logger: silentLogger })
   const jobs = await createQueue(client, numbered(200))

@@ -30,7 +30,6 @@ function startShard(isDecoded = false) {
 
 it.each([false, true])(
   'holds 100,000 ids in 40 MB, and frees them on expiry (decoded: %s)',
-  { timeout: 120_000 },
   async (isDecoded) => {
     const { shard, init, expire } = startShard(isDecoded)
     const before = heldBytes()

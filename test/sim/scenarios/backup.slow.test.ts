@@ -130,7 +130,7 @@ async function injectFaults({ cluster, endMs }) {
 const FIRST = process.env.SEED === undefined ? 1 : seedFromEnv('backup')
 const SEEDS = [FIRST, FIRST + 1]
 
-it.each(SEEDS)('T7, T8: every backup is exact, seed %s', { timeout: 120_000 }, async (seed) => {
+it.each(SEEDS)('T7, T8: every backup is exact, seed %s', async (seed) => {
   const world = await startWorld(`backup ${seed}`)
   const backups = []
   const load = Promise.all([

@@ -332,96 +332,92 @@ describe('a lost manifest', () => {
 const firstSeed = seedFromEnv('bucket history')
 const seeds = Array.from({ length: Number(process.env['SEEDS'] ?? 2) }, (_, index) => firstSeed + index)
 
-it.each(seeds)(
-  'O5: no mix of faults deletes what a cluster or a kept point needs, seed %i',
-  { timeout: 120_000 },
-  async (seed) => {
-    const settings = { 'remote.log.restore.point.retention.ms': (seed % 2) * 20 * DELAY_MS }
-    const world = await filledWorld(seed, { settings })
-    const { cluster, bucket } = world
-    const random = cluster.simulation.stream('faults')
-    const lost = new Set()
-    const others = []
-    let copyCount = 0
-    let nextIndex = 30
-    const produce = () => world.produce('t', nextIndex, (nextIndex += random.below(12)))
-    const setRate = (rate) =>
-      world.run(
-        world.admin.alterConfigs([
-          { type: 'broker', name: '', set: { 'remote.log.manager.copy.max.bytes.per.second': rate } },
-        ]),
-      )
-    const faults = {
-      async clone() {
-        const copy = await world.startOther(`copy${++copyCount}`, cluster.host(1).node.disk.backUp())
-        await world.run(copy.admin.deleteTopics(['t']))
-        await cluster.pass(random.between(8, 12) * DELAY_MS)
-        if (random.chance(0.5)) copy.node.crash()
-        await world.run(world.admin.claimBucket())
-      },
-      async oldDisk() {
-        const old = await swapDisk(world)
-        await produce()
-        await cluster.pass(random.between(2, 10) * DELAY_MS)
-        others.push(cluster.image)
-        await swapDisk(world, old)
-      },
-      lostManifest: () =>
-        swapDisk(world, null, async () => {
-          const { directory, manifest } = [...world.lastImage.remoteLogs.values()].find((log) =>
-            log.directory.startsWith('t-'),
-          )
-          lost.add(manifest)
-          bucket.delete(BUCKET, `logs/${directory}/${manifest}`)
-        }),
-      async backlog() {
-        await setRate('300')
-        await produce()
-        await cluster.pass(8 * DELAY_MS)
-        await setRate(null)
-      },
-      async flakyBucket() {
-        bucket.setFaults({ lostReplyRate: 0.2, lateWriteRate: 0.1, lateMsMax: 1500, errorRate: 0.1 })
-        await produce()
-        await cluster.pass(5 * DELAY_MS)
-        bucket.heal()
-      },
-      async trim() {
-        const { startOffset, endOffset } = world.remoteLog('t')
-        const before = Math.min(endOffset, startOffset + random.below(8))
-        await world.run(world.admin.deleteRecords([{ topic: 't', partition: 0, before }]))
-      },
-      pin: () => world.run(world.admin.pinRestorePoint()),
-      async release() {
-        others.length = 0
-        await world.run(world.admin.releaseBucketHistory())
-      },
-      async copyOfThePast() {
-        const name = `past${++copyCount}-`
-        const { id } = random.pick((await world.run(world.admin.listRestorePoints())).slice(-2))
-        await world
-          .run(world.admin.restoreFromBucket({ topics: ['t'], point: id, prefix: name }))
-          .catch((error) => {
-            if (error.code !== 'RESOURCE_NOT_FOUND') throw error
-          })
-        if (cluster.image.topicsByName.has(`${name}t`)) await world.produce(`${name}t`, 0, 5)
-      },
-    }
-    for (let round = 0; round < 10; round++) {
-      const fault = random.pick(Object.keys(faults))
-      await faults[fault]()
+it.each(seeds)('O5: no mix of faults deletes what a cluster or a kept point needs, seed %i', async (seed) => {
+  const settings = { 'remote.log.restore.point.retention.ms': (seed % 2) * 20 * DELAY_MS }
+  const world = await filledWorld(seed, { settings })
+  const { cluster, bucket } = world
+  const random = cluster.simulation.stream('faults')
+  const lost = new Set()
+  const others = []
+  let copyCount = 0
+  let nextIndex = 30
+  const produce = () => world.produce('t', nextIndex, (nextIndex += random.below(12)))
+  const setRate = (rate) =>
+    world.run(
+      world.admin.alterConfigs([
+        { type: 'broker', name: '', set: { 'remote.log.manager.copy.max.bytes.per.second': rate } },
+      ]),
+    )
+  const faults = {
+    async clone() {
+      const copy = await world.startOther(`copy${++copyCount}`, cluster.host(1).node.disk.backUp())
+      await world.run(copy.admin.deleteTopics(['t']))
+      await cluster.pass(random.between(8, 12) * DELAY_MS)
+      if (random.chance(0.5)) copy.node.crash()
+      await world.run(world.admin.claimBucket())
+    },
+    async oldDisk() {
+      const old = await swapDisk(world)
       await produce()
-      await point(world)
-      await cluster.pass(random.between(0, 8) * DELAY_MS)
-      const missing = await world.findMissing([cluster.image, ...others])
-      expect(
-        missing.filter((message) => ![...lost].some((name) => message.includes(name))),
-        `O5 after ${fault}`,
-      ).toEqual([])
-    }
-    const { startOffset, endOffset } = world.remoteLog('t')
-    await swapDisk(world)
-    expect(await world.offsetsIn('t'), 'O3').toEqual(range(startOffset, endOffset))
-    expect(cluster.ended).toEqual([])
-  },
-)
+      await cluster.pass(random.between(2, 10) * DELAY_MS)
+      others.push(cluster.image)
+      await swapDisk(world, old)
+    },
+    lostManifest: () =>
+      swapDisk(world, null, async () => {
+        const { directory, manifest } = [...world.lastImage.remoteLogs.values()].find((log) =>
+          log.directory.startsWith('t-'),
+        )
+        lost.add(manifest)
+        bucket.delete(BUCKET, `logs/${directory}/${manifest}`)
+      }),
+    async backlog() {
+      await setRate('300')
+      await produce()
+      await cluster.pass(8 * DELAY_MS)
+      await setRate(null)
+    },
+    async flakyBucket() {
+      bucket.setFaults({ lostReplyRate: 0.2, lateWriteRate: 0.1, lateMsMax: 1500, errorRate: 0.1 })
+      await produce()
+      await cluster.pass(5 * DELAY_MS)
+      bucket.heal()
+    },
+    async trim() {
+      const { startOffset, endOffset } = world.remoteLog('t')
+      const before = Math.min(endOffset, startOffset + random.below(8))
+      await world.run(world.admin.deleteRecords([{ topic: 't', partition: 0, before }]))
+    },
+    pin: () => world.run(world.admin.pinRestorePoint()),
+    async release() {
+      others.length = 0
+      await world.run(world.admin.releaseBucketHistory())
+    },
+    async copyOfThePast() {
+      const name = `past${++copyCount}-`
+      const { id } = random.pick((await world.run(world.admin.listRestorePoints())).slice(-2))
+      await world
+        .run(world.admin.restoreFromBucket({ topics: ['t'], point: id, prefix: name }))
+        .catch((error) => {
+          if (error.code !== 'RESOURCE_NOT_FOUND') throw error
+        })
+      if (cluster.image.topicsByName.has(`${name}t`)) await world.produce(`${name}t`, 0, 5)
+    },
+  }
+  for (let round = 0; round < 10; round++) {
+    const fault = random.pick(Object.keys(faults))
+    await faults[fault]()
+    await produce()
+    await point(world)
+    await cluster.pass(random.between(0, 8) * DELAY_MS)
+    const missing = await world.findMissing([cluster.image, ...others])
+    expect(
+      missing.filter((message) => ![...lost].some((name) => message.includes(name))),
+      `O5 after ${fault}`,
+    ).toEqual([])
+  }
+  const { startOffset, endOffset } = world.remoteLog('t')
+  await swapDisk(world)
+  expect(await world.offsetsIn('t'), 'O3').toEqual(range(startOffset, endOffset))
+  expect(cluster.ended).toEqual([])
+})

@@ -35,5 +35,5 @@ describe('A cluster in any weather', () => {
   it('S7: does the same with the same seed', async () => {
     firstHash ??= (await runLife(FIRST_SEED, OPTIONS)).hash
     expect((await runLife(FIRST_SEED, OPTIONS)).hash).toBe(firstHash)
-  }, 100_000)
+  })
 })

@@ -9,7 +9,7 @@ const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 3) }, (_, index) 
 
 skipUnless(go)('Porcupine', () => {
   let porcupine
-  beforeAll(() => void (porcupine = buildPorcupine()), 120_000)
+  beforeAll(() => void (porcupine = buildPorcupine()))
 
   it('rejects a stale read, two winners, two holders and a falling token, and allows a late unknown write', () => {
     const inTurn = (...operations) =>
@@ -32,7 +32,7 @@ skipUnless(go)('Porcupine', () => {
     expect(results['keys unknown']).toBe('Ok')
   })
 
-  it.each(SEEDS)('accepts the histories of seed %i', { timeout: 120_000 }, async (seed) => {
+  it.each(SEEDS)('accepts the histories of seed %i', async (seed) => {
     const load = await runCoordination(seed)
     load.expectLinearizable(porcupine)
     const { staleWrites, expiries, reads, conflicts, grants, keyConflicts } = load.counts

@@ -47,58 +47,54 @@ async function startWithDelayed(count, delayMs) {
   return { cluster, a }
 }
 
-it(
-  'Q5: delivers each of many delayed records once and on time, through changes of leader',
-  { timeout: 60_000 },
-  async () => {
-    const random = new Prng(seedFromEnv('delay spans'), 'delays')
-    const cluster = await startShareCluster({ brokers: 3, configs: DELAYS })
-    const a = await RawMember.join(cluster, 'a')
-    const burstMs = wallMs(cluster) + 25_000
-    const dueTimes = []
-    const deliveredCounts = []
-    let lateMs = 0
-    const consume = async (untilMs) => {
-      const resumedMs = wallMs(cluster)
-      while (wallMs(cluster) < untilMs) {
-        for (const offset of await take(a, 200)) {
-          deliveredCounts[offset]++
-          if (wallMs(cluster) < dueTimes[offset]) throw new Error(`Record ${offset} was delivered early`)
-          lateMs = Math.max(lateMs, wallMs(cluster) - Math.max(resumedMs, dueTimes[offset]))
-        }
-        await cluster.pass(300)
+it('Q5: delivers each of many delayed records once and on time, through changes of leader', async () => {
+  const random = new Prng(seedFromEnv('delay spans'), 'delays')
+  const cluster = await startShareCluster({ brokers: 3, configs: DELAYS })
+  const a = await RawMember.join(cluster, 'a')
+  const burstMs = wallMs(cluster) + 25_000
+  const dueTimes = []
+  const deliveredCounts = []
+  let lateMs = 0
+  const consume = async (untilMs) => {
+    const resumedMs = wallMs(cluster)
+    while (wallMs(cluster) < untilMs) {
+      for (const offset of await take(a, 200)) {
+        deliveredCounts[offset]++
+        if (wallMs(cluster) < dueTimes[offset]) throw new Error(`Record ${offset} was delivered early`)
+        lateMs = Math.max(lateMs, wallMs(cluster) - Math.max(resumedMs, dueTimes[offset]))
       }
+      await cluster.pass(300)
     }
-    for (let round = 0; round < 4; round++) {
-      for (let batch = 0; batch < 20; batch++) {
-        const nowMs = wallMs(cluster)
-        const times = Array.from({ length: 1 + random.below(400) }, () =>
-          Math.floor(
-            random.pick([0, nowMs - 5, burstMs, nowMs + random.below(2000), nowMs + random.below(30_000)]),
-          ),
-        )
-        dueTimes.push(...times)
-        deliveredCounts.push(...times.map(() => 0))
-        await produce(cluster, times.map(at))
-      }
-      await consume(wallMs(cluster) + 3000)
-      const { lag, delayedCount } = await describeOffsets(cluster)
-      expect(lag).toBe(deliveredCounts.filter((count) => count === 0).length)
-      if (round === 1) expect(delayedCount).toBeGreaterThan(2000)
-      await cluster.restart(await leaderOf(cluster, TOPIC), 'power cut')
-      await cluster.untilWhole()
-      await a.connect()
+  }
+  for (let round = 0; round < 4; round++) {
+    for (let batch = 0; batch < 20; batch++) {
+      const nowMs = wallMs(cluster)
+      const times = Array.from({ length: 1 + random.below(400) }, () =>
+        Math.floor(
+          random.pick([0, nowMs - 5, burstMs, nowMs + random.below(2000), nowMs + random.below(30_000)]),
+        ),
+      )
+      dueTimes.push(...times)
+      deliveredCounts.push(...times.map(() => 0))
+      await produce(cluster, times.map(at))
     }
-    await consume(Math.max(...dueTimes) + 3000)
-    expect(deliveredCounts.findIndex((count) => count !== 1)).toBe(-1)
-    expect(lateMs).toBeLessThan(3000)
-    expect(await describeOffsets(cluster)).toMatchObject({
-      startOffset: dueTimes.length,
-      lag: 0,
-      delayedCount: 0,
-    })
-  },
-)
+    await consume(wallMs(cluster) + 3000)
+    const { lag, delayedCount } = await describeOffsets(cluster)
+    expect(lag).toBe(deliveredCounts.filter((count) => count === 0).length)
+    if (round === 1) expect(delayedCount).toBeGreaterThan(2000)
+    await cluster.restart(await leaderOf(cluster, TOPIC), 'power cut')
+    await cluster.untilWhole()
+    await a.connect()
+  }
+  await consume(Math.max(...dueTimes) + 3000)
+  expect(deliveredCounts.findIndex((count) => count !== 1)).toBe(-1)
+  expect(lateMs).toBeLessThan(3000)
+  expect(await describeOffsets(cluster)).toMatchObject({
+    startOffset: dueTimes.length,
+    lag: 0,
+    delayedCount: 0,
+  })
+})
 
 it('delivers a ready record behind 12,000 delayed ones, and those when they are due', async () => {
   const { cluster, a } = await startWithDelayed(12_000, 5000)

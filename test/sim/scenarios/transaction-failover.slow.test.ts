@@ -13,7 +13,6 @@ const EVENTS_PER_STEP = 4
 
 it.each([1, 2])(
   'TX-10: a commit of protocol %i is atomic whenever its coordinator dies',
-  { timeout: 120_000 },
   async (protocol) => {
     const cluster = await startCluster()
     const { simulation } = cluster
@@ -49,7 +48,7 @@ it.each([1, 2])(
   },
 )
 
-it('TX-12: a commit at the last epoch continues under a new producer id', { timeout: 120_000 }, async () => {
+it('TX-12: a commit at the last epoch continues under a new producer id', async () => {
   const cluster = await startCluster()
   await RawProducer.start(cluster, 2)
   const clients = []
