@@ -87,6 +87,9 @@ skipUnless(minio())('the S3 adapter', () => {
 
   test.each([
     ['refuses', { status: 400, code: 'InvalidArgument' }],
+    ['fails with 500 on', { status: 500, code: 'InternalError' }],
+    ['has an unusual status for', { status: 422, code: 'BadChecksum' }],
+    ['resets the connection on', 'reset'],
     ['ignores', { status: 200, headers: { etag: '"1"' } }],
   ])('falls back to MD5 where the store %s CRC-32C', async (_how, reply) => {
     const store = open()

@@ -19,6 +19,7 @@ const SINGLE_REMOVALS_MAX = 8
 const CRC_BYTES_MIN = 2 ** 20
 /** Not a valid key, so it is no object of the port. */
 const PROBE_NAME = '~checksum'
+const PROBE_RETRY_MS = 3_600_000
 
 type S3Location = Extract<StoreLocation, { kind: 's3' }>
 
@@ -31,7 +32,8 @@ export class S3ObjectStore implements ObjectStore {
   readonly #endpoint: string
   #requests: S3Requests | null = null
   #canRemoveMany = true
-  #verifiesCrc: Promise<boolean> | null = null
+  #verifiesCrc = Promise.resolve(false)
+  #nextProbeMs = -Infinity
 
   constructor(ports: StorePorts, calls: StoreCalls, location: S3Location, options: ObjectStoreOptions) {
     this.url = location.url
@@ -104,15 +106,22 @@ export class S3ObjectStore implements ObjectStore {
     this.#requests?.session.close()
   }
 
-  /** Concurrent uploads share one probe. If it fails, its own upload meets the failure, and the others use MD5. */
+  /** Concurrent uploads share one probe. Without a clear result they use MD5, which every store accepts, until the next probe. */
   #probeCrc(requests: S3Requests, attempt: S3Attempt): Promise<boolean> {
-    if (this.#verifiesCrc !== null) return this.#verifiesCrc
-    const probe = requests.verifiesCrc(attempt, this.#location.prefix + PROBE_NAME)
-    this.#verifiesCrc = probe.catch(() => {
-      this.#verifiesCrc = null
-      return false
-    })
-    return probe
+    const { clock } = this.#ports
+    if (clock.monotonicMs() < this.#nextProbeMs) return this.#verifiesCrc
+    this.#nextProbeMs = Infinity
+    const timeout = new AbortController()
+    const cancel = clock.after(this.#calls.timeoutMs / 2, () => timeout.abort())
+    const abortSignal = AbortSignal.any([attempt.abortSignal, timeout.signal])
+    this.#verifiesCrc = requests
+      .verifiesCrc({ ...attempt, abortSignal }, this.#location.prefix + PROBE_NAME)
+      .catch(() => {
+        this.#nextProbeMs = clock.monotonicMs() + PROBE_RETRY_MS
+        return false
+      })
+      .finally(cancel)
+    return this.#verifiesCrc
   }
 
   async #send<T>(action: string, send: (requests: S3Requests, attempt: S3Attempt) => Promise<T>): Promise<T> {
