@@ -182,16 +182,36 @@ export class Client {
 
   /**
    * Drains the client's queues, aborts and awaits the work under its locks, flushes and closes its producers, closes its consumers,
-   * revokes its leases, then closes the connections. Do not await it in such work, which it would wait for until its timeout.
+   * revokes its leases, then closes the connections. Called from such work, it resolves after the flush, and releases the lock
+   * when the work has ended.
    */
   async close(): Promise<void> {
+    const works = this.#keySession?.works
+    const otherWork = works?.excuseCaller(this.#cluster.ports.clock) ?? null
+    const closing = this.#close()
+    if (works === undefined || otherWork === null) return closing
+    await Promise.race([closing, otherWork.then(() => this.#flushAll())])
+    if (works.count === 0) await closing
+    else works.deferredClose = closing
+  }
+
+  /** Leaves the producers open, because work that does not await `close()` may still send. */
+  async #flushAll(): Promise<void> {
+    await Promise.all(this.#readers().map((one) => one.close()))
+    await Promise.all([...this.#open].filter((one) => one instanceof Producer).map((one) => one.flush()))
+  }
+
+  #readers(): { close(): Promise<void> }[] {
+    return [...this.#open].filter((one) => !(one instanceof Producer || one instanceof Table))
+  }
+
+  async #close(): Promise<void> {
     // Queues first: their handlers may still use the producers.
     const queues = [...this.#open].filter((one) => one instanceof Queue)
     if (queues.length > 0) await Promise.all(queues.map((queue) => queue.close()))
-    if (this.#keySession?.hasWork === true) {
+    if (this.#keySession !== null && this.#keySession.works.count > 0) {
       // The work may still send, and may be in a loop that ends only with its consumer.
-      const readers = [...this.#open].filter((one) => !(one instanceof Producer || one instanceof Table))
-      await Promise.all([this.#keySession.stop(), ...readers.map((one) => one.close())])
+      await Promise.all([this.#keySession.stop(), ...this.#readers().map((one) => one.close())])
     }
     await this.#closeAll()
     // Again for what was made meanwhile: it could do nothing without connections but try again. Only once: an application may make

@@ -3,6 +3,7 @@
  * (src/node/client-runtime.ts), so that a client in a simulation returns the same types as one in production.
  */
 import type { BytesView } from '../records/record-reader.ts'
+import type { CallContext } from '../env/call-context.ts'
 import type { Diagnostics } from '../env/diagnostics.ts'
 import type { NodeStreams } from '../env/streams.ts'
 
@@ -11,10 +12,13 @@ interface Runtime {
   Bytes: BytesView
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
+  /** The leases of the locks in whose work the current code runs. */
+  heldLocks: CallContext<readonly object[]> | null
 }
 
 export const runtime: Runtime = {
   Bytes: Uint8Array,
   diagnostics: null,
   streams: null,
+  heldLocks: null,
 }

@@ -3,6 +3,7 @@ import { runtime } from '../client/runtime.ts'
 import { RecordBuffer } from '../env/node/record-buffer.ts'
 import type { NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
+import { NodeCallContext } from '../env/node/node-call-context.ts'
 import { nodeStreams } from '../env/node/node-streams.ts'
 
 declare module '../client/consumed-bytes.ts' {
@@ -14,3 +15,4 @@ declare module '../client/consumed-bytes.ts' {
 runtime.Bytes = RecordBuffer
 runtime.diagnostics = nodeDiagnostics
 runtime.streams = nodeStreams
+runtime.heldLocks = new NodeCallContext()

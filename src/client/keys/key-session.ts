@@ -13,6 +13,7 @@ import type { KeyCall } from './key-link.ts'
 import type { KeyCallOptions } from './key-types.ts'
 import { closedError, LeaseKeeper } from './lease-keeper.ts'
 import type { KeptLease } from './lease-keeper.ts'
+import { LockedWorks } from './locked-works.ts'
 import { RevisionStream } from './revision-stream.ts'
 import { findWatchError, WatchPoller } from './watch-poller.ts'
 
@@ -58,8 +59,8 @@ export class KeySession {
   readonly slice: TimeSlice
   /** Leased keys on their way, until they are kept or given up. */
   readonly #creations = new Set<Promise<unknown>>()
-  /** The work under each lock, until it settles. */
-  readonly #works = new Map<KeptLease, Promise<unknown>>()
+  /** A closing client keeps each lock until its work has settled. @internal */
+  readonly works = new LockedWorks()
   readonly #stopping = new AbortController()
   #stopped: Promise<void> | null = null
 
@@ -77,11 +78,6 @@ export class KeySession {
 
   get isClosed(): boolean {
     return this.stopSignal.aborted || this.link.cluster.isClosed
-  }
-
-  /** @internal */
-  get hasWork(): boolean {
-    return this.#works.size > 0
   }
 
   /**
@@ -148,18 +144,6 @@ export class KeySession {
     } catch (cause) {
       if (!isTransient(cause)) return false // The wait for the lock reports it.
       throw new CoordinationError('OUTCOME_UNKNOWN', toError(cause).message, { cause })
-    }
-  }
-
-  /** Runs the work under a lock. A closing client keeps the lock until it has settled. @internal */
-  async hold<T>(lease: KeptLease, work: () => T | Promise<T>): Promise<T> {
-    let settle = (): void => undefined
-    this.#works.set(lease, new Promise<void>((resolve) => (settle = resolve)))
-    try {
-      return await work()
-    } finally {
-      this.#works.delete(lease)
-      settle()
     }
   }
 
@@ -239,7 +223,7 @@ export class KeySession {
   stop(): Promise<void> {
     this.#stopping.abort(closedError())
     this.poller.close(closedError())
-    this.#stopped ??= this.link.cluster.closeTimer.waitFor(Promise.all(this.#works.values()))
+    this.#stopped ??= this.link.cluster.closeTimer.waitFor(this.works.whenSettled())
     return this.#stopped
   }
 
@@ -247,12 +231,12 @@ export class KeySession {
   async close(): Promise<void> {
     const { closeTimer, ports } = this.link.cluster
     await this.stop()
-    if (this.hasWork)
+    if (this.works.count > 0)
       ports.logger.warn('Cannot release a lock: its work outlasts closeTimeoutMs; the lock will expire', {
         event: 'client.lock_not_released',
-        lockCount: this.#works.size,
+        lockCount: this.works.count,
       })
-    this.leases.close(new Set(this.#works.keys()))
+    this.leases.close(this.works.leases)
     const { revocations } = this.leases
     await closeTimer.waitFor(Promise.all(this.#creations).then(() => revocations.close()))
   }

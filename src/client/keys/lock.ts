@@ -44,7 +44,7 @@ export async function runLocked<T>(
   try {
     throwIfAborted(options.signal, `Cannot lock ${show(name)}`)
     if (isLost()) throw lost()
-    const result = await session.hold(lease, () => work({ signal: ending.signal, token }))
+    const result = await session.works.run(lease, () => work({ signal: ending.signal, token }))
     if (isLost()) throw lost()
     return result
   } catch (error) {
@@ -56,6 +56,9 @@ export async function runLocked<T>(
     // A closing client releases the lock itself, after it has flushed what the work has sent.
     if (!stopSignal.aborted) await lease.revoke()
     else if (lease.hasEnded()) lease.release()
+    // The application may exit next, and has no other promise for the release.
+    const { count, deferredClose } = session.works
+    if (count === 0 && deferredClose !== null) await deferredClose
   }
 }
 

@@ -1,5 +1,7 @@
 /** Locks, elections, registrations and watches when their client closes or loses its brokers. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import '../../../src/node/client-runtime.ts'
+import { runtime } from '../../../src/client/runtime.ts'
 import { text } from '../../../src/client/serde.ts'
 import { gate, KEYS_TOPIC, peersOf, start } from './support.ts'
 
@@ -57,6 +59,49 @@ describe.each(HOLDERS)('A closing client with a running %s', (_, hold) => {
     await cluster.pass(10_000)
     expect(next.lock).toBeNull()
     await cluster.pass(5100)
+    expect(next.lock).not.toBeNull()
+  })
+})
+
+describe.each(['Node', 'a browser'])('close() inside the work of a lock, in %s', (place) => {
+  it.each([
+    ['one lock', (app, work) => app.lock('job', work)],
+    ['nested locks', (app, work) => app.lock('job', () => app.election('inner').campaign('me', work))],
+    [
+      'two locks that both close',
+      (app, work) => Promise.all([app.lock('job', work), app.lock('other', work)]),
+    ],
+  ])('K2: flushes, returns, and keeps %s until the work ends', async (_, hold) => {
+    const { heldLocks } = runtime
+    onTestFinished(() => void (runtime.heldLocks = heldLocks))
+    if (place !== 'Node') runtime.heldLocks = null
+    const { cluster, run, client } = await start()
+    await cluster.createTopic('out', { partitions: 1 })
+    const [app, before, after, next] = [client('a', { closeTimeoutMs: 30_000 }), gate(), gate(), gate()]
+    let isSent = false
+    void app
+      .producer({ lingerMs: 60_000 })
+      .send({ topic: 'out', value: 'x' })
+      .then(() => (isSent = true))
+    const result = codeOf(
+      hold(app, async (lock) => {
+        await before.enter(lock)
+        await app.close()
+        await after.enter(lock)
+      }),
+    )
+    await run(() => before.lock !== null)
+    void client('b').lock('job', next.enter)
+    await cluster.pass(500)
+
+    before.leave()
+    await cluster.pass(place === 'Node' ? 300 : 1300)
+    expect([after.lock?.signal.aborted, isSent]).toEqual([true, true])
+    await cluster.pass(20_000)
+    expect(next.lock).toBeNull()
+    after.leave()
+    expect(await run(result)).toBe('LOCK_LOST')
+    await cluster.pass(100)
     expect(next.lock).not.toBeNull()
   })
 })

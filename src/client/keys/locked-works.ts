@@ -1,0 +1,65 @@
+/** The work that runs under a client's locks, and which of it a call of `close()` may wait for. */
+import type { Clock } from '../../env/index.ts'
+import { runtime } from '../runtime.ts'
+import type { KeptLease } from './lease-keeper.ts'
+
+/** How long `close()` waits for work in a runtime that cannot tell whether that work is its caller. */
+const UNKNOWN_CALLER_WAIT_MS = 1000
+/** Work can start the next lock's work without end, as a timer does that sets itself again. */
+const NESTED_LOCKS_MAX = 256
+
+interface Work {
+  readonly settled: Promise<void>
+  /** Resolves when it has settled, or has called `close()`. */
+  readonly excused: Promise<void>
+  readonly excuse: () => void
+}
+
+export class LockedWorks {
+  readonly #works = new Map<KeptLease, Work>()
+  /** The rest of a `close()` that has returned to some work. It releases the locks once all work has settled. */
+  deferredClose: Promise<void> | null = null
+
+  get leases(): Set<KeptLease> {
+    return new Set(this.#works.keys())
+  }
+
+  get count(): number {
+    return this.#works.size
+  }
+
+  async run<T>(lease: KeptLease, work: () => T | Promise<T>): Promise<T> {
+    let settle = (): void => undefined
+    let excuse = (): void => undefined
+    const settled = new Promise<void>((resolve) => (settle = resolve))
+    const excused = new Promise<void>((resolve) => (excuse = resolve))
+    this.#works.set(lease, { settled, excused, excuse })
+    const { heldLocks } = runtime
+    try {
+      if (heldLocks === null) return await work()
+      return await heldLocks.run([...(heldLocks.get() ?? []), lease].slice(-NESTED_LOCKS_MAX), work)
+    } finally {
+      this.#works.delete(lease)
+      settle()
+      excuse()
+    }
+  }
+
+  whenSettled(): Promise<unknown> {
+    return Promise.all(Array.from(this.#works.values(), ({ settled }) => settled))
+  }
+
+  /** @returns Null if the caller is outside all work. Otherwise it resolves when only work that has called `close()` still runs. */
+  excuseCaller(clock: Clock): Promise<unknown> | null {
+    if (this.count === 0) return null
+    if (runtime.heldLocks === null)
+      return new Promise<void>(
+        (resolve) => void this.whenSettled().then(clock.after(UNKNOWN_CALLER_WAIT_MS, resolve)),
+      )
+    const held = runtime.heldLocks.get() ?? []
+    const callers = [...this.#works].filter(([lease]) => held.includes(lease))
+    if (callers.length === 0) return null
+    for (const [, { excuse }] of callers) excuse()
+    return Promise.all(Array.from(this.#works.values(), ({ excused }) => excused))
+  }
+}
