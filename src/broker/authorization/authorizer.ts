@@ -59,7 +59,8 @@ export class Authorizer {
    *
    * @param api - The API or HTTP route, for the audit log.
    */
-  accessOf({ principal, clientHost, clientId }: Requester, api: string): Access | null {
+  accessOf(requester: Requester, api: string): Access | null {
+    const { principal, clientHost, clientId } = requester
     const { scope } = principal
     if (!this.isEnabled && scope === undefined) return null
     const name = principalText(principal)
@@ -67,13 +68,15 @@ export class Authorizer {
     if (isExempt && scope === undefined) return null
     const host = clientHost.slice(1)
     const image = this.#image()
+    const { acls } = image
     return new Access({
-      acls: image.acls,
+      acls,
       hasStores: isInternalIn(image, KEYS_TOPIC),
       isExempt,
       withoutAcl: this.#config.allowEveryoneIfNoAclFound ? EVERY_OPERATION : 0,
       subject: { principal: name, hosts: hostSpellings(host) },
       scope,
+      findNewer: () => (this.#image().acls === acls ? null : this.accessOf(requester, api)),
       onDenied: (fields) => this.audit.write('denied', { principal: name, host, clientId, api, ...fields }),
     })
   }
@@ -89,6 +92,7 @@ interface AccessOptions {
   readonly withoutAcl: number
   readonly subject: Subject
   readonly scope: PrincipalScope | undefined
+  readonly findNewer: () => Access | null
   readonly onDenied: (fields: LogFields) => void
 }
 
@@ -107,6 +111,11 @@ export class Access {
   /** Its identity changes whenever an ACL changes. */
   get version(): object {
     return this.#options.acls
+  }
+
+  /** The same client's permissions now. A request that has waited checks them before it responds. @internal */
+  get current(): Access {
+    return this.#options.findNewer() ?? this
   }
 
   /** For a resource that the client named: a denial goes to the audit log. */

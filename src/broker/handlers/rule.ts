@@ -47,6 +47,19 @@ export function unrestricted<Request, Result>(
   return next(request)
 }
 
+/** Handles a request that may wait, if it is allowed both on arrival and when its response is ready. */
+export async function whileAllowed<Result>(
+  access: Access,
+  isAllowed: (access: Access) => boolean,
+  handle: () => Result | Promise<Result>,
+  deny: () => Result,
+): Promise<Result> {
+  if (!isAllowed(access)) return deny()
+  const response = await handle()
+  const { current } = access
+  return current === access || isAllowed(current) ? response : deny()
+}
+
 /**
  * Checks a topic given by name or by id. An id that this broker cannot resolve must not reach the handler, which could resolve
  * it later, unchecked.

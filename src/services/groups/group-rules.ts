@@ -12,6 +12,7 @@ import {
   perItem,
   split,
   TOPIC_DENIED,
+  whileAllowed,
 } from '../../broker/handlers/rule.ts'
 import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
 
@@ -141,11 +142,14 @@ export const groupRules: Rules<GroupApi | 'ListGroups'> = {
 }
 
 function asMember<K extends 'JoinGroup' | 'SyncGroup' | 'Heartbeat' | 'LeaveGroup'>(api: K): Rule<K> {
-  return ({ access, context }, request: RequestOf<K>, next) => {
-    if (access.check('READ', 'GROUP', request.groupId)) return next(request)
-    // The decoded and the encodable form of a message have the same fields.
-    return refuseGroupRequest(api, request, DENIED, context.apiVersion) as unknown as ResponseInputOf<K>
-  }
+  return ({ access, context }, request: RequestOf<K>, next) =>
+    whileAllowed(
+      access,
+      (current) => current.check('READ', 'GROUP', request.groupId),
+      () => next(request),
+      // The decoded and the encodable form of a message have the same fields.
+      () => refuseGroupRequest(api, request, DENIED, context.apiVersion) as unknown as ResponseInputOf<K>,
+    )
 }
 
 /** Topics without DESCRIBE are omitted from a listing of all offsets, and get an error if the request named them. */

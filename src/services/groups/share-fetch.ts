@@ -178,6 +178,8 @@ function isWaiting({ session, context }: ShareCall): boolean {
 
 async function loadTargets({ services, context, session }: ShareCall): Promise<Target[]> {
   const access = services.authorizer.accessOf(context, 'ShareFetch')
+  // The right was removed during the wait. The rule reports that, and no record may be locked for this member.
+  if (access?.allows('READ', 'GROUP', session.groupId) === false) return []
   const wanted = [...session.partitions.values()]
   const loading = wanted.map((each) => {
     const partition = findLedPartition(services, access, each)

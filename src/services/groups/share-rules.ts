@@ -4,7 +4,14 @@ import type { ResponseInputOf } from '../../protocol/apis.ts'
 import { GROUP_OPERATIONS } from '../../broker/handlers/authorized-operations.ts'
 import type { ShareApi } from './share-apis.ts'
 import { shareGroupFailures } from './share-group-requests.ts'
-import { failPartitions, GROUP_DENIED, perItem, split, TOPIC_DENIED } from '../../broker/handlers/rule.ts'
+import {
+  failPartitions,
+  GROUP_DENIED,
+  perItem,
+  split,
+  TOPIC_DENIED,
+  whileAllowed,
+} from '../../broker/handlers/rule.ts'
 import type { Rules } from '../../broker/handlers/rule.ts'
 
 const SESSION_DENIED = { ...GROUP_DENIED, acquisitionLockTimeoutMs: 0, responses: [] }
@@ -20,9 +27,12 @@ export const shareRules: Rules<ShareApi> = {
 
   // A session has partitions that the request does not name, so the handlers check READ on each topic.
   ShareFetch: ({ access }, request, next) =>
-    request.groupId === null || access.check('READ', 'GROUP', request.groupId)
-      ? next(request)
-      : SESSION_DENIED,
+    whileAllowed(
+      access,
+      (current) => request.groupId === null || current.check('READ', 'GROUP', request.groupId),
+      () => next(request),
+      () => SESSION_DENIED,
+    ),
   ShareAcknowledge: ({ access }, request, next) =>
     request.groupId === null || access.check('READ', 'GROUP', request.groupId)
       ? next(request)

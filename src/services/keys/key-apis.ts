@@ -195,8 +195,11 @@ function visibility(
   context: RequestContext,
   api: KeyApi,
 ): (key: string) => boolean {
-  const access = authorizer.accessOf(context, api)
-  return (key) => access?.allows('READ', 'TOPIC', KEY_RESOURCE_PREFIX + key) ?? true
+  let access = authorizer.accessOf(context, api)
+  return (key) => {
+    access &&= access.current
+    return access?.allows('READ', 'TOPIC', KEY_RESOURCE_PREFIX + key) ?? true
+  }
 }
 
 function valueBytes({ keys }: KeyServices, key: string): number {

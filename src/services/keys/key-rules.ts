@@ -9,6 +9,7 @@ import type { RequestFailure } from '../../protocol/error-response.ts'
 import { KEY_RESOURCE_PREFIX, REQUEST_ITEMS_MAX } from '../../protocol/key-limits.ts'
 import type { KeyApi } from '../../protocol/key-limits.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
+import { whileAllowed } from '../../broker/handlers/rule.ts'
 import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
 import type { KeyServices } from './parts.ts'
 
@@ -22,9 +23,9 @@ const CLUSTER_DENIED: RequestFailure = {
 }
 
 export const keyRules: Rules<KeyApi, KeyServices> = {
-  GetKey: allowIf('GetKey', ({ access }, { key }) => checkKey(access, 'READ', key)),
+  GetKey: readOf('GetKey', ({ key }) => key),
   // The handler also hides the keys below the prefix that an ACL denies.
-  ListKeys: allowIf('ListKeys', ({ access }, { prefix }) => checkKey(access, 'READ', prefix)),
+  ListKeys: readOf('ListKeys', ({ prefix }) => prefix),
   ChangeKeys: allowIf(
     'ChangeKeys',
     ({ access }, { conditions, changes, grantedTtlMs }) =>
@@ -46,7 +47,22 @@ export const keyRules: Rules<KeyApi, KeyServices> = {
       // No claim has the empty key, so a denied one is reported as lost.
       claims: claims.map((key) => (checkKey(access, 'READ', key) ? key : '')),
     })
-    return { ...response, deniedWatches }
+    const { current } = access
+    if (current === access) return { ...response, deniedWatches }
+    const mayRead = (key: string): boolean => current.allows('READ', 'TOPIC', KEY_RESOURCE_PREFIX + key)
+    const lostClaims = new Set([
+      ...response.lostClaims,
+      ...[...claims.keys()].filter((index) => !mayRead(claims[index]!)),
+    ])
+    return {
+      ...response,
+      events: response.events.filter(({ key }) => mayRead(key)),
+      deniedWatches: [...watches.keys()].filter(
+        (index) => !isAllowed[index] || !checkKey(current, 'READ', watches[index]!.prefix),
+      ),
+      heldClaims: response.heldClaims.filter((index) => !lostClaims.has(index)),
+      lostClaims: [...lostClaims],
+    }
   },
   // The coordinator renews and lists only the user's own leases.
   RenewLeases: allowIf('RenewLeases', ({ access }) => access.checkSomeKey('WRITE')),
@@ -70,6 +86,17 @@ function allowIf<K extends KeyApi>(
 ): Rule<K, KeyServices> {
   return (call, request, next) =>
     isAllowed(call, request) ? next(request) : keyFailure(api, request, failure)
+}
+
+/** A read waits until the state that it saw is committed. */
+function readOf<K extends KeyApi>(api: K, keyOf: (request: RequestOf<K>) => string): Rule<K, KeyServices> {
+  return ({ access }, request, next) =>
+    whileAllowed(
+      access,
+      (current) => checkKey(current, 'READ', keyOf(request)),
+      () => next(request),
+      () => keyFailure(api, request, KEY_DENIED),
+    )
 }
 
 function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boolean {
