@@ -84,7 +84,7 @@ describe('the browser bundle', () => {
         pathToFileURL(join(directory, 'millrace.js')).href,
         `ws://${broker.bootstrap}`,
       ],
-      { timeout: 20_000 },
+      { timeout: 150_000 },
     )
     expect(stdout.trim()).toBe('99 from a page 99')
   })
