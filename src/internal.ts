@@ -9,3 +9,4 @@ export {
 } from './metadata/topic-name.ts'
 export type { InternalTopicName } from './metadata/topic-name.ts'
 export { KEY_BYTES_MAX, KEY_RESOURCE_PREFIX, VALUE_BYTES_MAX } from './protocol/key-limits.ts'
+export { isOffsetCondition } from './records/append-conditions.ts'

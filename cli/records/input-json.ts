@@ -2,6 +2,7 @@
  * Parses a line of `produce --input ndjson`, the format that `-o ndjson` prints. It is strict: an application's own
  * JSON, or a misspelled `value`, would otherwise become a tombstone.
  */
+import { isOffsetCondition } from '../../src/internal.ts'
 import { isJsonObject } from '../json.ts'
 import type { JsonObject } from '../json.ts'
 import { inputError } from './input-error.ts'
@@ -47,7 +48,8 @@ export function parseJsonRecord(line: Uint8Array): InputRecord | null {
   return {
     key: readPayload(record, 'key'),
     value: readPayload(record, 'value'),
-    headers: headers.map(readHeader),
+    // A line with an offset is the copy of a stored record.
+    headers: headers.map(readHeader).filter(([name]) => !('offset' in record && isOffsetCondition(name))),
     timestamp: readInteger(record, 'timestampMs', -1),
     partition: readInteger(record, 'partition', 0),
   }

@@ -38,6 +38,8 @@ export interface LookupOptions {
   /** On the monotonic clock. */
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
+  /** The leaders respond once no key that was placed by a smaller partition count can follow the offset. */
+  readonly partitionCount?: number
 }
 
 const CONSUMER_REPLICA_ID = -1
@@ -120,12 +122,12 @@ async function ask(
   link: BrokerLink,
   queries: readonly OffsetQuery[],
   answers: Map<OffsetQuery, OffsetAnswer>,
-  { isReadCommitted, signal }: LookupOptions,
+  { isReadCommitted, signal, partitionCount = 0 }: LookupOptions,
 ): Promise<void> {
-  const topics = new Map<string, { partitionIndex: number; timestamp: number }[]>()
+  const topics = new Map<string, { partitionIndex: number; timestamp: number; partitionCount: number }[]>()
   for (const { topic, partition, timestamp } of queries) {
     const partitions = topics.get(topic) ?? []
-    partitions.push({ partitionIndex: partition, timestamp })
+    partitions.push({ partitionIndex: partition, timestamp, partitionCount })
     topics.set(topic, partitions)
   }
   try {

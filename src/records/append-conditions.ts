@@ -48,7 +48,15 @@ const DIGIT_0 = 0x30
 const DIGITS_MAX = 16
 
 export function isConditionHeader(name: string): boolean {
-  return name === EXPECTED_OFFSET_HEADER || name === FENCING_TOKEN_HEADER || name === KEY_CONDITION_HEADER
+  return isOffsetCondition(name) || name === FENCING_TOKEN_HEADER
+}
+
+/**
+ * Whether a header was a condition on the place of its record. It is false for any later write, so every path that appends a copy
+ * of a record leaves it out.
+ */
+export function isOffsetCondition(name: string): boolean {
+  return name === EXPECTED_OFFSET_HEADER || name === KEY_CONDITION_HEADER
 }
 
 /** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. */
@@ -153,12 +161,17 @@ export function keyConflictMessage(index: number, retryOffset: number, isCertain
   return `Cannot append the batch: ${isCertain ? '' : 'possible '}key conflict: record ${index}, retry from offset ${retryOffset}`
 }
 
+/** Ends the `keyConflictMessage` of a batch that was placed by an outdated partition count. */
+export const PARTITIONS_ADDED = '; partitions were added'
+
 /** The arguments of a `keyConflictMessage`; null for any other text. */
 export function parseKeyConflict(
   message: string,
 ): { index: number; retryOffset: number; isCertain: boolean } | null {
   const match =
-    /^Cannot append the batch: (possible )?key conflict: record (\d+), retry from offset (\d+)$/.exec(message)
+    /^Cannot append the batch: (possible )?key conflict: record (\d+), retry from offset (\d+)(?:;|$)/.exec(
+      message,
+    )
   return (
     match && { index: Number(match[2]), retryOffset: Number(match[3]), isCertain: match[1] === undefined }
   )

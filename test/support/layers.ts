@@ -244,7 +244,7 @@ export const LAYERS: readonly Layer[] = [
     level: 10,
     folders: ['internal.ts'],
     purpose: 'what the command needs and the package does not export',
-    mayImport: ['metadata', 'protocol'],
+    mayImport: ['metadata', 'protocol', 'records'],
   },
   {
     level: 11,

@@ -16,6 +16,7 @@ import {
   conflictMessage,
   keyConflictMessage,
   NO_CONDITION,
+  PARTITIONS_ADDED,
   staleTokenMessage,
 } from '../../records/append-conditions.ts'
 import type { AppendConditions } from '../../records/append-conditions.ts'
@@ -42,6 +43,8 @@ export interface ConditionalBatch {
   readonly acks: number
   /** The key store has described the lock since the batch arrived. */
   readonly isLockKnown: boolean
+  /** Partitions were added since the writer chose this one for a new key. */
+  readonly hasStaleCount: boolean
 }
 
 /** The headers that a topic enforces, as bits. */
@@ -69,7 +72,7 @@ export function findConditionFailure(
   { fences, keyConditions }: { readonly fences: TokenFences; readonly keyConditions: KeyConditions },
   partition: Partition,
   config: TopicConfig,
-  { header, conditions: { expectedOffset, token, keys }, acks, isLockKnown }: ConditionalBatch,
+  { header, conditions: { expectedOffset, token, keys }, acks, isLockKnown, hasStaleCount }: ConditionalBatch,
 ): ConditionFailure | null {
   if (acks !== -1 && (expectedOffset !== NO_CONDITION || (keys?.unchangedSince.length ?? 0) > 0)) {
     const what = expectedOffset === NO_CONDITION ? 'under a key condition' : 'at an expected offset'
@@ -82,10 +85,11 @@ export function findConditionFailure(
   const { logEndOffset } = partition.log
   const isAtEnd = expectedOffset === NO_CONDITION || expectedOffset === logEndOffset
   const conflicts = keys === null ? null : keyConditions.findConflicts(partition, keys)
-  if (verdict === 'holder' && isAtEnd && conflicts === null) return null
+  if (verdict === 'holder' && isAtEnd && conflicts === null && !hasStaleCount) return null
   // The log appends neither a retry of a success nor a batch out of sequence, and its result for those comes first.
   if (partition.log.producers().check(header).kind !== 'new') return null
-  if (verdict === 'holder' && isAtEnd) return keyConflict(conflicts!, logEndOffset)
+  if (verdict === 'holder' && isAtEnd)
+    return conflicts === null ? staleCount(header, logEndOffset) : keyConflict(conflicts, logEndOffset)
   if (verdict === 'holder')
     return {
       error: 'INVALID_RECORD',
@@ -97,6 +101,12 @@ export function findConditionFailure(
   // Every client retries this error.
   const message = 'Cannot check the fencing token: the key store is not available'
   return { error: 'NOT_ENOUGH_REPLICAS', message }
+}
+
+function staleCount({ recordCount }: BatchHeader, retryOffset: number): ConditionFailure {
+  const indexes = Array.from({ length: Math.min(recordCount, RECORD_ERRORS_MAX) }, (_, index) => index)
+  const failure = keyConflict({ indexes, isCertain: false }, retryOffset)
+  return { ...failure, message: failure.message + PARTITIONS_ADDED }
 }
 
 function keyConflict({ indexes, isCertain }: KeyConflicts, retryOffset: number): ConditionFailure {

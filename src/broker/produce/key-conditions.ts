@@ -40,7 +40,7 @@ interface Table {
 export interface KeyConflicts {
   /** Of the records whose condition may not hold. */
   readonly indexes: readonly number[]
-  /** One of them is known not to hold, so every leader refuses the batch. */
+  /** Each of them is known not to hold, so every leader refuses the batch. */
   readonly isCertain: boolean
 }
 
@@ -71,16 +71,18 @@ export class KeyConditions {
     if (leaderState === null) return null
     const { offsets } = this.#tableOf(leaderState, log.logEndOffset)
     const indexes: number[] = []
-    let isCertain = false
+    const certain: number[] = []
     for (let index = 0; index < unchangedSince.length; index++) {
       const since = unchangedSince[index]!
       if (since === NO_CONDITION) continue
       const mayHaveChanged = offsets.boundOf(hashes[index]!) >= since
       // An offset beyond the end was read from another history, such as a deleted topic of the same name.
       if (mayHaveChanged || since > log.logEndOffset) indexes.push(index)
-      isCertain ||= since === Infinity || (mayHaveChanged && offsets.has(hashes[index]!))
+      if (since === Infinity || (mayHaveChanged && offsets.has(hashes[index]!))) certain.push(index)
     }
-    return indexes.length === 0 ? null : { indexes, isCertain }
+    // One verdict covers all named records. The uncertain ones get theirs when they are sent again.
+    if (certain.length > 0) return { indexes: certain, isCertain: true }
+    return indexes.length === 0 ? null : { indexes, isCertain: false }
   }
 
   /** Call in the turn of `findConflicts`, once the batch is appended. */

@@ -6,7 +6,7 @@
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
-import { EXPECTED_OFFSET_HEADER, KEY_CONDITION_HEADER } from '../../records/append-conditions.ts'
+import { isOffsetCondition } from '../../records/append-conditions.ts'
 import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -25,8 +25,6 @@ import type { PendingRange } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
-/** They were conditions of the first append, and are false by now. */
-const CONDITION_HEADERS = [EXPECTED_OFFSET_HEADER, KEY_CONDITION_HEADER]
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
 const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true } as const
@@ -103,7 +101,7 @@ export async function redriveDeadLetters(
       key,
       value,
       headers: headers
-        .filter((header) => !CONDITION_HEADERS.includes(header.key))
+        .filter((header) => !isOffsetCondition(header.key))
         .map((header) => [header.key, header.value] as const),
     }
   }

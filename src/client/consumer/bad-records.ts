@@ -3,6 +3,7 @@
  *
  * Invariant: with a dead-letter topic, a record may be skipped only after its copy is acknowledged.
  */
+import { isOffsetCondition } from '../../records/append-conditions.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { Producer } from '../producer/producer.ts'
@@ -88,7 +89,9 @@ export class BadRecords {
 
 function headersOf({ record, error }: BadRecord): HeadersInput {
   return [
-    ...record.headers.map(({ key, value }) => [key, value] as const),
+    ...record.headers
+      .filter(({ key }) => !isOffsetCondition(key))
+      .map(({ key, value }) => [key, value] as const),
     ['millrace.error.topic', record.topic],
     ['millrace.error.partition', String(record.partition)],
     ['millrace.error.offset', String(record.offset)],

@@ -6,6 +6,8 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
+import { PARTITIONS_ADDED } from '../../records/append-conditions.ts'
+import { reportAddedPartitions } from './key-routes.ts'
 import { splitBatch } from './batch-split.ts'
 import type { BuilderPool } from './builder-pool.ts'
 import { brokerError, ClientError } from '../client-error.ts'
@@ -122,6 +124,8 @@ export class BatchOutcomes {
 
   /** Independent sends with key conditions share a batch, so only those with a conflict fail. */
   #refused(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer, error: ClientError): void {
+    if (one.errorMessage?.endsWith(PARTITIONS_ADDED) === true)
+      reportAddedPartitions(this.#cluster, batch.topic)
     const isDivisible =
       error instanceof KeyConflictError && !batch.isAtomic && this.#config.transactions === null
     const conflicts = isDivisible && !batch.hasOutcome ? findKeyConflicts(one, batch.recordCount) : null

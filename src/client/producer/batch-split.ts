@@ -42,6 +42,7 @@ export function splitBatch(
     half.mayBeInLog = batch.mayBeInLog
     half.token = batch.token
     half.keys = batch.keys
+    half.partitionCount = batch.partitionCount
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex
   }
   batch.moveWaiters(head, tail, places)

@@ -30,12 +30,18 @@ export class OffsetConflictError extends ClientError {
 export class KeyConflictError extends ClientError {
   /** Read the records below this offset, which are committed, decide again, and send with a `keyUnchangedSince` of at least this. */
   readonly retryOffset: number
+  /** True if the leader cannot tell, so the key may be unchanged or new. False if the key has such a record. */
+  readonly isUncertain?: boolean
 
   /** @hidden */
-  constructor(batch: Records, retryOffset: number) {
-    const message = `Cannot write ${describeBatch(batch)}: the key may have changed since keyUnchangedSince. Read up to offset ${retryOffset}, and try again from there`
+  constructor(batch: Records, retryOffset: number, isUncertain = true) {
+    const cause = isUncertain
+      ? 'it is uncertain whether the key has changed since keyUnchangedSince, because the leader cannot check that offset'
+      : 'the key has changed since keyUnchangedSince'
+    const message = `Cannot write ${describeBatch(batch)}: ${cause}. Read up to offset ${retryOffset}, and try again from there`
     super('INVALID_RECORD', message, locationOf(batch))
     this.retryOffset = retryOffset
+    this.isUncertain = isUncertain
   }
 }
 
@@ -68,7 +74,7 @@ export function conditionError(
   }
   const keyConflict = parseKeyConflict(message ?? '')
   if (keyConflict !== null) {
-    const error = new KeyConflictError(batch, keyConflict.retryOffset)
+    const error = new KeyConflictError(batch, keyConflict.retryOffset, !keyConflict.isCertain)
     // An attempt that is still on its way meets a certain conflict too, but may reach a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }

@@ -128,7 +128,8 @@ function topicDataOf({ name, topicId, sent }: TopicBatches): TopicData {
 }
 
 function partitionDataOf({ batch }: SentBatch): TopicData['partitionData'][number] {
-  return { index: batch.partition, records: batch.bytes!, requiredChecks: batch.requiredChecks }
+  const { partition, bytes, requiredChecks, partitionCount } = batch
+  return { index: partition, records: bytes!, requiredChecks, partitionCount }
 }
 
 function isAbout(told: TopicAnswer, topic: TopicBatches): boolean {

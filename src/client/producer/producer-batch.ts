@@ -108,6 +108,8 @@ export class ProducerBatch {
   token = NO_CONDITION
   /** The keys of its records, if they have key conditions. @internal */
   keys: Set<string> | null = null
+  /** The smallest partition count by which a table placed one of its keys, or 0. @internal */
+  partitionCount = 0
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */

@@ -29,7 +29,7 @@ import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
 import { awaitPartitions } from '../cluster/stale-metadata.ts'
-import { checkQueue, enterBatch, mayJoin, noteFailure } from './send-conditions.ts'
+import { checkQueue, enterBatch, findRoute, mayJoin, noteFailure } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 
@@ -364,7 +364,8 @@ export class RecordAccumulator<K, V> {
       if (conditions?.failure) throw conditions.failure
       const encoder = free ?? new RecordEncoder(this.#config)
       const input = encoder.encode(record, nowMs)
-      queue = this.#chooseQueue(slot, record, input.key, conditions)
+      const route = conditions && findRoute(this.#cluster, this.#config, record, input.key, conditions)
+      queue = this.#chooseQueue(slot, route?.partition ?? record.partition, input.key, conditions)
       if (this.#isClosed) throw closedError() // by one of these functions
       const { sizeMax } = encoder
       if (conditions !== null) checkQueue(conditions, queue, input.key)
@@ -383,6 +384,8 @@ export class RecordAccumulator<K, V> {
       const { builder } = batch
       const before = batch.recordCount === 0 ? 0 : builder.sizeBytes
       builder.append(conditions === null ? input : enterBatch(conditions, batch, input))
+      if (route?.partitionCount)
+        batch.partitionCount = Math.min(batch.partitionCount || Infinity, route.partitionCount)
       const index = batch.recordCount++
       const grown = builder.sizeBytes - before
       batch.bufferedBytes += grown
@@ -414,12 +417,12 @@ export class RecordAccumulator<K, V> {
 
   #chooseQueue(
     slot: TopicSlot<K, V>,
-    record: SendableRecord<K, V>,
+    partition: SendableRecord['partition'],
     key: Uint8Array | null,
     conditions: SendConditions | null,
   ): PartitionQueue {
     const { queues, partitionCount } = slot
-    const chosen = record.partition ?? this.#config.partitioner(slot.name, key, partitionCount)
+    const chosen = partition ?? this.#config.partitioner(slot.name, key, partitionCount)
     if (
       chosen === null &&
       partitionCount > 1 &&

@@ -100,6 +100,7 @@ export class FieldChecker {
   }
 
   checkOptions(options: WriteOptions): void {
+    if (typeof (options as unknown) !== 'object') return this.#reportOptions(options)
     for (const option in options) {
       if (Object.hasOwn(WRITE_OPTIONS, option) || !this.#isFirstReport(`option ${option}`)) continue
       this.#logger.warn(
@@ -110,6 +111,14 @@ export class FieldChecker {
         },
       )
     }
+  }
+
+  #reportOptions(options: unknown): void {
+    if (!this.#isFirstReport('options of a send')) return
+    this.#logger.warn(
+      'Cannot use the options of a send: expected an object such as { expectedOffset: 0 }; sending without them',
+      { event: 'client.unknown_send_option', option: show(options) },
+    )
   }
 
   #isFirstReport(name: string): boolean {

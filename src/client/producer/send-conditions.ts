@@ -13,6 +13,12 @@ import {
 import type { RecordInput } from '../../records/batch-builder.ts'
 import { show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { findKeyRoute } from './key-routes.ts'
+import type { KeyRoute } from './key-routes.ts'
+import { keyPartitioner } from './partitioner.ts'
+import type { Partitioner } from './partitioner.ts'
+import type { SendableRecord } from './producer-options.ts'
 import { successorError } from './condition-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
@@ -63,6 +69,21 @@ export function conditionsOf(
 /** Notes a failure at once, before the send's promise reports it, for the sends that expect to follow. */
 export function noteFailure(conditions: SendConditions | null, error: Error): void {
   if (conditions !== null && conditions.expectedOffset !== NO_CONDITION) conditions.failure ??= error
+}
+
+/** Where a table of the client expects a record with a key condition. Null if the application chooses the partition itself. */
+export function findRoute(
+  cluster: Cluster,
+  { partitioner }: { readonly partitioner: Partitioner },
+  { topic, partition }: Pick<SendableRecord, 'topic' | 'partition'>,
+  key: Uint8Array | null,
+  { keyUnchangedSince }: SendConditions,
+): KeyRoute | null {
+  if (keyUnchangedSince === NO_CONDITION || key === null) return null
+  const route = findKeyRoute(cluster, topic, key, keyUnchangedSince)
+  if (route === null) return null
+  if (typeof partition === 'number') return partition === route.partition ? route : null
+  return route.isNew && partitioner !== keyPartitioner ? null : route
 }
 
 /** @throws {ClientError} If the record cannot go to this queue under its conditions. */

@@ -18,6 +18,9 @@ import { keyPartitioner } from '../producer/partitioner.ts'
 import { runtime } from '../runtime.ts'
 import { text } from '../serde.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
+import { addKeyRouter } from '../producer/key-routes.ts'
+import type { KeyRoute } from '../producer/key-routes.ts'
+import { RecentMap } from './recent-map.ts'
 import { ReadOffsets } from './read-offsets.ts'
 import type { TableChange, TableOptions, TablePosition, TableRow, TableWaitOptions } from './table-types.ts'
 
@@ -33,16 +36,23 @@ const OPTIONS: Readonly<Record<keyof TableOptions<never, never>, true>> = {
 const DEFAULT_BYTES_MAX = 256 * 1024 * 1024
 /** The heap of a row beside its key and value. */
 const ROW_BYTES = 200
+const ISSUED_BYTES_MAX = 8 * 1024 * 1024
+const TOMBSTONE_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 250
 /** Arguments of one call of `String.fromCharCode`. */
 const CHARACTERS_MAX = 4096
 
 const encoder = new TextEncoder()
 
-interface Row<K, V> {
+/** Of a key's latest record. */
+interface Version {
+  readonly partition: number
+  readonly timestamp: number
+}
+
+interface Row<K, V> extends Version {
   readonly key: K
   readonly value: V
-  readonly partition: number
   readonly bytes: number
 }
 
@@ -63,6 +73,14 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #rows = new Map<string, Row<K, V>>()
   /** Its reason is what every call throws from then on. */
   readonly #ending = new AbortController()
+  /** What `row` returned, by offset and key. */
+  readonly #issued = new RecentMap<KeyRoute>(ISSUED_BYTES_MAX)
+  /** Another partition may still deliver an older value of these keys. */
+  readonly #tombstones = new RecentMap<Version>(TOMBSTONE_BYTES_MAX)
+  readonly #removeRouter: () => void
+  /** The table has read every key that was placed by a smaller partition count. 0 until it is ready. */
+  #partitionCount = 0
+  #isCatchingUp = false
   #bytes = 0
 
   /** @hidden */
@@ -103,6 +121,12 @@ export class Table<K = string, V = ConsumedBytes> {
       () => undefined,
     )
     this.#consumer.onPassed = ({ partition }, nextOffset) => this.#offsets.advance(partition, nextOffset)
+    this.#removeRouter = addKeyRouter(cluster, {
+      topic,
+      findIssued: (bytes, nextOffset) => this.#issued.get(`${nextOffset} ${idOf(bytes)}`) ?? null,
+      findCurrent: (bytes) => this.#findRoute(bytes, this.#rows.get(idOf(bytes))),
+      onPartitionsAdded: () => this.#catchUp(),
+    })
     this.#follow().catch((error: unknown) => this.#fail(toError(error)))
   }
 
@@ -128,12 +152,14 @@ export class Table<K = string, V = ConsumedBytes> {
   /** The key's latest value, with what a conditional send needs. @throws {ClientError} Before the topic was found. */
   row(key: K): TableRow<V> {
     const bytes = this.#bytesOf(key)
-    const row = this.#live.get(idOf(bytes))
-    const count = this.#cluster.countPartitions(this.topic)
-    if (row === undefined && count === 0)
+    const id = idOf(bytes)
+    const row = this.#live.get(id)
+    const route = this.#findRoute(bytes, row)
+    if (route === null)
       throw badArgument(`Cannot find the partition of a key of '${this.topic}': await ready() first`)
-    const partition = row?.partition ?? keyPartitioner(this.topic, bytes, count)!
-    return { value: row?.value, partition, nextOffset: this.#offsets.get(partition) }
+    const nextOffset = this.#offsets.get(route.partition)
+    this.#issued.set(`${nextOffset} ${id}`, route)
+    return { value: row?.value, partition: route.partition, nextOffset }
   }
 
   /** The keys with their values, in no particular order. */
@@ -157,6 +183,7 @@ export class Table<K = string, V = ConsumedBytes> {
       const queries = this.#consumer.assignment.map((one) => ({ ...one, timestamp: LATEST }))
       return lookUpOffsets(this.#cluster, queries, {
         isReadCommitted: false,
+        partitionCount: queries.length,
         deadlineMs,
         signal: this.signal,
       })
@@ -168,6 +195,7 @@ export class Table<K = string, V = ConsumedBytes> {
         this.waitFor({ partition: query.partition, nextOffset: offset }, options),
       ),
     )
+    this.#partitionCount = Math.max(this.#partitionCount, ends.length)
   }
 
   /** Resolves when the table has reached a position. @throws {ClientError} As `ready`. */
@@ -202,6 +230,27 @@ export class Table<K = string, V = ConsumedBytes> {
     return this.#rows
   }
 
+  #findRoute(bytes: Uint8Array, row: Row<K, V> | undefined): KeyRoute | null {
+    if (row !== undefined) return { partition: row.partition, isNew: false, partitionCount: 0 }
+    const knownCount = this.#cluster.countPartitions(this.topic)
+    if (knownCount > this.#partitionCount) this.#catchUp()
+    const count = this.#partitionCount || knownCount
+    if (count === 0) return null
+    return {
+      partition: keyPartitioner(this.topic, bytes, count)!,
+      isNew: true,
+      partitionCount: this.#partitionCount,
+    }
+  }
+
+  #catchUp(): void {
+    if (this.#isCatchingUp) return
+    this.#isCatchingUp = true
+    void this.ready()
+      .catch(() => undefined) // The next new key starts it again.
+      .finally(() => (this.#isCatchingUp = false))
+  }
+
   async #follow(): Promise<void> {
     for (;;) {
       try {
@@ -217,14 +266,9 @@ export class Table<K = string, V = ConsumedBytes> {
     }
   }
 
-  #apply({ key, value, partition, offset }: ConsumerRecord<Key<K>, Value<V>>): void {
+  #apply({ key, value, partition, offset, timestamp }: ConsumerRecord<Key<K>, Value<V>>): void {
     if (this.signal.aborted) return
-    if (key !== null) {
-      const bytes = value === null ? 0 : ROW_BYTES + key.id.length + value.size
-      this.#bytes += bytes - (this.#rows.get(key.id)?.bytes ?? 0)
-      if (value === null) this.#rows.delete(key.id)
-      else this.#rows.set(key.id, { key: key.key, value: value.value, partition, bytes })
-    }
+    if (key !== null) this.#store(key, value, partition, timestamp)
     // The position is also past the markers that follow the last record of a batch.
     this.#offsets.advance(partition, this.#consumer.position({ topic: this.topic, partition }) ?? offset + 1)
     if (this.#bytes > this.#bytesMax) {
@@ -237,6 +281,26 @@ export class Table<K = string, V = ConsumedBytes> {
       if (result instanceof Promise) result.catch((error: unknown) => this.#fail(toError(error)))
     } catch (error) {
       this.#fail(toError(error))
+    }
+  }
+
+  #store(
+    { id, key }: NonNullable<Key<K>>,
+    value: Value<V>,
+    partition: number,
+    recordTimestamp: number,
+  ): void {
+    const row = this.#rows.get(id)
+    const latest = row ?? this.#tombstones.get(id)
+    // Offsets do not order the records of two partitions, and each table reads them in another order.
+    if (latest !== undefined && latest.partition !== partition && recordTimestamp < latest.timestamp) return
+    const timestamp = Math.max(recordTimestamp, latest?.timestamp ?? -Infinity)
+    const bytes = value === null ? 0 : ROW_BYTES + id.length + value.size
+    this.#bytes += bytes - (row?.bytes ?? 0)
+    if (value !== null) this.#rows.set(id, { key, value: value.value, partition, timestamp, bytes })
+    else {
+      this.#rows.delete(id)
+      this.#tombstones.set(id, { partition, timestamp })
     }
   }
 
@@ -299,6 +363,9 @@ export class Table<K = string, V = ConsumedBytes> {
   #end(error: Error): void {
     if (this.signal.aborted) return
     this.#rows.clear()
+    this.#issued.clear()
+    this.#tombstones.clear()
+    this.#removeRouter()
     this.#ending.abort(error)
     this.#offsets.fail(error)
     this.#onClosed()

@@ -8,6 +8,7 @@
  */
 import { array, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const ListOffsetsRequest = message(
   'ListOffsetsRequest',
@@ -23,6 +24,7 @@ export const ListOffsetsRequest = message(
             partitionIndex: int32(),
             currentLeaderEpoch: int32({ versions: '4+', ignorable: true, fallback: -1 }), // -1 skips fencing
             timestamp: int64(), // ms since the Unix epoch, or -1 latest, -2 earliest
+            partitionCount: int32({ versions: '6+', tag: OWN_TAG_FIRST, ignorable: true }), // ours: see Produce
           }),
         ),
       }),

@@ -29,6 +29,7 @@ export const ProduceRequest = message(
             index: int32(),
             records: records({ nullable: '0+' }),
             requiredChecks: int8({ versions: '9+', tag: OWN_TAG_FIRST }), // ours: see records/append-conditions.ts
+            partitionCount: int32({ versions: '9+', tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours: by which new keys were placed
           }),
         ),
       }),

@@ -1,6 +1,7 @@
 /** No condition of a send is dropped, chained sends fail together, and a consumed record can be sent again. */
 import { describe, expect, it } from 'vitest'
-import { silentLogger } from '../../../src/index.ts'
+import { parseJsonRecord } from '../../../cli/records/input-json.ts'
+import { json, silentLogger } from '../../../src/index.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { withTopic } from './topic-support.ts'
 
@@ -38,6 +39,9 @@ describe('The options of a send', () => {
     await producer.send(record('x'), { expectOffset: 0 })
     await producer.sendAll([record('x')], { expectOffset: 0 })
     expect(warnings).toEqual([expect.stringContaining("did you mean 'expectedOffset'?")])
+    for (const options of [0, 7n, '0', true]) await client.producer().send(record('x'), options)
+    await producer.sendAll([record('x')], 0)
+    expect(warnings.slice(1)).toEqual(Array(5).fill(expect.stringContaining('expected an object')))
   })
 })
 
@@ -116,4 +120,58 @@ it('accepts a record that has a field with its condition if the options have it 
   await run(producer.sendAll([second], { expectedOffset: second.expectedOffset }))
   await expect(run(producer.sendAll([second], { token: 1 }))).rejects.toThrow('it is an option')
   expect(await values()).toEqual(['x', 'x'])
+})
+
+describe.each([
+  ['expectedOffset', 'millrace-expected-offset', CONDITIONAL],
+  ['keyUnchangedSince', 'millrace-key-unchanged-since', { 'key.condition.enable': 'true' }],
+])('A copy has no %s', (option, header, configs) => {
+  it.each(['consumer', 'queue'])('in the dead-letter topic of a %s', async (kind) => {
+    const { cluster, run, client, values, produce } = await withTopic(configs)
+    await produce([[]])
+    await cluster.createTopic('source', { partitions: 1, configs })
+    const app = client('a')
+    await run(app.producer().send({ ...record('not JSON'), topic: 'source' }, { [option]: 0 }))
+    const options = { topics: ['source'], from: 'beginning', value: json() }
+    if (kind === 'consumer')
+      await run(
+        app
+          .consumer({ ...options, untilEnd: true, onDeserializeError: { deadLetterTopic: 't' } })
+          .batches()
+          .next(),
+      )
+    else {
+      const set = {
+        'errors.deadletterqueue.topic.name': 't',
+        'errors.deadletterqueue.copy.record.enable': 'true',
+      }
+      await run(app.admin().alterConfigs([{ type: 'group', name: 'g', set }]))
+      void app
+        .queue({ topics: ['source'], from: 'beginning', group: 'g' })
+        .run(() => Promise.reject(new Error('bad job')))
+      await cluster.pass(15_000)
+    }
+    expect(await values()).toEqual(['raw', 'not JSON'])
+  })
+
+  it('if the command produces a line that it has printed', () => {
+    const line = { value: 'v', headers: [{ key: header, value: '0' }] }
+    const headersOf = (fields) => parseJsonRecord(Buffer.from(JSON.stringify(fields))).headers
+    expect([headersOf({ ...line, offset: 0 }).length, headersOf(line).length]).toEqual([0, 1])
+  })
+})
+
+it('tells a duplicate from a key that the leader cannot check, also within one batch', async () => {
+  const { run, client } = await withTopic({ 'key.condition.enable': 'true' })
+  const producer = client('a').producer()
+  await run(
+    producer.sendAll(Array.from({ length: 40_000 }, (_, index) => ({ ...record(''), key: `old-${index}` }))),
+  )
+  const create = (key) =>
+    producer.send({ ...record(''), key }, { keyUnchangedSince: 0 }).catch((error) => error)
+  expect(await run(Promise.all(['new-1', 'old-39999', 'new-2'].map(create)))).toMatchObject([
+    { isUncertain: true, message: expect.stringContaining('uncertain') },
+    { isUncertain: false, message: expect.not.stringContaining('uncertain') },
+    { isUncertain: true },
+  ])
 })

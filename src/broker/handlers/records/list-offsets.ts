@@ -13,6 +13,7 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { mayBeReplaced } from '../../partitions/may-be-replaced.ts'
+import { isCountSettled } from '../../produce/partition-count-fence.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { namedOnce } from '../named-once.ts'
 import { storageErrorOf } from '../../storage-error.ts'
@@ -56,7 +57,10 @@ export const listOffsetsApi: ApiDeclaration<'ListOffsets'> = {
     topics: await perItem(
       request.topics,
       (topic) => (access.check('DESCRIBE', 'TOPIC', topic.name) ? null : failPartitions(topic, TOPIC_DENIED)),
-      async (topics) => (await next({ ...request, topics })).topics,
+      async (topics) =>
+        (await next({ ...request, topics })).topics.map((topic) =>
+          access.current.check('DESCRIBE', 'TOPIC', topic.name) ? topic : failPartitions(topic, TOPIC_DENIED),
+        ),
     ),
   }),
   handle: handleListOffsets,
@@ -143,6 +147,8 @@ async function answer(
   if (fault !== null) return refused(partitionIndex, fault)
   const endOffset =
     isolationLevel === READ_COMMITTED ? partition.lastStableOffset : partition.visibleEndOffset
+  if (!isCountSettled(services.image(), partition, wanted.partitionCount, endOffset))
+    return refused(partitionIndex, 'OFFSET_NOT_AVAILABLE')
   try {
     const finding = find(partition, asked, endOffset)
     const found = await (partition.remoteLog?.isTiered === true

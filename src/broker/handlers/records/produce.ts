@@ -42,6 +42,7 @@ import {
   findConditionFailure,
   findMissingCheck,
 } from '../../produce/conditional-append.ts'
+import { isCountStale, noteCountedAppend } from '../../produce/partition-count-fence.ts'
 import type { ConditionFailure } from '../../produce/conditional-append.ts'
 import { BY_STATE } from '../api-limits.ts'
 
@@ -307,7 +308,8 @@ function conclude(
     call.pending.batchDone(growthBytes)
     return
   }
-  const failure = findFailure(call, partition, job, records, isLockKnown)
+  const { partitionCount } = write.data
+  const failure = findFailure(call, partition, job, records, isLockKnown, partitionCount)
   if (failure !== null) {
     write.responses[write.index] = rejected(call, partition, failure)
     if (failure.isConflict !== true) call.pending.batchDone(growthBytes)
@@ -319,6 +321,7 @@ function conclude(
     return
   }
   const { response, endOffset } = append(call, partition, job, records)
+  if (partitionCount > 0) noteCountedAppend(call.services.image(), partition)
   write.responses[write.index] = response
   if (response.errorCode !== 0) call.pending.batchDone(growthBytes)
   else call.pending.awaitAck(partition, endOffset, response, job.batch.length + growthBytes, growthBytes)
@@ -331,6 +334,7 @@ function findFailure(
   { header, checks }: RecordsJob,
   records: RecordsResult,
   isLockKnown: boolean,
+  partitionCount: number,
 ): ConditionFailure | null {
   if (records.kind === 'invalid') return null
   const config = services.partitions.topicConfig(partition.topic)
@@ -341,7 +345,14 @@ function findFailure(
     }
   const { conditions } = records
   if (conditions === undefined) return null
-  return findConditionFailure(services, partition, config, { header, conditions, acks, isLockKnown })
+  const hasStaleCount = isCountStale(services.image(), partition, partitionCount)
+  return findConditionFailure(services, partition, config, {
+    header,
+    conditions,
+    acks,
+    isLockKnown,
+    hasStaleCount,
+  })
 }
 
 interface AppendOutcome {

@@ -1,6 +1,7 @@
 /** Builds the batch that copies failed records to a dead-letter topic, with the headers of KIP-1191 and the worker's error. */
 import { RecordState } from '../state/delivery/record-ranges.ts'
 import type { OffsetSpan, RecordRange } from '../state/delivery/record-ranges.ts'
+import { isOffsetCondition } from '../../../records/append-conditions.ts'
 import { BatchBuilder } from '../../../records/batch-builder.ts'
 import type { RecordHeader, RecordInput } from '../../../records/batch-builder.ts'
 import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../../records/batch-header.ts'
@@ -130,7 +131,8 @@ function letterOf(
     ...(reason === '' ? {} : { detail: reason }),
   }
   // A redriven record may still carry the origin of an earlier failure.
-  const headers: RecordHeader[] = original?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
+  const headers: RecordHeader[] =
+    original?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX) && !isOffsetCondition(key)) ?? []
   for (const [name, value] of Object.entries(origin))
     headers.push({ key: HEADER_PREFIX + name, value: encoder.encode(String(value)) })
   return { key: original?.key ?? null, value: original?.value ?? null, timestamp: Math.floor(nowMs), headers }

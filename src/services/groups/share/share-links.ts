@@ -105,7 +105,13 @@ export class ShareLinks {
       transactionalId: null,
       acks: ACKS_ALL,
       timeoutMs: PRODUCE_TIMEOUT_MS,
-      topicData: [{ name, topicId: topic.id, partitionData: [{ index, records, requiredChecks: 0 }] }],
+      topicData: [
+        {
+          name,
+          topicId: topic.id,
+          partitionData: [{ index, records, requiredChecks: 0, partitionCount: 0 }],
+        },
+      ],
     })
     const code = response?.responses[0]?.partitionResponses[0]?.errorCode
     return code === undefined ? 'REQUEST_TIMED_OUT' : errorByCode(code).name
@@ -125,6 +131,7 @@ export class ShareLinks {
         partitionIndex,
         currentLeaderEpoch: -1,
         timestamp: LATEST,
+        partitionCount: 0,
       }))
       const request = { replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }], timeoutMs: 0 }
       const response = await this.#callLeader(leaderId, 'ListOffsets', request)

@@ -1,0 +1,54 @@
+/**
+ * Sends a record with a key condition to the partition whose offset a table returned. Without this, added partitions would move
+ * the key, and the leader would compare that offset with another log.
+ *
+ * @see docs/development/coordination-design.md#added-partitions
+ */
+import type { Cluster } from '../cluster/cluster.ts'
+
+export interface KeyRoute {
+  readonly partition: number
+  /** The table does not have the key, so the default partitioner chose the partition. */
+  readonly isNew: boolean
+  /** For a new key, the number of partitions among which it chose. Otherwise 0, as before the table is ready. */
+  readonly partitionCount: number
+}
+
+export interface KeyRouter {
+  readonly topic: string
+  /** The route of the row that was returned with this offset, if it is still known. */
+  findIssued(key: Uint8Array, nextOffset: number): KeyRoute | null
+  findCurrent(key: Uint8Array): KeyRoute | null
+  /** A leader knows more partitions than a route did. */
+  onPartitionsAdded(): void
+}
+
+const routers = new WeakMap<Cluster, Set<KeyRouter>>()
+
+/** @returns A function that removes it. */
+export function addKeyRouter(cluster: Cluster, router: KeyRouter): () => void {
+  const own = routers.get(cluster) ?? new Set()
+  routers.set(cluster, own.add(router))
+  return () => void own.delete(router)
+}
+
+/** @returns Null if the client has no table of the topic. */
+export function findKeyRoute(
+  cluster: Cluster,
+  topic: string,
+  key: Uint8Array,
+  offset: number,
+): KeyRoute | null {
+  let current: KeyRoute | null = null
+  for (const router of routers.get(cluster) ?? []) {
+    if (router.topic !== topic) continue
+    const issued = router.findIssued(key, offset)
+    if (issued !== null) return issued
+    current ??= router.findCurrent(key)
+  }
+  return current
+}
+
+export function reportAddedPartitions(cluster: Cluster, topic: string): void {
+  for (const router of routers.get(cluster) ?? []) if (router.topic === topic) router.onPartitionsAdded()
+}
