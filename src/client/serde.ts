@@ -2,6 +2,8 @@
  * From application values to bytes and back. A serializer may return text, which the producer writes as UTF-8 straight
  * into the batch; a deserializer gets a view of the fetched bytes, which it must copy if it keeps it.
  */
+import { hidesContents, inheritedEntries, isOpaque, isThenable, tagOf } from '../base/object-contents.ts'
+import { ClientError } from './client-error.ts'
 import type { RecordBytes } from './consumed-bytes.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 
@@ -34,11 +36,33 @@ export const text: Serde<string | null> = {
   deserialize: (value) => (value === null ? null : decodeUtf8Anew(value, 0, value.length)),
 }
 
-/** JSON. Null is written as a Kafka null, not as the text `null`. */
+/**
+ * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is refused. A value that
+ * would become `{}` as a whole has its getters read, or is refused if it is a `Map` or the like.
+ */
 export function json<T>(): Serde<T | null> {
   return {
-    serialize: (value) => (value === null ? null : JSON.stringify(value)),
+    serialize: (value) => (value === null ? null : stringify(value)),
     deserialize: (value) =>
       value === null ? null : (JSON.parse(decodeUtf8Anew(value, 0, value.length)) as T),
   }
+}
+
+function stringify(value: unknown): string | undefined {
+  const written = JSON.stringify(value) as string | undefined
+  if (!written?.includes('{}')) return written
+  const refuse = (cause: string): never => {
+    throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
+  }
+  return JSON.stringify(value, (_key, item: unknown) => {
+    if (typeof item !== 'object' || item === null || Array.isArray(item)) return item
+    if (isThenable(item) && hidesContents(item)) refuse('it holds a promise. Await it first')
+    // Within a larger value, such an object is often a cache or a handle that is not meant to be stored.
+    if (written !== '{}' || !hidesContents(item)) return item
+    if (!isOpaque(item)) return Object.fromEntries(inheritedEntries(item))
+    const isEmpty = 'size' in item && item.size === 0
+    return isEmpty
+      ? item
+      : refuse(`an instance of ${tagOf(item)} would become {}. Give a plain object or an array`)
+  })
 }

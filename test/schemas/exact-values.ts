@@ -17,7 +17,7 @@ const NUMBERS = [
   ),
   ...'0 7 0.1 12.50 1e3 1e-7 1e39 1700000000123 99999999999999.99 1.123456789012345678'.split(' '),
 ].map(String)
-const STRINGS = ['hello world', 'abcd', 'ab cd', 'hello', 'YQ==', 'YR==', '', 'NaN', '12.50', 'é', '\ud800']
+const STRINGS = ['hello world', 'abcd', 'ab cd', 'hello', 'YQ==', 'YR', '', 'NaN', '12.50', 'é', '\ud800']
 
 function scalar(random) {
   const digits = (count) => Array.from({ length: count }, () => random.below(10)).join('')
@@ -52,6 +52,7 @@ export function exactCase(seed, type = ['AVRO', 'AVRO', 'PROTOBUF', 'JSON'][seed
     type,
     values,
     rounds: rounding(numeric),
+    widest: ['double', 'float'].find((one) => numeric.includes(one)),
     roundsInJavaScript: rounding(numeric.filter((one) => !one.logicalType)),
     schema: JSON.stringify(record('R', field)),
   }
@@ -65,12 +66,20 @@ function canonical(text) {
   return String(BigInt(whole + fraction) * 10n ** BigInt(shift))
 }
 
-/** @param read - A JSON scalar. A decimal may be in quotes on either side. */
-export function isKept({ rounds }, given, read) {
+/**
+ * A union rounds to its `widest` floating-point branch, but never changes an integer.
+ *
+ * @param read - A JSON scalar. A decimal may be in quotes on either side.
+ */
+export function isKept({ rounds, widest }, given, read) {
   const [a, b] = [given, read].map((text) => (text.startsWith('"') ? JSON.parse(text) : text))
-  if (canonical(a) === null || canonical(b) === null) return a === b
-  const round = rounds === 'float' ? Math.fround : Number
-  return canonical(a) === canonical(b) || (rounds !== null && round(Number(a)) === round(Number(b)))
+  if (canonical(a) === null || canonical(b) === null) return a.toWellFormed() === b || a === b
+  if (canonical(a) === canonical(b)) return true
+  const round = (rounds ?? widest) === 'float' ? Math.fround : Number
+  const isClosest = round(Number(a)) === round(Number(b))
+  if (rounds !== null) return isClosest
+  if (/^-?\d+$/.test(a)) return widest !== undefined && isClosest && BigInt(round(Number(b))) === BigInt(a)
+  return isClosest && (widest !== undefined || canonical(Number(b).toPrecision(17)) === canonical(a))
 }
 
 /** The scalar of `{"v":…}`, without the name of its union branch. */

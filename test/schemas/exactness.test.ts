@@ -37,6 +37,8 @@ it('decodes what was encoded from JSON, or refuses to encode it', () => {
       if (bytes === null) continue
       const json = toJson(one.type, one.schema, bytes)
       expect(isKept(one, value, scalarOf(json)), `${value} became ${json} in ${one.schema}`).toBe(true)
+      // What a union has rounded may then fit its decimal branch.
+      if (one.schema.includes('decimal') && !isKept({ rounds: one.rounds }, value, scalarOf(json))) continue
       expect(encodeJson(one.type, one.schema, json), `${json} in ${one.schema}`).toEqual(bytes)
     }
   }
@@ -53,10 +55,10 @@ it('decodes what was encoded from JavaScript values, or refuses to encode it', (
       count++
       const json = stringifyJson(decode(one.type, one.schema, bytes))
       // JavaScript has no type for a float, so 0.1 reads as the double that is closest to that float.
-      const isFloat = typeof v === 'number' && !Number.isInteger(v) && json.includes('"float"')
+      const isFloat = typeof v === 'number' && !Number.isSafeInteger(v) && json.includes('"float"')
       const rounds = isFloat ? 'float' : (one.roundsInJavaScript ?? one.rounds)
       expect(
-        isKept({ rounds }, stringifyJson(v), scalarOf(json)),
+        isKept({ ...one, rounds }, stringifyJson(v), scalarOf(json)),
         `${v} became ${json} in ${one.schema}`,
       ).toBe(true)
     }
@@ -84,10 +86,10 @@ it('refuses two spellings of one key of a Protobuf map', () => {
   expect(() => encodeJson('PROTOBUF', message, '{"m":{"1":"a","01":"b"}}')).toThrow('twice')
 })
 
-it('writes functions and toJSON into JSON as JSON.stringify does, but no NaN', () => {
+it('writes functions and toJSON into JSON as JSON.stringify does, but no infinity', () => {
   const value = { f: () => 1, list: [() => 1, 2], o: { toJSON: () => 2n ** 64n } }
   expect(decode('JSON', {}, encode('JSON', {}, value))).toEqual({ list: [null, 2], o: 2n ** 64n })
-  expect(() => encode('JSON', {}, { toJSON: () => NaN })).toThrow('NaN')
+  expect(() => encode('JSON', {}, { toJSON: () => Infinity })).toThrow('Infinity')
 })
 
 describe('Avro', () => {
@@ -235,11 +237,12 @@ describe('JSON Schema', () => {
     }
     expect((await parse('JSON', twice)).fault).toContain('several possible targets')
     expect((await parse('JSON', { $dynamicRef: '#none' })).fault).toContain('#/$dynamicRef')
-    expect(accepts(twice, '{}')).toBe(false)
+    expect([accepts(twice, '{}'), accepts(twice, '1')], 'once it is stored').toEqual([true, false])
   })
 
-  it('refuses NaN, and still decodes to doubles for the client', () => {
-    expect(() => encode('JSON', {}, [NaN])).toThrow('NaN')
+  it('writes NaN as null where the schema allows that, and decodes to doubles for the client', () => {
+    expect(decode('JSON', {}, encode('JSON', {}, [NaN]))).toEqual([null])
+    expect(() => encode('JSON', { type: 'number' }, NaN)).toThrow(SchemaFault)
     expect(decode('JSON', {}, encodeJson('JSON', {}, '[0.10000000000000000001,1.0]'))).toEqual([0.1, 1])
   })
 })

@@ -4,7 +4,8 @@ import { avroDecoder } from './avro-decoder.ts'
 import { avroEncoder } from './avro-encoder.ts'
 import { parseAvro } from './avro-schema.ts'
 import { decimalScale, fromDecimal, toDecimal } from './avro-values.ts'
-import { fromBytes, toBytes } from '../core/values.ts'
+import { fromBytes, fromExactBase64, toBytes } from '../core/values.ts'
+import { parseDecimal } from '../core/exact-number.ts'
 
 /** Confluent's serializers write the schema `"bytes"` without a length. */
 export const avroCodecs: FormatCodecs = {
@@ -12,8 +13,17 @@ export const avroCodecs: FormatCodecs = {
     const { root } = parseAvro(source)
     if (root.kind !== 'bytes') return avroEncoder(root, options)
     const scale = decimalScale(root, options)
-    return (writer, value) =>
-      writer.raw(scale === null ? toBytes(value, options) : toDecimal(value, root, scale))
+    if (scale === null) return (writer, value) => writer.raw(toBytes(value, options))
+    return (writer, value) => {
+      // 0.2.0 took and printed such a decimal as base64.
+      const bytes =
+        typeof value === 'string' &&
+        value.trim() !== '' &&
+        parseDecimal(value.trim().replace(/^\+/, '')) === null
+          ? fromExactBase64(value)
+          : null
+      writer.raw(toDecimal(bytes === null ? value : fromDecimal(bytes, scale), root, scale))
+    }
   },
   decoder(writer, reader, options) {
     const { root } = parseAvro(writer)

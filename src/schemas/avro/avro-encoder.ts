@@ -1,5 +1,6 @@
 /** Writes Avro's binary encoding (Avro specification 1.12). Data plane: a schema becomes a tree of closures once. */
-import { getProperty, isList, isObject, isRecord } from '../core/exact-json.ts'
+import { isDate } from '../../base/object-contents.ts'
+import { getProperty, isList, isObject } from '../core/exact-json.ts'
 import { isNumber } from '../core/exact-number.ts'
 import type { Encode } from '../core/format.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
@@ -9,9 +10,12 @@ import {
   fromLatin1,
   INT32,
   INT64,
+  isBackingField,
   isReal,
+  isRecord,
   mismatch,
   toBytes,
+  toEpochMs,
   toFloat,
   toInteger,
   toReal,
@@ -19,7 +23,7 @@ import {
 import type { ValueStyle } from '../core/values.ts'
 import { typeName } from './avro-schema.ts'
 import type { AvroField, AvroRecord, AvroType, AvroUnion } from './avro-schema.ts'
-import { decimalScale, FIT, fitOf, isWrapped, shapeOf, toDecimal } from './avro-values.ts'
+import { decimalScale, FIT, fitOf, isWrapped, shapeOf, toDecimal, unitsPerMs } from './avro-values.ts'
 
 type Write = (writer: ValueWriter, value: unknown, depth: number) => void
 
@@ -62,8 +66,13 @@ class Encoders {
         }
       case 'int':
         return (writer, value) => writer.zigzag(toInteger(value, INT32, 'an int'))
-      case 'long':
-        return (writer, value) => writer.zigzag(toInteger(value, INT64, 'a long'))
+      case 'long': {
+        const units = unitsPerMs(type)
+        return (writer, value) => {
+          const count = units !== null && isDate(value) ? BigInt(toEpochMs(value)) * units : value
+          writer.zigzag(toInteger(count, INT64, 'a long'))
+        }
+      }
       case 'float':
         return (writer, value) => writer.float((style === DEFAULTS ? toReal : toFloat)(value, style))
       case 'double':
@@ -122,7 +131,7 @@ class Encoders {
         }[]
       | undefined
     const write: Write = (writer, value, depth) => {
-      if (!isRecord(value)) throw mismatch(`an object for ${type.name}`, value)
+      if (!isRecord(value, names)) throw mismatch(`an object for ${type.name}`, value)
       fields ??= type.fields.map((field) => ({
         field,
         write: this.of(field.type),
@@ -134,7 +143,12 @@ class Encoders {
       } else
         // A misspelled field would be lost without a trace.
         for (const key in value)
-          if (!names.has(key) && value[key] !== undefined && typeof value[key] !== 'function')
+          if (
+            !names.has(key) &&
+            value[key] !== undefined &&
+            typeof value[key] !== 'function' &&
+            !isBackingField(value, key, names)
+          )
             throw new SchemaFault('', `${type.name} has no field ${quote(key)}`)
       const inner = deeper(depth)
       for (const one of fields) {
@@ -187,14 +201,22 @@ class Encoders {
       const all = byShape.get(shape) ?? []
       if (all.length < 2 || style === DEFAULTS) return all
       const fits = all.map((branch) => fitOf(branch.type, value, style))
-      const best = [FIT.EXACT, FIT.CONVERTED].flatMap((fit) => all.filter((_, index) => fits[index] === fit))
+      const best = [FIT.EXACT, FIT.CONVERTED, FIT.ROUNDED_TO_DOUBLE, FIT.ROUNDED_TO_FLOAT].flatMap((fit) =>
+        all.filter((_, index) => fits[index] === fit),
+      )
       if (best.length > 0) return best
       throw new SchemaFault(
         '',
         `no branch holds ${quote(value)} exactly; to have it rounded, wrap it, as in {"double": …} or {"float": …}`,
       )
     }
+    const instant = branches.find((branch) => unitsPerMs(branch.type) !== null)
     return (writer, value, depth) => {
+      if (instant !== undefined && isDate(value)) {
+        writer.zigzag(instant.index)
+        instant.write(writer, value, depth)
+        return
+      }
       const shape = !hasStrings && isReal(value, style) ? 'number' : shapeOfValue(value)
       if (style !== DEFAULTS && isObject(value)) {
         const keys = Object.keys(value)
@@ -235,7 +257,7 @@ function shapeOfValue(value: unknown): string {
 
 function collection(isMap: boolean, write: Write): Write {
   return (writer, value, depth) => {
-    const keys = isMap && isRecord(value) ? Object.keys(value) : null
+    const keys = isMap && isRecord(value, null) ? Object.keys(value) : null
     const items = keys !== null ? Object.values(value as object) : !isMap && isList(value) ? value : null
     if (items === null) throw mismatch(isMap ? 'a plain object' : 'an array', value)
     if (items.length > 0) writer.zigzag(items.length)

@@ -1,11 +1,23 @@
 /** How Avro's unions and decimals appear in JavaScript and JSON. */
-import { isNumber, isSameNumber, parseDecimal } from '../core/exact-number.ts'
+import { isNumber, isSameNumber, parseDecimal, shortenDouble } from '../core/exact-number.ts'
+import type { JsonNumber } from '../core/exact-number.ts'
 import { INT32, INT64, isInteger, mismatch, shortestFloat } from '../core/values.ts'
 import type { ValueStyle } from '../core/values.ts'
 import type { AvroType, AvroUnion } from './avro-schema.ts'
 
 /** Converting between digits and bytes takes quadratic time. Longer decimals stay bytes. */
 const DECIMAL_DIGITS_MAX = 1000
+
+const UNITS_PER_MS = new Map<unknown, bigint>([
+  ['timestamp-millis', 1n],
+  ['timestamp-micros', 1000n],
+  ['timestamp-nanos', 1_000_000n],
+])
+
+/** Null unless the type is an instant, which a `Date` fits. */
+export function unitsPerMs({ kind, json }: AvroType): bigint | null {
+  return kind === 'long' ? (UNITS_PER_MS.get(json['logicalType']) ?? null) : null
+}
 
 /** If two branches have the same JavaScript type, a value other than null is wrapped as `{ [branch name]: value }`, as in `avsc`. */
 export function isWrapped({ branches }: AvroUnion, style: ValueStyle): boolean {
@@ -20,7 +32,7 @@ export function shapeOf({ kind }: AvroType, style: ValueStyle): string {
 }
 
 /** How well a branch of a union keeps a value. Lower is better. */
-export const FIT = { EXACT: 0, CONVERTED: 1, LOSSY: 2 } as const
+export const FIT = { EXACT: 0, CONVERTED: 1, ROUNDED_TO_DOUBLE: 2, ROUNDED_TO_FLOAT: 3, LOSSY: 4 } as const
 
 /** `CONVERTED`: it reads back as the same value, but another branch may be closer. The branch may still refuse the value. */
 export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): number {
@@ -35,13 +47,23 @@ export function fitOf(branch: AvroType, value: unknown, style: ValueStyle): numb
   if (kind === 'int' || kind === 'long')
     return isInteger(value, kind === 'int' ? INT32 : INT64) ? FIT.EXACT : FIT.LOSSY
   const double = Number(value)
-  if (typeof value !== 'number' && !isSameNumber(value, double)) return FIT.LOSSY
+  if (typeof value !== 'number' && !isSameNumber(value, double)) return roundedFit(kind, value)
   if (kind === 'double' || !Number.isFinite(double)) return FIT.EXACT
   const float = Math.fround(double)
   const isShownAsGiven = shortestFloat(float) === double
   if (float === double && (isShownAsGiven || !style.isJson)) return FIT.EXACT
   // A float that is only printed like a large integer is another integer for other readers.
-  return isShownAsGiven && !Number.isInteger(double) ? FIT.CONVERTED : FIT.LOSSY
+  return isShownAsGiven && !Number.isInteger(double) ? FIT.CONVERTED : roundedFit(kind, value)
+}
+
+/** A fraction or a magnitude such as 1e30 may be rounded. An exact integer may be an ID or a time, and must not change. */
+function roundedFit(kind: AvroType['kind'], value: JsonNumber): number {
+  const stored = kind === 'float' ? Math.fround(Number(value)) : Number(value)
+  if (!Number.isFinite(stored)) return FIT.LOSSY
+  const isExactInteger =
+    typeof value === 'bigint' || (typeof value === 'number' && Number.isSafeInteger(value))
+  if (isExactInteger && BigInt(stored) !== BigInt(value)) return FIT.LOSSY
+  return kind === 'float' ? FIT.ROUNDED_TO_FLOAT : FIT.ROUNDED_TO_DOUBLE
 }
 
 /** The scale of a decimal, which JSON shows as a string of digits. Null for other types. */
@@ -76,6 +98,8 @@ export function toDecimal(value: unknown, type: AvroType, scale: number): Uint8A
   const precision = Number(type.json['precision'])
   const decimal = typeof value === 'string' || isNumber(value) ? parseDecimal(String(value)) : null
   const zeroCount = decimal === null || decimal.sign === 0 ? 0 : decimal.exponent + scale
+  if (zeroCount < 0 && isNumber(value) && shortenDouble(value) !== value)
+    return toDecimal(shortenDouble(value), type, scale)
   if (decimal === null || zeroCount < 0 || decimal.digits.length + zeroCount > precision)
     throw mismatch(`a decimal of at most ${precision} digits, ${scale} of them after the point`, value)
   const unscaled = BigInt(decimal.sign) * BigInt(decimal.digits + '0'.repeat(zeroCount))

@@ -20,11 +20,6 @@ export function isObject(value: unknown): value is JsonObject {
   )
 }
 
-/** An object whose properties are its contents, unlike those of a `Map`, a `Set` or a `Date`. */
-export function isRecord(value: unknown): value is JsonObject {
-  return isObject(value) && !(value instanceof Map || value instanceof Set || value instanceof Date)
-}
-
 export function isList(value: unknown): value is readonly unknown[] {
   return Array.isArray(value)
 }
@@ -144,24 +139,18 @@ export interface JsonLayout {
   readonly isIndented?: boolean
   /** Prints the nearest double for an `ExactNumber`. */
   readonly roundsNumbers?: boolean
-  /** Default: NaN and infinities become null, and a `Map` or `Set` becomes `{}`. */
-  readonly refusesLoss?: boolean
 }
 
 /** As `JSON.stringify`, with all digits of bigints and exact numbers. */
 export function stringifyJson(value: unknown, layout: JsonLayout = {}, margin = '\n'): string {
   if (typeof value === 'bigint') return String(value)
   if (value instanceof ExactNumber) return layout.roundsNumbers === true ? String(Number(value)) : value.text
-  if (layout.refusesLoss === true && typeof value === 'number' && !Number.isFinite(value))
-    throw new SchemaFault('', `JSON has no number ${value}`)
   if (isOmitted(value)) return 'null'
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   if ('toJSON' in value && typeof value.toJSON === 'function') {
     const converted = (value.toJSON as () => unknown).call(value)
     if (converted !== value) return stringifyJson(converted, layout, margin)
   }
-  if (layout.refusesLoss === true && (value instanceof Map || value instanceof Set) && value.size > 0)
-    throw new SchemaFault('', 'JSON has no Map or Set; give a plain object or an array')
   const inner = `${margin}  `
   const enclose = (open: string, parts: readonly string[], close: string): string =>
     layout.isIndented === true && parts.length > 0

@@ -24,6 +24,7 @@ export interface Decimal {
 
 /** Converting between digits and bigints takes quadratic time. */
 const DIVISION_DIGITS_MAX = 2000
+const DOUBLE_DIGITS = 17
 
 export function isNumber(value: unknown): value is JsonNumber {
   return typeof value === 'number' || typeof value === 'bigint' || value instanceof ExactNumber
@@ -55,6 +56,13 @@ export function compareDecimals(a: Decimal, b: Decimal): number {
 export function isSameNumber(a: JsonNumber | string, b: JsonNumber | string): boolean {
   const [left, right] = [parseDecimal(String(a)), parseDecimal(String(b))]
   return left !== null && right !== null && compareDecimals(left, right) === 0
+}
+
+/** 19.989999999999998 becomes 19.99: it is how C's `%.17g` prints that double. Other numbers stay as they are. */
+export function shortenDouble(number: JsonNumber): JsonNumber {
+  const double = Number(number)
+  const isPrinted = !Number.isInteger(double) && isSameNumber(number, double.toPrecision(DOUBLE_DIGITS))
+  return isPrinted && !isSameNumber(number, double) ? double : number
 }
 
 /** The greatest integer that is not above it. The number must be in the range of a double. */

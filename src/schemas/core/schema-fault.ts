@@ -1,4 +1,5 @@
 /** The error of parsers and codecs. */
+import { isThenable, tagOf } from '../../base/object-contents.ts'
 import { ExactNumber } from './exact-number.ts'
 
 /** Messages quote names that the client chose. */
@@ -43,7 +44,9 @@ export function quote(value: unknown): string {
   if (Array.isArray(value)) return 'an array'
   if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean')
     return String(value)
-  return value === null ? 'null' : typeof value === 'object' ? 'an object' : `a ${typeof value}`
+  if (isThenable(value)) return 'a promise; await it first'
+  if (typeof value !== 'object') return `a ${typeof value}`
+  return value === null ? 'null' : tagOf(value) === 'Object' ? 'an object' : `an instance of ${tagOf(value)}`
 }
 
 /** Keeps both ends, which say the most about a path. */

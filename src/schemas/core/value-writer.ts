@@ -1,6 +1,5 @@
 /** Writes the primitives that Avro and Protobuf share: base-128 varints and little-endian numbers. Data plane. */
 import { utf8Size, writeUtf8 } from '../../bytes/utf8.ts'
-import { SchemaFault } from './schema-fault.ts'
 
 const INITIAL_BYTES = 1024
 const VARINT_BYTES_MAX = 10
@@ -50,11 +49,9 @@ export class ValueWriter {
     else this.varint((BigInt(value) << 1n) ^ (BigInt(value) >> 63n))
   }
 
-  /** With its size in front, which Avro writes as a zigzag. */
+  /** With its size in front, which Avro writes as a zigzag. Half a surrogate pair becomes U+FFFD, as in any UTF-8 encoder. */
   text(text: string, isZigzag: boolean): void {
     const size = utf8Size(text)
-    if (size !== text.length && /\p{Cs}/u.test(text))
-      throw new SchemaFault('', 'the string has half of a surrogate pair, which UTF-8 cannot hold')
     this.varint(isZigzag ? 2 * size : size)
     this.#reserve(size)
     writeUtf8(this.#bytes, this.position, text, size)

@@ -1,4 +1,7 @@
 /** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
+import { hidesContents, isPlain, isThenable } from '../../base/object-contents.ts'
+import { isObject, stringifyJson } from './exact-json.ts'
+import type { JsonObject } from './exact-json.ts'
 import { ExactNumber, isNumber } from './exact-number.ts'
 import { VALUE_DEPTH_MAX } from './limits.ts'
 import { quote, SchemaFault } from './schema-fault.ts'
@@ -16,6 +19,8 @@ export interface IntegerRange {
   readonly end: number
 }
 
+type FieldNames = ReadonlySet<string> | ReadonlyMap<string, unknown>
+
 export const INT32: IntegerRange = { min: -(2 ** 31), end: 2 ** 31 }
 export const UINT32: IntegerRange = { min: 0, end: 2 ** 32 }
 export const INT64: IntegerRange = { min: -(2 ** 63), end: 2 ** 63 }
@@ -25,6 +30,34 @@ const NON_FINITE: readonly unknown[] = ['NaN', 'Infinity', '-Infinity']
 
 export function mismatch(expected: string, value: unknown): SchemaFault {
   return new SchemaFault('', `expected ${expected}, found ${quote(value)}`)
+}
+
+/**
+ * Whether its properties are its contents. A promise or a `Map` would be stored as if every field were absent.
+ *
+ * @param names - The fields, which may be getters. Null for a map, of which only the own properties are written.
+ */
+export function isRecord(value: unknown, names: FieldNames | null): value is JsonObject {
+  if (!isObject(value)) return false
+  if (isPlain(value)) return true
+  if (value instanceof Map || value instanceof Set || value instanceof Date) return false
+  for (const name of names?.keys() ?? [])
+    if (name in value && !(name in Object.prototype) && typeof value[name] !== 'function') return true
+  if (isThenable(value)) return false
+  return names?.size === 0 || !(hidesContents(value) || hasOnlyJsonForm(value))
+}
+
+/** Such as a class that shows its private fields only through `toJSON`. */
+function hasOnlyJsonForm(value: JsonObject): boolean {
+  return (
+    typeof value['toJSON'] === 'function' && Object.keys(value).length === 0 && stringifyJson(value) !== '{}'
+  )
+}
+
+/** `_total`, behind the getter `total`. */
+export function isBackingField(value: JsonObject, key: string, names: FieldNames): boolean {
+  const name = key.slice(1)
+  return key.startsWith('_') && names.has(name) && name in value && !Object.hasOwn(value, name)
 }
 
 export function narrow(value: bigint): number | bigint {
@@ -42,6 +75,11 @@ export function toInteger(value: unknown, range: IntegerRange, type: string): nu
   if (isInteger(value, range)) return value
   const needsBigInt = range.end > 2 ** 53 && Number.isInteger(value) && !Number.isSafeInteger(value)
   throw mismatch(needsBigInt ? `${type} (beyond 2^53, as a bigint)` : type, value)
+}
+
+export function toEpochMs(date: Date): number {
+  if (Number.isNaN(date.getTime())) throw new SchemaFault('', 'the Date is invalid')
+  return date.getTime()
 }
 
 export function isReal(value: unknown, style: ValueStyle): boolean {
@@ -106,12 +144,18 @@ export function fromBase64(text: string): Uint8Array | null {
   }
 }
 
-/** `atob` skips white space and spare bits, so it would take many a sentence for base64. The URL alphabet and missing padding lose nothing. */
-function fromExactBase64(text: string): Uint8Array | null {
+/**
+ * `atob` skips white space and spare bits, so it would take many a sentence for base64. Without padding, spare bits must be zero, and
+ * spaces within a line must lie between groups of four characters. The URL alphabet loses nothing.
+ */
+export function fromExactBase64(text: string): Uint8Array | null {
   const standard = text.replaceAll('-', '+').replaceAll('_', '/')
   const bytes = fromBase64(standard)
-  const padded = standard.padEnd(4 * Math.ceil(standard.length / 4), '=')
-  return bytes !== null && toBase64(bytes) === padded ? bytes : null
+  if (bytes === null || standard.includes('=')) return bytes
+  const lines = standard.split(/[\r\n]/).map((line) => line.trim())
+  const words = lines.join('').split(/\s+/)
+  const isGrouped = words.slice(0, -1).every(({ length }) => length % 4 === 0)
+  return isGrouped && toBase64(bytes).startsWith(words.join('')) ? bytes : null
 }
 
 export function toLatin1(bytes: Uint8Array): string {

@@ -29,7 +29,7 @@ export interface JsonSchema {
   readonly places: ReadonlyMap<Schema, string>
   /** Each subschema as written, with exact numbers. */
   readonly written: ReadonlyMap<object, JsonObject>
-  /** Why a `$dynamicRef` cannot be applied. No value can then be validated. */
+  /** Why a `$dynamicRef` cannot be applied. Validation ignores that reference. */
   readonly dynamicFault: SchemaFault | null
   /** See `SchemaTraits`. */
   readonly novelty: string | null
@@ -98,7 +98,10 @@ const META: Schema = {
 }
 const META_LOOKUP = dereference(META)
 
-export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
+export function parseJsonSchema(
+  { text, imports }: SchemaSource,
+  { ignoresDynamicReferences = false } = {},
+): JsonSchema {
   const lookup = Object.create(null) as Record<string, JsonNode>
   const places = new Map<Schema, string>()
   const documents = new Map<string, JsonNode>()
@@ -158,7 +161,9 @@ export function parseJsonSchema({ text, imports }: SchemaSource): JsonSchema {
       for (const [node, at] of nodes) if (!places.has(node)) places.set(modernize(node, at, false), at)
     }
   }
-  const dynamicFault = applyDynamicReferences(root, places, lookup, (one) => resolve(one, lookup, documents))
+  const dynamicFault = ignoresDynamicReferences
+    ? null
+    : applyDynamicReferences(root, places, lookup, (one) => resolve(one, lookup, documents))
   const parsed = { document, root, lookup, places, written, dynamicFault, novelty }
   const finite = new Set<Schema>()
   for (const schema of places.keys()) checkFinite(parsed, schema, new Set(), finite)
@@ -250,7 +255,7 @@ export function toDoubles(value: unknown): unknown {
  */
 export function mapNumbers(
   value: unknown,
-  convert: (number: JsonNumber) => number,
+  convert: (number: JsonNumber) => JsonNumber,
   originals?: Map<object, JsonObject>,
 ): unknown {
   if (isList(value)) return value.map((item) => mapNumbers(item, convert, originals))

@@ -1,5 +1,6 @@
-/** Writes a plain object in Protobuf's binary encoding. Data plane. */
-import { isList, isRecord } from '../core/exact-json.ts'
+/** Writes an object in Protobuf's binary encoding. Data plane. */
+import { isDate, readField } from '../../base/object-contents.ts'
+import { isList } from '../core/exact-json.ts'
 import { parseDecimal } from '../core/exact-number.ts'
 import { quote, SchemaFault, within } from '../core/schema-fault.ts'
 import { ValueWriter } from '../core/value-writer.ts'
@@ -7,6 +8,8 @@ import {
   deeper,
   INT32,
   INT64,
+  isBackingField,
+  isRecord,
   mismatch,
   toBytes,
   toFloat,
@@ -17,7 +20,7 @@ import {
 } from '../core/values.ts'
 import type { ValueStyle } from '../core/values.ts'
 import type { FieldType, ProtoField, ProtoMessage } from './proto-types.ts'
-import { TIMESTAMP, toTimestamp, WIRE, wireTypeOf } from './proto-values.ts'
+import { dateToTimestamp, TIMESTAMP, toTimestamp, WIRE, wireTypeOf } from './proto-values.ts'
 import { fromWellKnown, holdsNull } from './well-known-json.ts'
 
 export interface WriteStyle extends ValueStyle {
@@ -46,18 +49,26 @@ export function writeMessage(
   depth = 0,
 ): void {
   let value = type.name === TIMESTAMP && typeof given === 'string' ? toTimestamp(given) : given
+  if (type.name === TIMESTAMP && isDate(given)) value = dateToTimestamp(given)
   if (style.isJson) value = fromWellKnown(type, value, (name, inner) => pack(name, inner, style, depth))
-  if (!isRecord(value)) throw mismatch(`an object for ${type.name}`, value)
+  if (!isRecord(value, type.names)) throw mismatch(`an object for ${type.name}`, value)
   const present = new Map<ProtoField, unknown>()
   for (const [key, item] of Object.entries(value)) {
     if (item === undefined) continue
     const field = type.names.get(key)
+    if (field === undefined && isBackingField(value, key, type.names)) continue
     if (field === undefined) throw new SchemaFault('', `${type.name} has no field ${quote(key)}`)
     if (present.has(field)) throw new SchemaFault(field.name, 'the field is given under both of its names')
     if (item !== null || (style.isJson && !field.isRepeated && holdsNull(field.type)))
       present.set(field, item)
-    else if (type.isMapEntry && style.isJson) throw mismatch('a value for the key', item)
+    else if (type.isMapEntry) throw mismatch('a value for the key', item)
   }
+  // Getters, and other properties that `Object.entries` does not list.
+  if (present.size < type.fields.size)
+    for (const [name, field] of type.names) {
+      const item = present.has(field) ? null : (readField(value, name) ?? null)
+      if (item !== null) present.set(field, item)
+    }
   const oneofs: string[] = []
   for (const field of type.fields.values()) {
     const item = present.get(field)
@@ -91,16 +102,18 @@ function writeRepeated(
   depth: number,
 ): void {
   const entry = 'message' in field.type && field.type.message.isMapEntry ? field.type.message : null
-  if (entry !== null && !isRecord(value)) throw mismatch('a plain object', value)
+  if (entry !== null && !isRecord(value, null)) throw mismatch('a plain object', value)
   if (entry !== null && entry.fields.get(1)!.type.kind in RANGES) checkIntegerKeys(value as object)
   const hasFlags = entry?.fields.get(1)!.type.kind === 'bool'
   const items =
     entry === null
       ? value
-      : Object.entries(value as object).map(([key, item]: [string, unknown]) => ({
-          key: hasFlags && /^(true|false)$/.test(key) ? key === 'true' : key,
-          value: item,
-        }))
+      : Object.entries(value as object)
+          .filter(([, item]) => item !== undefined)
+          .map(([key, item]: [string, unknown]) => ({
+            key: hasFlags && /^(true|false)$/.test(key) ? key === 'true' : key,
+            value: item,
+          }))
   if (!isList(items)) throw mismatch('an array', value)
   if (items.length === 0) return
   if (field.isPacked) writer.varint(8 * field.number + WIRE.SIZED)

@@ -1,6 +1,6 @@
 /** Wire types, and the one well-known type that JSON shows in a form of its own. */
 import type { JsonObject } from '../core/exact-json.ts'
-import { mismatch } from '../core/values.ts'
+import { mismatch, toEpochMs } from '../core/values.ts'
 import type { FieldType } from './proto-types.ts'
 
 export const WIRE = { VARINT: 0, FIXED64: 1, SIZED: 2, GROUP_START: 3, GROUP_END: 4, FIXED32: 5 } as const
@@ -36,6 +36,14 @@ export function fromTimestamp(message: JsonObject): unknown {
   if (!(seconds >= SECONDS.min && seconds <= SECONDS.max && nanos >= 0 && nanos < 1e9)) return message
   const fraction = `.${String(nanos).padStart(9, '0')}`.replace(/\.?(000)+$/, '')
   return `${new Date(seconds * 1000).toISOString().slice(0, 19)}${fraction}Z`
+}
+
+export function dateToTimestamp(date: Date): JsonObject {
+  const ms = toEpochMs(date)
+  const seconds = Math.floor(ms / 1000)
+  if (seconds < SECONDS.min || seconds > SECONDS.max)
+    throw mismatch('a time in the years 1 to 9999', date.toISOString())
+  return { seconds, nanos: (ms - 1000 * seconds) * 1e6 }
 }
 
 export function toTimestamp(text: string): JsonObject {

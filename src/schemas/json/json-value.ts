@@ -1,0 +1,91 @@
+/** Turns a program's value into plain data as `JSON.stringify` does, but reads getters and refuses what would be lost. Data plane. */
+import type { Schema } from '@cfworker/json-schema'
+import {
+  hidesContents,
+  inheritedEntries,
+  isOpaque,
+  isPlain,
+  readField,
+  tagOf,
+} from '../../base/object-contents.ts'
+import { isList } from '../core/exact-json.ts'
+import { ExactNumber } from '../core/exact-number.ts'
+import { quote, SchemaFault, within } from '../core/schema-fault.ts'
+import { deeper, mismatch } from '../core/values.ts'
+import { targetOf } from './json-schema.ts'
+import type { JsonNode, JsonSchema } from './json-schema.ts'
+
+type Path = (string | number)[]
+
+const BOXES = ['Number', 'String', 'Boolean', 'BigInt']
+
+export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = []): unknown {
+  const hasOwnForm =
+    typeof given === 'object' && given !== null && 'toJSON' in given && typeof given.toJSON === 'function'
+  const value = hasOwnForm ? (given.toJSON as () => unknown).call(given) : given
+  // NaN becomes null, which also says that there is no number.
+  if (value === Infinity || value === -Infinity)
+    throw new SchemaFault('', `JSON has no number ${quote(value)}`)
+  if (typeof value !== 'object' || value === null || value instanceof ExactNumber) return value
+  deeper(path.length)
+  const convert = (item: unknown, step: string | number): unknown => {
+    path.push(step)
+    try {
+      return toJsonValue(schema, item, path)
+    } catch (error) {
+      throw within(typeof step === 'number' ? `[${step}]` : step, error)
+    } finally {
+      path.pop()
+    }
+  }
+  if (isList(value)) return Array.from(value, convert)
+  if (!isPlain(value) && BOXES.includes(tagOf(value))) return toJsonValue(schema, value.valueOf(), path)
+  const entries = isPlain(value)
+    ? Object.entries(value)
+    : entriesOfInstance(value, subschemasAt(schema, path))
+  return Object.fromEntries(entries.map(([key, item]) => [key, convert(item, key)]))
+}
+
+/** A getter counts if the schema declares it, or if the object shows nothing else. Others are usually derived values. */
+function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, unknown][] {
+  const entries = new Map<string, unknown>(Object.entries(value))
+  if (value instanceof Map || value instanceof Set) {
+    if (value.size === 0) return [...entries]
+    throw mismatch('a plain object or an array', value)
+  }
+  const ownCount = entries.size
+  for (const { properties = {}, required = [] } of nodes)
+    for (const name of [...Object.keys(properties), ...required]) {
+      const item = entries.has(name) || properties[name] === false ? undefined : readField(value, name)
+      if (item !== undefined) entries.set(name, item)
+    }
+  if (entries.size > ownCount || !hidesContents(value)) return [...entries]
+  if (isOpaque(value)) throw mismatch('a plain object or an array', value)
+  return inheritedEntries(value)
+}
+
+/** Those that may describe the value at this path. */
+function subschemasAt(schema: JsonSchema, path: Path): Schema[] {
+  const expand = (start: readonly (JsonNode | undefined)[]): Schema[] => {
+    const nodes = new Set(start)
+    for (const node of nodes) {
+      if (typeof node !== 'object') continue
+      const { allOf = [], anyOf = [], oneOf = [] } = node
+      for (const next of [targetOf(schema, node), node.then, node.else, ...allOf, ...anyOf, ...oneOf])
+        nodes.add(next)
+    }
+    return [...nodes].filter((node) => typeof node === 'object')
+  }
+  return path.reduce((nodes, step) => expand(nodes.map((node) => childAt(node, step))), expand([schema.root]))
+}
+
+function childAt(node: Schema, step: string | number): JsonNode | undefined {
+  if (typeof step === 'number') return (node.prefixItems?.[step] ?? node.items) as JsonNode | undefined
+  return (
+    node.properties?.[step] ??
+    Object.entries(node.patternProperties ?? {}).find(([pattern]) =>
+      new RegExp(pattern, 'u').test(step),
+    )?.[1] ??
+    node.additionalProperties
+  )
+}
