@@ -27,6 +27,8 @@ import type { RegistryState, SubjectVersion } from './registry-state.ts'
 import { schemaKey } from './schema-record.ts'
 import type { SchemaRecord, StoredSchema } from './schema-record.ts'
 import type { Decision } from './schema-shard.ts'
+import { findNumbering, numberingOf } from './subject-numbering.ts'
+import type { Numbering } from './subject-numbering.ts'
 
 export interface Registration extends SchemaInput {
   readonly id: number | null
@@ -85,7 +87,8 @@ export async function register(
     (given[field] === undefined ? latest && schemaOf(state, latest)[field] : given[field]) ?? null
   const metadata = given.metadata === undefined ? withVersion(inherit('metadata'), version) : given.metadata
   const candidate = { ...given, metadata, ruleSet: inherit('ruleSet') }
-  const id = input.id ?? findId(state, context, candidate) ?? state.highestId + 1
+  const numbering = isImport ? null : await findNumbering(state, subject, candidate, run)
+  const id = input.id ?? findId(state, subject, candidate, numbering) ?? state.highestId + 1
   const stored = state.schemas.get(schemaKey(context, id))
   if (!isImport && version !== next) throw refuse(`the next version is ${next}, not ${version}`)
   if (state.findVersion(subject, version) !== undefined)
@@ -100,6 +103,7 @@ export async function register(
     throw refuse(`it has ${VERSIONS_MAX} versions; delete some permanently`)
 
   let schema = stored ?? toStored(candidate, input, isImport)
+  if (stored === undefined && numbering === 'descriptor') schema = { ...schema, messageIndexes: undefined }
   // New metadata or rules do not change how the producers of a text number its messages.
   const previous = latest && schemaOf(state, latest)
   if (
@@ -186,11 +190,23 @@ function withVersion(metadata: string | null, version: number): string | null {
   return metadata?.replace(/([{,]"confluent:version":)"\d+"/, `$1"${version}"`) ?? null
 }
 
-function findId(state: RegistryState, context: string, candidate: Candidate): number | undefined {
+/** A stored ID keeps its numbering, so a subject with the other one cannot start to share it. */
+function findId(
+  state: RegistryState,
+  subject: string,
+  candidate: Candidate,
+  numbering: Numbering | null,
+): number | undefined {
+  const context = contextOf(subject)
   const { hash, former } = candidate.parsed
-  return [hash, former.hash]
+  const stored = (id: number): StoredSchema => getSchema(state, schemaKey(context, id))
+  const ids = [hash, former.hash]
     .flatMap((one) => [...state.idsOf(context, one)])
-    .find((id) => isSame(getSchema(state, schemaKey(context, id)), candidate))
+    .filter((id) => isSame(stored(id), candidate))
+  return (
+    ids.find((id) => state.versionsOf(subject).some((version) => version.id === id)) ??
+    ids.find((id) => numbering === null || numberingOf(stored(id)) === numbering)
+  )
 }
 
 /** Below feature level 4, a schema is stored so that brokers of level 3 find and read it. */
@@ -213,6 +229,7 @@ function toStored(candidate: Candidate, input: Registration, isImport: boolean):
     isExact: missingUpgrade === null && !isImport ? true : undefined,
     unchecked,
     messageIndexes: numbersByText && hasChoice ? 'text' : undefined,
+    prefersText: isImport && numbersByText && type === 'PROTOBUF' && !hasChoice ? true : undefined,
     metadata: candidate.metadata ?? undefined,
     ruleSet: candidate.ruleSet ?? undefined,
   }

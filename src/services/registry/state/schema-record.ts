@@ -37,6 +37,8 @@ export interface StoredSchema extends ParsedSchema, Owned {
   readonly unchecked?: string | undefined
   /** See `SchemaSource`. Present only where it makes a difference. */
   readonly messageIndexes?: 'text' | undefined
+  /** It was imported with `messageIndexes`, which makes no difference to it, but may to later versions. */
+  readonly prefersText?: true | undefined
   /** Canonical JSON. Schemas that differ in these have the same hashes, and IDs of their own. */
   readonly metadata?: string | undefined
   readonly ruleSet?: string | undefined
