@@ -1,4 +1,5 @@
 /** The public interface to keys, leases and watches. It checks arguments and converts values; `KeySession` does the rest. */
+import type { Unchecked } from '../unchecked.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import {
   KEY_TTL_MS_MAX,
@@ -24,6 +25,7 @@ import type {
   KeyEntry,
   KeyList,
   KeysOptions,
+  KeyUpdate,
   KeyWatch,
   KeyWriteOptions,
   Lease,
@@ -120,6 +122,16 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
    *
    * @throws {CoordinationError} `REVISION_COMPACTED`, from the iterator, if it would miss a change.
    */
+  watch<Watch extends KeyWatch<V> = KeyWatch<V>>(prefix: string, options?: WatchOptions): NoInfer<Watch>
+  /**
+   * What a test double must implement: it needs no `ready`. Calls use the first signature, whose type parameter the compiler erases
+   * when it compares overloads. Both declare it, or the parameters of a double would get no types.
+   */
+  // eslint-disable-next-line @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters -- See above.
+  watch<_Watch extends KeyWatch<V> = KeyWatch<V>>(
+    prefix: string,
+    options?: WatchOptions,
+  ): AsyncIterableIterator<KeyUpdate<V>> & Record<string, Unchecked>
   watch(prefix: string, options: WatchOptions = {}): KeyWatch<V> {
     checkOptions('the options of a watch', options, { afterRevision: true, signal: true })
     const { afterRevision, signal } = options

@@ -1,4 +1,5 @@
 /** What a producer is given and gives back, and its options with their defaults. */
+import type { Unchecked } from '../unchecked.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { checkOptions, flag, functionOf, oneOf, show } from '../check-options.ts'
@@ -27,7 +28,15 @@ export interface ProducerRecord<K = Payload, V = Payload> {
 
 /** A record to send with a list of headers, such as a consumed one. The conditions of its original write are left out. */
 export interface ForwardedRecord<K = Payload, V = Payload> extends Omit<ProducerRecord<K, V>, 'headers'> {
-  readonly headers: readonly { readonly key: string; readonly value: Payload }[]
+  readonly headers: HeaderList
+}
+
+/**
+ * An array of headers. Its elements are checked by index, and its iterator is untyped, which makes it a `HeadersInput` too. Test doubles
+ * of `send` can thus treat every record as a `ProducerRecord`. Widening `HeadersInput` would break the programs that read one.
+ */
+interface HeaderList extends ReadonlyArray<{ readonly key: string; readonly value: Payload }> {
+  [Symbol.iterator]: (readonly Unchecked[])[typeof Symbol.iterator]
 }
 
 /** What `send` takes. */

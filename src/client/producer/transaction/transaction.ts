@@ -47,17 +47,40 @@ export class Transaction<K = Payload, V = Payload> {
     return this.#state
   }
 
+  /* eslint-disable @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters -- See the second signature. */
   /**
    * Sends one record. `read_committed` consumers see it only after the commit.
    *
    * @param options - A refused `keyUnchangedSince` or `token` fails the transaction. `expectedOffset` is always refused.
    * @throws {TransactionError} The transaction's first failure.
    */
+  send<Options extends WriteOptions = WriteOptions>(
+    record: SendableRecord<K, V>,
+    options?: NoInfer<Options>,
+  ): Promise<Delivery>
+  /**
+   * The same. The compiler erases type parameters when it compares overloads, so `records.map(tx.send, tx)` compiles although it passes
+   * an index. Both declare one, or the parameters of a test double would get no types.
+   */
+  send<_Options extends WriteOptions = WriteOptions>(
+    record: SendableRecord<K, V>,
+    options?: WriteOptions,
+  ): Promise<Delivery>
   send(record: SendableRecord<K, V>, options?: WriteOptions): Promise<Delivery> {
     return this.#write(() => this.#sink.send(record, options))
   }
 
   /** Sends many records with one promise, which is faster than calling `send` for each. */
+  sendAll<Options extends WriteOptions = WriteOptions>(
+    records: readonly SendableRecord<K, V>[],
+    options?: NoInfer<Options>,
+  ): Promise<readonly DeliveredRange[]>
+  /** The same; see `send`. */
+  sendAll<_Options extends WriteOptions = WriteOptions>(
+    records: readonly SendableRecord<K, V>[],
+    options?: WriteOptions,
+  ): Promise<readonly DeliveredRange[]>
+  /* eslint-enable @typescript-eslint/no-unused-vars, @typescript-eslint/no-unnecessary-type-parameters */
   sendAll(
     records: readonly SendableRecord<K, V>[],
     options?: WriteOptions,
