@@ -12,7 +12,7 @@ import { BrokerProcess, MAIN } from '../support/broker-process.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
-import { buildPreviousRelease } from '../support/previous-release.ts'
+import { buildPreviousRelease, RELEASE_LEVELS } from '../support/previous-release.ts'
 import { compareReplicas } from '../support/replica-files.ts'
 import { runCommand } from '../support/run-command.ts'
 import { seedFromEnv } from '../support/seed.ts'
@@ -34,13 +34,15 @@ const SETTINGS = {
 
 const releases = {}
 beforeAll(async () => {
-  for (const level of [1, 2, 3]) releases[level] = await buildPreviousRelease(level)
+  for (const level of RELEASE_LEVELS) releases[level] = await buildPreviousRelease(level)
 }, 600_000)
 
-it.each([1, 2, 3])(
+it.each(RELEASE_LEVELS)(
   'F-UPG: a rolling upgrade from level %i, rollback and finalization under load lose nothing',
   async (level) => {
     const previous = releases[level]
+    // Until this checkout adds a level, the last release has nothing to finalize, and can always return.
+    const addsLevel = level < LATEST_VERSION_LEVEL
     const directory = temporaryDirectory('rolling-upgrade')
     const cluster = await ClusterProcesses.forTest({ directory, settings: SETTINGS, main: previous })
     const { bootstrap } = cluster
@@ -120,16 +122,19 @@ it.each([1, 2, 3])(
 
     await writeAndCheck()
     await roll([1, 2], MAIN)
-    expect(await millrace('upgrade')).toMatchObject({ code: 1, err: expect.stringContaining('every node') })
+    if (addsLevel)
+      expect(await millrace('upgrade')).toMatchObject({ code: 1, err: expect.stringContaining('every node') })
     await cluster.broker(3).stop()
     await load.everywhere()
-    expect((await millrace('upgrade')).err).toContain(
-      `node 3 supports ${level === 1 ? 'only level 1' : `levels 1 to ${level}`}`,
-    )
+    if (addsLevel)
+      expect((await millrace('upgrade')).err).toContain(
+        `node 3 supports ${level === 1 ? 'only level 1' : `levels 1 to ${level}`}`,
+      )
     await roll([3], MAIN, 'kill')
-    expect((await millrace('upgrade', '--dry-run')).out).toContain(
-      `Can upgrade millrace.version from level ${level}`,
-    )
+    if (addsLevel)
+      expect((await millrace('upgrade', '--dry-run')).out).toContain(
+        `Can upgrade millrace.version from level ${level}`,
+      )
     expect(await finalized()).toBe(level)
     if (level === 1) {
       await expect(useLevel2()).rejects.toThrow('millrace cluster upgrade')
@@ -145,17 +150,19 @@ it.each([1, 2, 3])(
 
     expect(await millrace('upgrade')).toMatchObject({
       code: 0,
-      out: `Upgraded millrace.version from level ${level} to ${LATEST_VERSION_LEVEL}\n`,
+      ...(addsLevel && { out: `Upgraded millrace.version from level ${level} to ${LATEST_VERSION_LEVEL}\n` }),
     })
     expect(await finalized()).toBe(LATEST_VERSION_LEVEL)
     await useLevel2()
     await writeAndCheck()
     expect(cluster.errors).toEqual([])
 
-    // A rollback that comes too late fails to start, and does no damage.
-    await cluster.broker(1).stop()
-    await expect(cluster.broker(1).restart(previous)).rejects.toThrow()
-    expect((await cluster.broker(1).exited).code).toBe(1)
+    if (addsLevel) {
+      // A rollback that comes too late fails to start, and does no damage.
+      await cluster.broker(1).stop()
+      await expect(cluster.broker(1).restart(previous)).rejects.toThrow()
+      expect((await cluster.broker(1).exited).code).toBe(1)
+    } else await roll([1], previous)
     await roll([1], MAIN, 'kill')
 
     await load.stop()

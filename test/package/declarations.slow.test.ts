@@ -24,7 +24,7 @@ function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): 
   return ts.createProgram(files, { ...options, ...overrides })
 }
 
-it.each([RELEASES[2], RELEASES[3]])(
+it.each(Object.values(RELEASES).slice(1))(
   'the public declarations are compatible with those of %s',
   async (commit) => {
     const release = await extractRelease(commit)

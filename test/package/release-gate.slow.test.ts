@@ -39,26 +39,31 @@ async function render(chart, values, flags = []) {
 }
 
 skipUnless(tool('helm', 'version'))('the Helm chart', () => {
-  it.each([RELEASES[2], RELEASES[3]])('renders the same brokers from the values of %s', async (commit) => {
-    const released = join(await extractRelease(commit), 'deploy/helm/millrace')
-    // `helm upgrade --reuse-values` ignores the defaults of the new chart.
-    const reusing = temporaryDirectory('chart')
-    cpSync(CHART, reusing, { recursive: true })
-    cpSync(join(released, 'values.yaml'), join(reusing, 'values.yaml'))
-    for (const values of VALUES) {
-      const before = await render(released, values)
-      for (const after of [
-        await render(CHART, values, ['--values', join(released, 'values.yaml')]),
-        await render(reusing, values),
-      ]) {
-        expect(after.kept).toEqual(before.kept)
-        expect(after.names).toEqual(expect.arrayContaining(before.names))
-        const lastByName = new Map(before.env.map((variable) => [variable.name, variable]))
-        expect(after.env).toEqual(expect.arrayContaining([...lastByName.values()]))
-        expect(new Set(after.env.map(({ name }) => name)).size).toBe(after.env.length)
-        const { limits, requests } = after.resources
-        expect(parseInt(limits?.memory ?? requests.memory)).toBeGreaterThanOrEqual(parseInt(requests.memory))
+  it.each(Object.values(RELEASES).slice(1))(
+    'renders the same brokers from the values of %s',
+    async (commit) => {
+      const released = join(await extractRelease(commit), 'deploy/helm/millrace')
+      // `helm upgrade --reuse-values` ignores the defaults of the new chart.
+      const reusing = temporaryDirectory('chart')
+      cpSync(CHART, reusing, { recursive: true })
+      cpSync(join(released, 'values.yaml'), join(reusing, 'values.yaml'))
+      for (const values of VALUES) {
+        const before = await render(released, values)
+        for (const after of [
+          await render(CHART, values, ['--values', join(released, 'values.yaml')]),
+          await render(reusing, values),
+        ]) {
+          expect(after.kept).toEqual(before.kept)
+          expect(after.names).toEqual(expect.arrayContaining(before.names))
+          const lastByName = new Map(before.env.map((variable) => [variable.name, variable]))
+          expect(after.env).toEqual(expect.arrayContaining([...lastByName.values()]))
+          expect(new Set(after.env.map(({ name }) => name)).size).toBe(after.env.length)
+          const { limits, requests } = after.resources
+          expect(parseInt(limits?.memory ?? requests.memory)).toBeGreaterThanOrEqual(
+            parseInt(requests.memory),
+          )
+        }
       }
-    }
-  })
+    },
+  )
 })

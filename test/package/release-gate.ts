@@ -12,42 +12,11 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
   (name) => `test/${name}`,
 )
 
-/** Internal modules that those tests import and that have moved since, and the backup format that they take for a future one. */
-const MOVED = {
-  'src/broker/config/jaas.ts': 'src/base/jaas.ts',
-  "(manifest.version = 3)), 'format version is 3'": "(manifest.version = 4)), 'format version is 4'",
-}
+/** Internal modules that those tests import and that have moved since: the old text and the new. */
+const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that must fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
-const EXCEPTIONS = [
-  {
-    file: 'test/client/browser-bundle.test.ts',
-    title: /imports nothing but itself/,
-    reason:
-      "The bundle has outgrown that release's size limit. This checkout's copy of the test checks the rest.",
-  },
-  {
-    file: 'test/authentication/hardening.test.ts',
-    title: /responds to Host other.test .*: 421$/,
-    reason: 'Probes return their status under any host name, as they did before 0.2.0.',
-  },
-  {
-    file: 'test/authorization/keys.test.ts',
-    title: /stops a user at its share/,
-    reason: 'A user can store keys up to 90 % of its share, instead of 80 %.',
-  },
-  {
-    file: 'test/client/keys/keys.test.ts',
-    title: /is released when its client closes/,
-    reason: 'A closing client no longer releases a lock whose work is still running.',
-  },
-  {
-    file: 'test/client/keys/conditional-append.test.ts',
-    title: /while the key store is unreachable|that cannot reach the key store/,
-    reason:
-      'The key store serves reads below min.insync.replicas, so these tests no longer make it unavailable.',
-  },
-]
+const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = []
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {
@@ -87,7 +56,6 @@ export async function expectReleasedTestsToPass(coverage) {
   const vitest = join(REPOSITORY, 'node_modules/vitest/vitest.mjs')
   const { err } = await run(process.execPath, [vitest, 'run', ...flags, ...chosen], {
     cwd: root,
-    env: { TURN: '' },
   })
   expect(existsSync(report), err).toBe(true)
   const { testResults } = JSON.parse(readFileSync(report, 'utf8'))

@@ -162,6 +162,7 @@ skipUnless(allOf(TOOLS))('Against an API server, the Helm chart', () => {
     [RELEASES[2], '--reuse-values', { resources: { requests: { memory: '8Gi' } }, extraEnv: [NODE_OPTIONS] }],
     [RELEASES[3], 'its values', { processes: 2, resources: { limits: { memory: '8Gi' } } }],
     [RELEASES[3], '--reuse-values', { heapMiB: 2048 }],
+    [RELEASES[4], '--reuse-values', { heapMiB: 2048 }],
   ])('upgrades %s with %s, and keeps the Secret', async (commit, how, values) => {
     const { get, helm } = await createNamespace()
     expectSuccess(

@@ -1,0 +1,137 @@
+/**
+ * Commands that lead each release through the same states. `$B` is the connection flag, and `$J` adds `--output json` to it. What
+ * follows `<` is the input. A command that a release lacks must not change what its other commands print.
+ */
+const lines = (text) => text.trim().split(/\s*\n\s*/)
+
+export const FILES = {
+  'a.avsc': '{"type":"record","name":"R","fields":[{"name":"id","type":"long"}]}',
+  'b.avsc': '{"type":"record","name":"R","fields":[{"name":"id","type":"boolean"}]}',
+  'bad.avsc': '{"type":"record"}',
+}
+
+/** By the level of the first release that has them. */
+export const RUNNING = {
+  1: lines(`
+    topic list $J
+    topic create events --partitions 2 --config retention.ms=-1 $J
+    topic create events $J
+    topic create events --if-not-exists $J
+    topic create bad/name $J
+    topic create wide --replication-factor 3 $J
+    topic create odd --config no.such=1 $J
+    topic create spare $J
+    produce events --partition 0 -k : -H source=web $B < a:1
+    produce events --partition 0 $B < é👍
+    produce events --partition 9 $B < a
+    topic list $J
+    topic describe events $J
+    topic describe missing $J
+    topic alter spare --partitions 3 $B
+    topic alter events --partitions 1 $B
+    topic alter spare --config retention.ms=x $B
+    topic alter spare --config retention.ms=7200000 $B
+    topic elect events $J
+    group list $J
+    group describe missing $J
+    group delete missing --yes $B
+    topic delete spare $B
+    topic delete spare --yes $B
+    topic delete missing --yes $B
+    cluster describe $J
+    cluster quorum $J
+    topic list --no-such-flag $J
+  `),
+  2: lines(`
+    produce events --input ndjson $B < {
+    consume events --exit-at-end $J
+    consume missing --exit-at-end $J
+    consume events --group billing --exit-at-end $J
+    group list $J
+    group describe billing $J
+    group seek billing --to-earliest --topic events --dry-run $J
+    group delete billing --yes $B
+    broker list $J
+    broker describe 9 $J
+    cluster health $J
+    cluster features $J
+    topic trim events --before 7d --dry-run $J
+    transaction list $J
+    transaction describe missing $J
+    backup saved $J
+    restore saved --verify-only $J
+    restore saved --prefix copy- $J
+    restore missing $J
+    queue list $J
+    queue configure mailer --from beginning $B
+    queue describe missing $J
+    quota set --user shop --produce 10MiB $B
+    quota list $J
+    quota remove --user shop $B
+    user set shop $B < a-long-password
+    user list $J
+    user delete missing $B
+    acl list $J
+    config explain num.partitions --output json
+    config explain no.such --output json
+  `),
+  3: lines(`
+    schema register typed-value a.avsc $J
+    schema register typed-value b.avsc $J
+    schema register other bad.avsc $J
+    schema check typed-value a.avsc $B
+    schema check typed-value b.avsc $B
+    schema list $J
+    schema get typed-value $J
+    schema get missing $J
+    schema configure typed-value --policy lenient $J
+    topic create typed $J
+    produce typed --encode $B < {"id":9223372036854775807}
+    produce typed --encode $B < {"id":"a"}
+    consume typed --exit-at-end --decode $J
+    schema delete typed-value --yes $B
+    kv put config/mode fast --if-revision 0 $B
+    kv put config/mode slow --if-revision 0 $B
+    kv get config/mode $J
+    kv get missing $J
+    kv list $J
+    kv delete config/mode --if-value slow $B
+    kv locks $J
+    kv leases $J
+    lock nightly $B -- false
+    cluster config $J
+    cluster balance $J
+    cluster storage events $J
+    cluster restore-point $J
+  `),
+}
+
+export const STOPPED = {
+  1: lines(`
+    dump data/events-0/00000000000000000000.log --records --output json
+    dump missing.log --output json
+    verify missing --output json
+  `),
+}
+
+/** The last byte of the segment of `events-0` has changed. */
+export const DAMAGED = {
+  1: lines(`
+    dump data/events-0/00000000000000000000.log --output json
+    verify data
+  `),
+}
+
+/** Of three brokers, one has stopped, which had the only replica of `single`. */
+export const DEGRADED = {
+  1: lines(`
+    topic list $J
+    topic describe single $J
+    topic elect single $J
+    topic elect single --unclean --yes $J
+    topic create wide --replication-factor 4 $J
+  `),
+  2: lines(`
+    cluster health $B
+  `),
+}

@@ -1,0 +1,38 @@
+/** Judges the differences between a release and this checkout (docs/development/test-suites.md#release-gate). */
+import { readFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { expect } from 'vitest'
+import { REPOSITORY } from '../../support/repository.ts'
+
+/** The build under test. `CANDIDATE` names another built checkout. */
+export const CANDIDATE = resolve(process.env.CANDIDATE ?? REPOSITORY, 'dist')
+
+export interface Correction {
+  /** The releases that differ, by feature level. */
+  readonly levels: readonly number[]
+  readonly covers: RegExp
+  /** Part of its line in upgrade.md. */
+  readonly note: string
+  /** It is expected in every release, but need not have happened yet. */
+  readonly recurs?: true
+}
+
+const SHOWN_MAX = Number(process.env.SHOWN ?? 50)
+
+/** Fails for a difference without a correction, and for a correction without a difference or without its line in the manual. */
+export function expectOnlyCorrections(
+  level: number,
+  differences: readonly string[],
+  corrections: readonly Correction[],
+): void {
+  const manual = readFileSync(join(REPOSITORY, 'docs/operations/upgrade.md'), 'utf8').replace(/\s+/g, ' ')
+  const listed = corrections.filter(({ levels }) => levels.includes(level))
+  const faults = [
+    ...new Set(differences.filter((line) => !listed.some(({ covers }) => covers.test(line)))),
+    ...listed.filter(({ note }) => !manual.includes(note)).map(({ note }) => `upgrade.md lacks: ${note}`),
+    ...listed
+      .filter(({ covers, recurs }) => !recurs && !differences.some((line) => covers.test(line)))
+      .map(({ covers }) => `no difference needs ${covers}`),
+  ]
+  expect(faults.length, `\n${faults.slice(0, SHOWN_MAX).join('\n')}\n`).toBe(0)
+}
