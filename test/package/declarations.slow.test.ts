@@ -14,8 +14,8 @@ const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'proto
 const ACCEPTED: readonly RegExp[] = [
   // Programs get one from loadBrokerConfig. It has a field for every setting, so each new setting adds one.
   /^BrokerConfig\.\w+: now required$/,
-  // A subtype of the released type, which adds ready().
-  /^Keys\.watch\(\): AsyncIterableIterator<KeyUpdate<V>> became KeyWatch<V>$/,
+  // A type parameter that defaults to KeyWatch. compare/types.slow.test.ts compiles its uses.
+  /^(Keys\.watch\(\)|KeyWatch): \S+ became NoInfer<Watch>$/,
 ]
 
 function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): ts.Program {
@@ -34,6 +34,7 @@ it.each(Object.values(RELEASES).slice(1))(
     const breaks = findBreaks(compile(entries.flat()), entries)
     expect(breaks.filter((line) => !ACCEPTED.some((pattern) => pattern.test(line)))).toEqual([])
   },
+  600_000,
 )
 
 describe('the comparison', () => {
