@@ -59,6 +59,12 @@ export const VersionLevel = {
   SCHEMA_EXTENSIONS: 4,
   /** The mirror state of topics. */
   MIRRORS: 4,
+  /** The point that covers a stopped partition's committed records, and elections that rely on it. */
+  COMMIT_POINTS: 5,
+  /** Retention that a second node confirms, and the requests that carry the confirmation. */
+  RETENTION_WITNESS: 5,
+  /** The committed intent to renew the vote of a node with a new data directory. */
+  VOTE_RENEWAL: 5,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
