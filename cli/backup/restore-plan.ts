@@ -61,9 +61,7 @@ export async function planRestore(
   const { prefix = '' } = options
   const admin = client.admin()
   const existing = new Map((await admin.listTopics({ signal })).map((topic) => [topic.name, topic]))
-  const brokerCount = (await admin.describeCluster({ signal })).brokers.filter(
-    ({ isFenced }) => !isFenced,
-  ).length
+  const brokerCount = (await admin.describeCluster({ signal })).brokers.length
   const topics: TopicPlan[] = []
   const untiered: string[] = []
   for (const topic of backup.topics) {
@@ -184,7 +182,7 @@ function checkTarget(name: string, replicationFactor: number, brokerCount: numbe
   if (replicationFactor <= brokerCount) return
   throw new CommandError(
     EXIT.failed,
-    `Cannot restore ${name}: it needs ${replicationFactor} replicas, and the cluster has ${counted(brokerCount, 'live broker')}`,
+    `Cannot restore ${name}: it needs ${replicationFactor} replicas, and the cluster has ${counted(brokerCount, 'broker')}`,
     'Nothing was written. Start more brokers, or set --replication-factor',
   )
 }

@@ -11,7 +11,6 @@ import {
   BROKER_RESOURCE,
   configsOf,
   GROUP_RESOURCE,
-  liveBrokers,
   TOPIC_RESOURCE,
 } from '../metadata/cluster-image.ts'
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
@@ -32,7 +31,7 @@ import { METADATA_BATCH_BYTES_MAX } from '../raft/metadata-quorum.ts'
 import { entityKey } from '../security/quota.ts'
 import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { DecisionContext, Operation, Outcome } from './operation.ts'
-import { LeaderTally, newPartitionRecord, offlineBrokers, placeReplicas } from './placement.ts'
+import { getCandidates, LeaderTally, newPartitionRecord, placeReplicas } from './placement.ts'
 import { PARTITION_EPOCH_STEP, PRODUCER_ID_STEP } from './recovered-image.ts'
 import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
@@ -105,7 +104,6 @@ function checkSize(records: readonly MetadataRecordInput[]): void {
 function* topicRecords(request: BucketRestore, context: DecisionContext): Iterable<MetadataRecordInput> {
   const { image, random, settings } = context
   const names = new TopicNames(image, settings.isCaseInsensitive ?? false)
-  const brokers = liveBrokers(image)
   const leaders = new LeaderTally(image)
   const total = request.topics.reduce((sum, { logs }) => sum + logs.length, image.partitionCount)
   if (total > PARTITIONS_TOTAL_MAX)
@@ -124,14 +122,20 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     else if (isInternalTopic(name) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
     else throw existsAlready(name)
     names.add(name)
-    const replicationFactor = replicationFactorOf(saved, request, brokers.length)
+    const replicationFactor = replicationFactorOf(saved, request)
+    const { live, offline } = getCandidates(
+      image,
+      replicationFactor,
+      (cause) =>
+        `Cannot restore ${quote(saved.name)}: it needs ${replicationFactor} replicas, but ${cause}. Start more brokers, or set --replication-factor`,
+    )
     const topicId = topic.keepsId && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
     yield { kind: 'topic', name, topicId }
     for (const [key, value] of topicConfigsOf(request, topic, replicationFactor, image))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
-    const start = leaders.pickLeast(brokers, random)
+    const start = leaders.pickLeast(live, random)
     const layout = { start, firstIndex: 0, partitionCount: logs.length, replicationFactor }
-    const assignments = placeReplicas(brokers, layout, offlineBrokers(image))
+    const assignments = placeReplicas(live, layout, offline)
     leaders.add(assignments)
     for (const [partitionId, log] of logs.entries()) {
       const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
@@ -152,18 +156,9 @@ function existsAlready(name: string): Rejection {
   return new Rejection('TOPIC_ALREADY_EXISTS', `Cannot restore ${quote(name)}: the topic exists. ${remedy}`)
 }
 
-function replicationFactorOf(
-  { name, partitions }: TopicImage,
-  request: BucketRestore,
-  brokerCount: number,
-): number {
+function replicationFactorOf({ partitions }: TopicImage, request: BucketRestore): number {
   const saved = Math.max(1, partitions[0]!.replicas.length - partitions[0]!.addingReplicas.length)
-  const wanted = request.replicationFactor > 0 ? request.replicationFactor : saved
-  if (wanted <= brokerCount) return wanted
-  throw new Rejection(
-    'INVALID_REPLICATION_FACTOR',
-    `Cannot restore ${quote(name)}: it needs ${wanted} replicas, but the number of live brokers is ${brokerCount}. Start more brokers, or set --replication-factor`,
-  )
+  return request.replicationFactor > 0 ? request.replicationFactor : saved
 }
 
 function topicConfigsOf(

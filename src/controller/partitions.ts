@@ -3,7 +3,6 @@
  * accept that keys then hash to different partitions. Internal topics cannot grow, because groups would lose their
  * committed offsets.
  */
-import { liveBrokers } from '../metadata/cluster-image.ts'
 import type { TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
 import { ITEMS_PER_REQUEST_MAX, PARTITIONS_PER_TOPIC_MAX } from '../metadata/limits.ts'
@@ -15,8 +14,8 @@ import type { Operation, DecisionContext } from './operation.ts'
 import {
   checkAssignment,
   checkedGrowth,
+  getCandidates,
   newPartitionRecord,
-  offlineBrokers,
   placeReplicas,
 } from './placement.ts'
 
@@ -135,27 +134,20 @@ function placedAssignments(
   count: number,
   { image }: DecisionContext,
 ): readonly (readonly number[])[] {
-  const brokers = liveBrokers(image)
   const replicationFactor = targetFactorOf(topic)
-  if (replicationFactor > brokers.length) {
-    throw new Rejection(
-      'INVALID_REPLICATION_FACTOR',
-      `The topic has ${replicationFactor} replicas, but only ${brokers.length} of ${image.brokers.size} brokers are alive`,
-    )
-  }
+  const { live, offline } = getCandidates(
+    image,
+    replicationFactor,
+    (cause) => `The topic has ${replicationFactor} replicas, but ${cause}`,
+  )
   const start = Math.max(
     0,
-    brokers.findIndex((broker) => broker.id === topic.partitions[0]!.replicas[0]),
+    live.findIndex((broker) => broker.id === topic.partitions[0]!.replicas[0]),
   )
   const firstIndex = topic.partitions.length
   return placeReplicas(
-    brokers,
-    {
-      start,
-      firstIndex,
-      partitionCount: count - firstIndex,
-      replicationFactor,
-    },
-    offlineBrokers(image),
+    live,
+    { start, firstIndex, partitionCount: count - firstIndex, replicationFactor },
+    offline,
   )
 }

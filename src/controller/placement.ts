@@ -7,7 +7,9 @@
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Random } from '../env/index.ts'
+import { liveBrokers } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
+import { isExcluded } from '../metadata/config-runtime.ts'
 import {
   PARTITIONS_PER_REQUEST_MAX,
   PARTITIONS_TOTAL_MAX,
@@ -57,11 +59,43 @@ function addTo(counts: Map<number, number>, [leader]: readonly number[]): void {
   if (leader !== undefined) counts.set(leader, (counts.get(leader) ?? 0) + 1)
 }
 
+export interface Candidates {
+  /** At least one. */
+  readonly live: readonly BrokerImage[]
+  readonly offline: readonly BrokerImage[]
+}
+
+/**
+ * The brokers for new partitions: the registered ones that are not being removed. Only if those are too few, live excluded
+ * brokers count too, as in earlier releases.
+ *
+ * @throws {Rejection} `INVALID_REPLICATION_FACTOR`, with the message that `describe` makes of the cause.
+ */
+export function getCandidates(
+  image: ClusterImage,
+  replicationFactor: number,
+  describe: (cause: string) => string,
+): Candidates {
+  const stays = ({ id }: BrokerImage): boolean => !isExcluded(image, id)
+  const allLive = liveBrokers(image)
+  const live = allLive.filter(stays)
+  const offline = offlineBrokers(image).filter(stays)
+  const count = live.length + offline.length
+  if (live.length > 0 && count >= replicationFactor) return { live, offline }
+  if (allLive.length >= replicationFactor) return { live: allLive, offline }
+  const counted = count === image.brokers.size ? 'registered' : 'registered and not being removed'
+  const cause =
+    count >= replicationFactor
+      ? 'no broker that could lead is alive'
+      : `only ${count} ${count === 1 ? 'broker is' : 'brokers are'} ${counted}`
+  throw new Rejection('INVALID_REPLICATION_FACTOR', describe(cause))
+}
+
 /**
  * @param brokers - The candidates, ordered by ID.
  * @param start - The index of the broker that leads partition 0.
  * @param firstIndex - The index of the first partition to place.
- * @param offline - Used only instead of a second replica on one machine.
+ * @param offline - Used instead of a second replica on one machine, and if there are too few candidates.
  * @returns The replicas of each partition, the leader first.
  */
 export function placeReplicas(
@@ -71,7 +105,7 @@ export function placeReplicas(
 ): number[][] {
   const { start, firstIndex, partitionCount, replicationFactor } = options
   assert(
-    replicationFactor >= 1 && replicationFactor <= brokers.length,
+    replicationFactor >= 1 && replicationFactor <= brokers.length + offline.length,
     'The replication factor must not exceed the number of brokers',
   )
   const placed: number[][] = []
@@ -112,9 +146,10 @@ function pickFrom(
     }
   }
   const shift = round * brokers.length + leaderIndex
-  for (const candidates of [others, offline.map((_, index) => offline[(index + shift) % offline.length]!)])
+  const rotated = offline.map((_, index) => offline[(index + shift) % offline.length]!)
+  for (const candidates of [others, rotated])
     for (const overlapMax of OVERLAPS) if (overlapMax < FULL_OVERLAP) pick(candidates, overlapMax)
-  pick(others, FULL_OVERLAP)
+  pick([...others, ...rotated], FULL_OVERLAP)
   return picked.map((broker) => broker.id)
 }
 

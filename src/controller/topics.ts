@@ -7,7 +7,7 @@
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
-import { liveBrokers, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
+import { TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import { describeConfig } from '../metadata/config-codes.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { checkTopicConfig, explainConfig } from '../metadata/config-resolution.ts'
@@ -29,9 +29,9 @@ import { checkMinInsyncReplicas } from './configs.ts'
 import {
   checkAssignment,
   checkedGrowth,
+  getCandidates,
   LeaderTally,
   newPartitionRecord,
-  offlineBrokers,
   placeReplicas,
 } from './placement.ts'
 import { TopicNames } from './topic-names.ts'
@@ -211,23 +211,13 @@ function placedAssignments(
       `Replication factor is ${replicationFactor}, at most ${REPLICAS_PER_PARTITION_MAX} is allowed`,
     )
   }
-  const brokers = liveBrokers(image)
-  if (replicationFactor > brokers.length) {
-    throw new Rejection(
-      'INVALID_REPLICATION_FACTOR',
-      `Replication factor is ${replicationFactor}, but only ${brokers.length} of ${image.brokers.size} brokers are alive`,
-    )
-  }
-  return placeReplicas(
-    brokers,
-    {
-      start: leaders.pickLeast(brokers, random),
-      firstIndex: 0,
-      partitionCount,
-      replicationFactor,
-    },
-    offlineBrokers(image),
+  const { live, offline } = getCandidates(
+    image,
+    replicationFactor,
+    (cause) => `Replication factor is ${replicationFactor}, but ${cause}`,
   )
+  const start = leaders.pickLeast(live, random)
+  return placeReplicas(live, { start, firstIndex: 0, partitionCount, replicationFactor }, offline)
 }
 
 function tooManyPartitions(count: number): Rejection {

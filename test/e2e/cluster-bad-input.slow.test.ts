@@ -273,7 +273,7 @@ describe('a topic is refused', () => {
 
     expect(code).toBe(2)
     expect(err).toMatch(
-      /^error: Cannot create topic 'refused': Replication factor is 5, but only [3-6] of [3-6] brokers are alive \(INVALID_REPLICATION_FACTOR\)\n {2}The replication factor cannot exceed the number of brokers\n$/,
+      /^error: Cannot create topic 'refused': Replication factor is 5, but only [3-6] brokers are registered \(INVALID_REPLICATION_FACTOR\)\n {2}The replication factor cannot exceed the number of brokers\n$/,
     )
   })
 

@@ -91,7 +91,7 @@ export class InternalTopic {
     )
   }
 
-  /** @returns Null while too few brokers are up. */
+  /** @returns Null while too few brokers have registered. */
   #replicationFactor(): number | null {
     const { config, image: imageNow, logger } = this.#ports
     const image = imageNow()
@@ -100,9 +100,10 @@ export class InternalTopic {
     for (const nodeId of known) if (known.size > 1 && isExcluded(image, nodeId)) known.delete(nodeId)
     const wanted = Math.min(this.#spec.replicationFactor, known.size)
     const liveCount = liveBrokers(image).length
-    if (liveCount >= wanted) return wanted
+    const registeredCount = [...known].filter((nodeId) => image.brokers.has(nodeId)).length
+    if (Math.max(liveCount, registeredCount) >= wanted) return wanted
     logger.warn(
-      `Cannot create an internal topic: fewer live brokers than ${this.#spec.replicationFactorSetting}; start more brokers or lower the setting`,
+      `Cannot create an internal topic: fewer registered brokers than ${this.#spec.replicationFactorSetting}; start more brokers or lower the setting`,
       { event: 'coordinator.too_few_brokers', topic: this.#spec.name, wanted, live: liveCount },
     )
     return null

@@ -1,0 +1,37 @@
+/** Where new partitions go while brokers are down or being removed. */
+import { expect, it } from 'vitest'
+import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
+
+it.each([
+  { down: [4], excluded: [], factor: 3, replicas: [1, 2, 3] },
+  { down: [4], excluded: [], factor: 4, replicas: [1, 2, 3, 4] },
+  { down: [], excluded: [1], factor: 3, replicas: [2, 3, 4] },
+  { down: [4], excluded: [1], factor: 3, replicas: [2, 3, 4] },
+  // Earlier releases accepted this.
+  { down: [], excluded: [1], factor: 4, replicas: [1, 2, 3, 4] },
+  { down: [4], excluded: [4], factor: 4, replicas: null },
+])(
+  'places $factor replicas on $replicas with $down down and $excluded excluded',
+  async ({ down, excluded, factor, replicas }) => {
+    const cluster = await SimCluster.start({ brokers: 4 })
+    const admin = cluster.client('operator').admin()
+    for (const id of excluded)
+      await cluster.run(
+        admin.alterConfigs([{ type: 'broker', name: `${id}`, set: { 'balancer.exclude': 'true' } }]),
+      )
+    for (const id of down) await cluster.run(cluster.end(cluster.host(id), 'close'))
+    await cluster.pass(SESSION_MS)
+    const creating = cluster.createTopic('t', { partitions: 4, replicationFactor: factor })
+    if (replicas === null)
+      return expect(creating).rejects.toThrow('only 3 brokers are registered and not being removed')
+    await creating
+    await cluster.run(admin.createPartitions([{ name: 't', count: 8 }]))
+    const { partitions } = cluster.image.topicsByName.get('t')
+    const isr = replicas.filter((id) => !down.includes(id))
+    expect(partitions.map((one) => [one.replicas.toSorted(), one.isr.toSorted()])).toEqual(
+      Array(8).fill([replicas, isr]),
+    )
+    for (const id of down) await cluster.run(cluster.revive(cluster.host(id)))
+    await cluster.untilWhole()
+  },
+)
