@@ -8,6 +8,7 @@ import { brokerError, ClientError } from '../client/client-error.ts'
 import type { Client } from '../client/client.ts'
 import type { BrokerLink } from '../client/cluster/broker-link.ts'
 import type { Cluster } from '../client/cluster/cluster.ts'
+import { callLeaders, orThrow } from '../client/cluster/leader-calls.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../client/offset-lookup.ts'
 import type { Clock } from '../env/index.ts'
@@ -16,7 +17,6 @@ import { DESCRIBE_END, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirro
 import type { MirroredPartition, MirroredTopic } from '../protocol/messages/mirrors.ts'
 
 const NO_RECORDS: readonly Uint8Array[] = []
-const RETRY_MS = 100
 /** Groups and transactions. */
 const COORDINATOR_KEY_TYPES = [0, 1]
 /** Kafka does not mark it as internal. Its brokers write to it, which would refuse a switch and count as late writes. */
@@ -193,26 +193,10 @@ export class Side {
     send: (link: BrokerLink, items: readonly Item[]) => Promise<(Result | ClientError)[]>,
   ): Promise<Result[]> {
     const deadlineMs = this.clock.monotonicMs() + this.requests.timeoutMs({})
-    const results = new Map<Item, Result | ClientError>()
     await this.requests.discover(items, { signal })
-    for (let open = items; ;) {
-      const byLeader = groupBy(open, ({ topic, partition }) =>
-        this.cluster.findLeaderLink(topic, partition, 'requests'),
-      )
-      const calls = Array.from(byLeader, async ([link, some]) => {
-        const answers = link === null ? some.map(noLeader) : await send(link, some).catch(forAll(some))
-        for (const [index, item] of some.entries()) results.set(item, answers[index]!)
-      })
-      await Promise.all(calls)
-      open = open.filter((item) => {
-        const result = results.get(item)
-        return result instanceof ClientError && result.retriable
-      })
-      if (open.length === 0 || this.clock.monotonicMs() >= deadlineMs)
-        return items.map((item) => orThrow(results.get(item)!))
-      await this.pause(RETRY_MS, signal)
-      await this.requests.refresh({ signal })
-    }
+    const attempted = (item: Item): string => `Cannot reach ${nameOf(item)}`
+    const call = { attempted, deadlineMs, signal, send, awaitsPartitions: true }
+    return (await callLeaders(this.cluster, items, call)).map(orThrow)
   }
 }
 
@@ -300,16 +284,4 @@ export function inOrder<Result extends TopicPartition & { errorCode: number; err
     if (result.errorCode === 0) return result
     return brokerError(`${attempted} ${nameOf(partition)}`, result.errorCode, result.errorMessage)
   })
-}
-
-function forAll(items: readonly unknown[]): (error: unknown) => ClientError[] {
-  return (error) => {
-    if (!(error instanceof ClientError)) throw error
-    return items.map(() => error)
-  }
-}
-
-function orThrow<T>(result: T | ClientError): T {
-  if (result instanceof ClientError) throw result
-  return result
 }

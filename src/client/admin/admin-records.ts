@@ -14,9 +14,9 @@ import type {
   RemainingRecords,
 } from './admin-types.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import type { ItemFailure } from '../client-error.ts'
 import { brokerError, ClientError, throwFailures, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
+import { callLeaders, nameOf, orThrow } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { EARLIEST, LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import type { OffsetAnswer, OffsetQuery } from '../offset-lookup.ts'
@@ -40,68 +40,82 @@ export async function deleteRecords(
   const { cluster } = requests
   if (deletions.some(({ topic }) => cluster.countPartitions(topic) > 0)) await requests.refresh(options)
   await requests.discover(deletions, options)
-  const timeoutMs = requests.timeoutMs(options)
-  const groups = new Map<BrokerLink, RecordDeletion[]>()
-  for (const deletion of deletions) {
-    if (!hasPartition(cluster, deletion)) {
-      const message = `Cannot delete records of ${deletion.topic}-${deletion.partition}: there is no such partition`
-      throw new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, locationOf(deletion))
-    }
-    const link = cluster.findLeaderLink(deletion.topic, deletion.partition, 'requests')
-    if (link === null) {
-      // Whoever tries again must not be told the same of a leader that is there by then.
-      cluster.refreshSoon()
-      throw new ClientError(
-        'LEADER_NOT_AVAILABLE',
-        `Cannot delete records of ${deletion.topic}-${deletion.partition}: it has no leader`,
-        { retriable: true, ...locationOf(deletion) },
-      )
-    }
-    groups.set(link, [...(groups.get(link) ?? []), deletion])
+  const missing = deletions.find((deletion) => !hasPartition(cluster, deletion))
+  if (missing !== undefined) {
+    const message = `${cannotDelete(missing)}: there is no such partition`
+    throw new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, locationOf(missing))
   }
-  const remaining: RemainingRecords[] = []
-  const failures: ItemFailure[] = []
-  await Promise.all(
-    [...groups].map(async ([link, some]) => {
-      const topics = groupBy(some, ({ topic }) => topic)
-      const body = {
-        topics: [...topics].map(([name, parts]) => ({
-          name,
-          partitions: parts.map(({ partition, before }) => ({
-            partitionIndex: partition,
-            offset: before === 'end' ? UNTIL_END : before,
-          })),
-        })),
-        timeoutMs,
+  const { clock } = cluster.ports
+  const { signal } = options
+  const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
+  const topicIds = new Map(deletions.map(({ topic }) => [topic, cluster.findTopic(topic)?.topicId]))
+  // For a partition that is named several times, the last offset applies.
+  const distinct = [...new Map(deletions.map((one) => [nameOf(one), one])).values()]
+  const results = await callLeaders(cluster, distinct, {
+    attempted: cannotDelete,
+    deadlineMs,
+    signal,
+    onRetry: (attempt, error) => cluster.monitor.retrying('admin', attempt, error),
+    send(link, some) {
+      const replaced = some.find(({ topic }) => cluster.findTopic(topic)?.topicId !== topicIds.get(topic))
+      if (replaced !== undefined) {
+        const message = `${cannotDelete(replaced)}: the topic was recreated during the call`
+        throw new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, locationOf(replaced))
       }
-      const answer = await link
-        .request('DeleteRecords', body, { signal: options.signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS })
-        .catch((error: unknown) => {
-          if (error instanceof ClientError && error.retriable) cluster.refreshSoon(link)
-          throw error
-        })
-      for (const { name, partitions } of answer.topics) {
-        for (const { partitionIndex, lowWatermark, errorCode } of partitions) {
-          const item = `${name}-${partitionIndex}`
-          if (errorCode === 0)
-            remaining.push({ topic: name, partition: partitionIndex, logStartOffset: lowWatermark })
-          else
-            failures.push({
-              item,
-              error: brokerError(`Cannot delete records of ${item}`, errorCode, null, {
-                topic: name,
-                partition: partitionIndex,
-              }),
-            })
-        }
-      }
+      return deleteAt(link, some, Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())), signal)
+    },
+  })
+  const byName = new Map(distinct.map((one, index) => [nameOf(one), results[index]!]))
+  const failures = [...byName].flatMap(([item, error]) =>
+    error instanceof ClientError ? { item, error } : [],
+  )
+  throwFailures('Cannot delete records', failures)
+  return deletions.map((one) => ({
+    topic: one.topic,
+    partition: one.partition,
+    logStartOffset: orThrow(byName.get(nameOf(one))!),
+  }))
+}
+
+/** @returns The log start offsets. */
+async function deleteAt(
+  link: BrokerLink,
+  deletions: readonly RecordDeletion[],
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<(number | ClientError)[]> {
+  const topics = Array.from(
+    groupBy(deletions, ({ topic }) => topic),
+    ([name, parts]) => ({
+      name,
+      partitions: parts.map(({ partition, before }) => ({
+        partitionIndex: partition,
+        offset: before === 'end' ? UNTIL_END : before,
+      })),
     }),
   )
-  if (failures.some(({ error }) => error.retriable)) cluster.refreshSoon()
-  throwFailures('Cannot delete records', failures)
-  return deletions.flatMap(({ topic, partition }) =>
-    remaining.filter((one) => one.topic === topic && one.partition === partition),
+  const response = await link.request(
+    'DeleteRecords',
+    { topics, timeoutMs },
+    { signal, timeoutMs: timeoutMs + ANSWER_GRACE_MS },
   )
+  return deletions.map((deletion) => {
+    const found = response.topics
+      .find(({ name }) => name === deletion.topic)
+      ?.partitions.find(({ partitionIndex }) => partitionIndex === deletion.partition)
+    if (found === undefined)
+      return new ClientError(
+        'CLIENT_PROTOCOL_VIOLATED',
+        `${cannotDelete(deletion)}: it is missing from the response`,
+      )
+    return found.errorCode === 0
+      ? found.lowWatermark
+      : brokerError(cannotDelete(deletion), found.errorCode, null, locationOf(deletion))
+  })
+}
+
+function cannotDelete(deletion: RecordDeletion): string {
+  return `Cannot delete records of ${nameOf(deletion)}`
 }
 
 export async function listOffsets(

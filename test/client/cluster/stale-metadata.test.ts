@@ -86,6 +86,19 @@ describe('After a topic grows from 1 to 3 partitions', () => {
   })
 })
 
+it.each(['close', 'crash'])('S3: deleteRecords outlasts the %s of its leader', async (how) => {
+  await run(other.admin().createTopics([{ name: 'trimmed', partitions: 1, replicationFactor: 3 }]))
+  await run(stale.producer().sendAll(Array(30).fill({ topic: 'trimmed', value: 'x' })))
+  const ending = cluster.end(cluster.leader('trimmed'), how)
+  for (let before = 1; before <= 30; before++) {
+    const deleting = stale
+      .admin()
+      .deleteRecords([{ topic: 'trimmed', partition: 0, before }], { timeoutMs: 20_000 })
+    expect(await run(deleting)).toMatchObject([{ logStartOffset: before }])
+  }
+  await run(ending)
+})
+
 it('S3: deleteRecords goes to the current leader', async () => {
   await run(other.admin().alterPartitionReassignments([{ topic: 't', partition: 0, replicas: [2, 3] }]))
   await cluster.pass(3000)

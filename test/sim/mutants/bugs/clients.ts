@@ -95,16 +95,16 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'deletion-goes-by-old-leaders',
-    file: 'src/client/admin/admin-records.ts',
-    find: 'await requests.refresh(options)',
-    replace: 'await cluster.connect(options.signal)',
-    what: 'deleteRecords is sent to the cached leaders',
+    file: 'src/client/cluster/leader-calls.ts',
+    find: 'open = open.filter((item) => isRetriable(results.get(item)))',
+    replace: 'open = []',
+    what: 'a call to a leader is not retried at its successor',
     breaks: ['S3'],
     scenarios: [],
     catcher: {
       test: {
         file: 'test/client/cluster/stale-metadata.test.ts',
-        name: 'S3: deleteRecords goes to the current leader',
+        name: 'S3: deleteRecords outlasts the crash of its leader',
       },
     },
   },

@@ -1,0 +1,128 @@
+/** Sends repeatable requests to the leaders of partitions, and retries each partition through leader changes. Control plane. */
+import { backoffMs } from '../../base/backoff.ts'
+import { abortable, pause, settledBy } from '../backoff.ts'
+import { ClientError, locationOf, throwIfAborted } from '../client-error.ts'
+import type { BrokerLink } from './broker-link.ts'
+import type { Cluster } from './cluster.ts'
+import type { TopicPartition } from './topic-info.ts'
+
+export interface LeaderCall<Item, Result> {
+  /** Starts an error message, such as `Cannot delete records of events-0`. */
+  readonly attempted: (item: Item) => string
+  /** On the monotonic clock. No retry starts after a failure at or beyond it. */
+  readonly deadlineMs: number
+  /** How long after the deadline a response is still awaited. Default: until its request times out. */
+  readonly graceMs?: number
+  readonly signal?: AbortSignal | undefined
+  /** Gets each partition at most once, and returns results in the same order. A thrown `ClientError` applies to all items. */
+  readonly send: (link: BrokerLink, items: readonly Item[]) => Promise<readonly (Result | ClientError)[]>
+  /** Metadata that lacks the partition may be stale, as just after its creation. */
+  readonly awaitsPartitions?: boolean
+  readonly onRetry?: (attempt: number, error: ClientError) => void
+}
+
+interface Request<Item> {
+  readonly link: BrokerLink
+  readonly items: Map<string, Item>
+}
+
+/**
+ * The topics must be known to the cluster.
+ *
+ * @returns The result or the last error of each item, in their order.
+ * @throws {ClientError} `CLIENT_ABORTED`, `CLIENT_CLOSED`.
+ */
+export async function callLeaders<Item extends TopicPartition, Result>(
+  cluster: Cluster,
+  items: readonly Item[],
+  call: LeaderCall<Item, Result>,
+): Promise<(Result | ClientError)[]> {
+  const { clock, random } = cluster.ports
+  const { deadlineMs, graceMs, signal } = call
+  const results = new Map<Item, Result | ClientError>()
+  let open = items
+  for (let attempt = 1; ; attempt++) {
+    const requests = groupByLeader(cluster, open, (item) => results.set(item, noLeader(cluster, item, call)))
+    const sending = Promise.all(requests.map((request) => send(request, call, results)))
+    await (graceMs === undefined ? sending : settledBy(clock, deadlineMs + graceMs, sending))
+    for (const item of open) if (!results.has(item)) results.set(item, tooLate(item, call.attempted(item)))
+    open = open.filter((item) => isRetriable(results.get(item)))
+    const [failed] = open
+    if (failed === undefined || clock.monotonicMs() >= deadlineMs)
+      return items.map((item) => results.get(item)!)
+    const attempted = call.attempted(failed)
+    throwIfAborted(signal, attempted)
+    if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
+    call.onRetry?.(attempt, results.get(failed) as ClientError)
+    await pause(clock, backoffMs(cluster.config.backoff, attempt, random), attempted, signal)
+    // A leader that is cut off still names itself in its metadata.
+    const doubted = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
+    await abortable(cluster.refresh(doubted), attempted, signal).catch(() => undefined) // The next attempt reports it.
+  }
+}
+
+export function orThrow<T>(result: T | ClientError): T {
+  if (result instanceof ClientError) throw result
+  return result
+}
+
+/** One request per leader, and more where a partition occurs several times. */
+function groupByLeader<Item extends TopicPartition>(
+  cluster: Cluster,
+  items: readonly Item[],
+  onLeaderless: (item: Item) => void,
+): Request<Item>[] {
+  const requests: Request<Item>[] = []
+  for (const item of items) {
+    const link = cluster.findLeaderLink(item.topic, item.partition, 'requests')
+    const name = nameOf(item)
+    const request = requests.find((one) => one.link === link && !one.items.has(name))
+    if (link === null) onLeaderless(item)
+    else if (request === undefined) requests.push({ link, items: new Map([[name, item]]) })
+    else request.items.set(name, item)
+  }
+  return requests
+}
+
+async function send<Item, Result>(
+  request: Request<Item>,
+  call: LeaderCall<Item, Result>,
+  results: Map<Item, Result | ClientError>,
+): Promise<void> {
+  const items = [...request.items.values()]
+  try {
+    const responses = await call.send(request.link, items)
+    for (const [index, item] of items.entries()) results.set(item, responses[index]!)
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED' || error.code === 'CLIENT_CLOSED')
+      throw error
+    for (const item of items) results.set(item, error)
+  }
+}
+
+function isRetriable(result: unknown): boolean {
+  return result instanceof ClientError && result.retriable
+}
+
+function noLeader<Item extends TopicPartition>(
+  cluster: Cluster,
+  item: Item,
+  call: LeaderCall<Item, unknown>,
+): ClientError {
+  const exists = call.awaitsPartitions === true || item.partition < cluster.countPartitions(item.topic)
+  const code = exists ? 'LEADER_NOT_AVAILABLE' : 'UNKNOWN_TOPIC_OR_PARTITION'
+  const message = `${call.attempted(item)}: ${exists ? 'it has no leader' : 'there is no such partition'}`
+  return (
+    cluster.findDenial(item.topic) ??
+    new ClientError(code, message, { retriable: exists, ...locationOf(item) })
+  )
+}
+
+function tooLate(item: TopicPartition, attempted: string): ClientError {
+  const message = `${attempted}: its leader did not respond in time`
+  return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, ...locationOf(item) })
+}
+
+export function nameOf({ topic, partition }: TopicPartition): string {
+  return `${topic}-${partition}`
+}
