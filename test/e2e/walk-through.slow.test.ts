@@ -70,3 +70,18 @@ for (const { text, line, output } of steps) {
     else await runBlock(script, output)
   })
 }
+
+it('creates a topic, adds a user and starts the first group while that broker is down', async () => {
+  const again = steps.filter(({ text }) => /topic create|--user shop|topic delete/.test(text))
+  expect(again).toHaveLength(3)
+  for (const { text, output } of again) {
+    const script = text
+      .replaceAll(' -b localhost:9092', '')
+      .replace('--partitions 3', '$& --replication-factor 3')
+    await runBlock(
+      script.replaceAll('orders', 'returns').replaceAll('shop', 'desk'),
+      output?.replace('orders', 'returns') ?? null,
+    )
+  }
+  await runBlock('npx millrace consume returns --group first --exit-at-end | sort', 'apples\nbread\ncheese')
+})

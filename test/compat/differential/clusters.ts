@@ -6,7 +6,10 @@ import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { startKafka } from '../kafka/kafka.ts'
 import { Session } from './session.ts'
 
-const NODES = [1, 2, 3]
+/** Broker 3 of each cluster stops before anything is used. */
+export const IS_ONE_DOWN = process.env['DIFFERENTIAL_ONE_DOWN'] !== undefined
+/** The live ones. */
+export const NODES = IS_ONE_DOWN ? [1, 2] : [1, 2, 3]
 
 const SETTINGS = {
   'auto.create.topics.enable': 'true',
@@ -45,10 +48,11 @@ const KAFKA_SETTINGS = {
 }
 
 export async function startReference() {
-  const { bootstrap } = await startKafka({
-    brokers: NODES.length,
+  const { bootstrap, stopNode } = await startKafka({
+    brokers: 3,
     settings: { ...SETTINGS, ...KAFKA_SETTINGS },
   })
+  if (IS_ONE_DOWN) await stopNode(3)
   const { cluster, session } = await prepare(bootstrap)
   const { name } = await session.createTopic('marker')
   const resource = { resourceType: 2, resourceName: name }
@@ -81,12 +85,14 @@ export async function startMillrace() {
     directory: temporaryDirectory('differential'),
     settings: SETTINGS,
   })
+  if (IS_ONE_DOWN) await processes.broker(3).stop()
   const { cluster } = await prepare(processes.bootstrap)
   return { ...cluster, processes }
 }
 
 /** Finds the controller and waits for everything that a cluster initializes on first use. */
-async function prepare(bootstrap) {
+async function prepare(addresses) {
+  const bootstrap = addresses.slice(0, NODES.length)
   const cluster = { bootstrap, controllerId: 1, awaitMetadata: () => Promise.resolve() }
   const session = new Session(cluster, 'controller')
   const succeeded = ({ errorCode }) => errorCode === 0

@@ -5,14 +5,14 @@ import { clientApiList } from '../../../src/protocol/apis.ts'
 import { findTable } from '../../support/markdown.ts'
 import { versionsOf } from '../../support/raw-client.ts'
 import { kafkaMissing } from '../kafka/kafka.ts'
-import { startMillrace, startReference } from './clusters.ts'
+import { IS_ONE_DOWN, startMillrace, startReference } from './clusters.ts'
 import { findDifferences } from './comparison.ts'
 import { DELIBERATE } from './deliberate.ts'
 import { SCENARIOS } from './scenarios/index.ts'
 import { ROUTES, Session } from './session.ts'
 
 /** For a quick run while working on a scenario. */
-const NEWEST_ONLY = process.env['DIFFERENTIAL_NEWEST'] !== undefined
+const NEWEST_ONLY = IS_ONE_DOWN || process.env['DIFFERENTIAL_NEWEST'] !== undefined
 
 /** API keys from here on are Millrace's own. */
 const FIRST_OWN_KEY = 1000

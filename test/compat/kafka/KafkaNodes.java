@@ -1,7 +1,7 @@
-import java.io.OutputStream;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
+import java.util.Scanner;
 import kafka.server.KafkaConfig;
 import kafka.server.KafkaRaftServer;
 import kafka.tools.StorageTool;
@@ -11,11 +11,12 @@ import org.apache.kafka.common.utils.Utils;
 
 /**
  * Formats and starts one Kafka node per properties file, as StorageTool and kafka.Kafka do. The nodes share one JVM, so
- * that classes are loaded once. Prints "ready", then runs until standard input ends.
+ * that classes are loaded once. Prints "ready", then runs until standard input ends. A line of input names a node to stop.
  */
 public class KafkaNodes {
   public static void main(String[] files) throws Exception {
     String clusterId = Uuid.randomUuid().toString();
+    List<KafkaRaftServer> servers = new ArrayList<>();
     List<Thread> starting = new ArrayList<>();
     Thread.currentThread().setUncaughtExceptionHandler(KafkaNodes::fail);
     for (String file : files) {
@@ -24,6 +25,7 @@ public class KafkaNodes {
         throw new IllegalStateException("Cannot run StorageTool " + Arrays.toString(format));
       }
       KafkaRaftServer server = new KafkaRaftServer(KafkaConfig.fromProps(Utils.loadProps(file), false), Time.SYSTEM);
+      servers.add(server);
       Thread thread = new Thread(server::startup);
       thread.setUncaughtExceptionHandler(KafkaNodes::fail);
       starting.add(thread);
@@ -32,7 +34,11 @@ public class KafkaNodes {
     for (Thread thread : starting) thread.start();
     for (Thread thread : starting) thread.join();
     System.out.println("ready");
-    System.in.transferTo(OutputStream.nullOutputStream());
+    for (Scanner input = new Scanner(System.in); input.hasNextInt(); ) {
+      int nodeId = input.nextInt();
+      servers.get(nodeId - 1).shutdown();
+      System.out.println("stopped " + nodeId);
+    }
     Runtime.getRuntime().halt(0);
   }
 

@@ -102,6 +102,8 @@ export interface KafkaCluster {
   readonly directories: readonly string[]
   /** Warnings and errors logged so far. */
   readonly log: readonly string[]
+  /** A controlled shutdown. */
+  stopNode(nodeId: number): Promise<void>
   stop(): Promise<void>
 }
 
@@ -151,6 +153,10 @@ export async function startKafka({
     bootstrap,
     directories,
     log: jvm.errLines,
+    async stopNode(nodeId) {
+      jvm.write(`${nodeId}\n`)
+      await jvm.line((line) => line === `stopped ${nodeId}`)
+    },
     async stop() {
       await jvm.kill('SIGKILL')
     },

@@ -1,5 +1,6 @@
 /** Creating, describing, growing, moving and deleting topics. */
 import { batch, someRecords } from '../batches.ts'
+import { NODES } from '../clusters.ts'
 import { configList, TIMEOUT_MS, UNKNOWN_ID } from '../session.ts'
 import { elect, epochEnd, fetch, listOffsets, metadata, produce, reassign } from './requests.ts'
 
@@ -198,22 +199,28 @@ async function moveReplicas(s) {
     await listOffsets(s, `current epoch ${epoch}`, topic, -2, { node, currentLeaderEpoch: epoch })
   }
 
-  await reassign(s, 'move', topic, [3])
+  const target = NODES.at(-1)
+  await reassign(s, 'move', topic, [target])
   const topics = [topic, s.unknownTopic].map((each) => ({ ...each, partitionIndexes: [0, 5] }))
   await s.poll('ListPartitionReassignments', { topics }, {}, (listed) => listed.topics.length === 0)
   await s.compare('finished', 'ListPartitionReassignments', { topics })
   await s.compare('all', 'ListPartitionReassignments', { topics: null })
-  for (const each of [1, 2, 3])
+  for (const each of NODES)
     await s.poll(
       'Metadata',
       { topics: [{ name: topic.name }] },
       { node: each, tcp: true },
-      (described) => described.topics[0].partitions[0].leaderId === 3,
+      (described) => described.topics[0].partitions[0].leaderId === target,
     )
   const latest = { replicaId: -1, topics: [{ ...topic, partitions: [{ timestamp: -1 }] }] }
-  await s.poll('ListOffsets', latest, { node: 3 }, (listed) => listed.topics[0].partitions[0].errorCode === 0)
+  await s.poll(
+    'ListOffsets',
+    latest,
+    { node: target },
+    (listed) => listed.topics[0].partitions[0].errorCode === 0,
+  )
   await metadata(s, 'moved', [topic.name])
-  await fetch(s, 'moved', topic, 0, { node: 3 })
+  await fetch(s, 'moved', topic, 0, { node: target })
 }
 
 export const topicScenarios = [
