@@ -16,7 +16,10 @@ shards_of() {
 job_compat() {
   case $1 in
     1 | 2) compat_step "compat-$1" "other clients and Kafka's tools: $1 of 2" --exclude "$DIFFERENTIAL" --shard "$1/2" ;;
-    3) compat_step differential 'comparison with Kafka' "$DIFFERENTIAL" ;;
+    3)
+      compat_step differential 'comparison with Kafka' "$DIFFERENTIAL"
+      DIFFERENTIAL_ONE_DOWN=1 compat_step one-down 'comparison with Kafka, with a broker down' "$DIFFERENTIAL"
+      ;;
   esac
 }
 
