@@ -284,7 +284,8 @@ export class SimCluster {
       const isOver = this.said
         .slice(index + 1)
         .some((later) => later.node === node && later.fields['event'] === 'controller.inactive')
-      const host = this.#hosts.find(({ name }) => name === node)!
+      const host = this.#hosts.find(({ name }) => name === node)
+      if (host === undefined) continue // It belongs to a cluster beside this one.
       return isOver || !host.node.isUp || atMs > this.simulation.nowMs ? null : host
     }
     return null

@@ -80,6 +80,8 @@ export class Cluster {
   #denial: ClientError | null = null
   /** Asked last: it may be cut off from the cluster, and would say so of all others. */
   #doubted: BrokerLink | null = null
+  /** The broker that supplied the metadata without a controller, or -1. Other brokers may know more, and are asked first. */
+  #cutOffNodeId = -1
   /** Who has answered last. */
   #informant: BrokerLink | null = null
   readonly #closing = new AbortController()
@@ -425,10 +427,11 @@ export class Cluster {
   }
 
   #learn(answers: readonly MetadataResponse[], link: BrokerLink): void {
-    const { brokers, controllerId, clusterId } = answers.at(-1)!
+    const { brokers, controllerId, clusterId, cutOffNodeId } = answers.at(-1)!
     this.#via = this.#bootstrap.find((address) => address.url === link.address.url) ?? this.#via
     this.#setNodes(brokers)
     this.#controllerId = controllerId
+    this.#cutOffNodeId = cutOffNodeId
     this.#clusterId = clusterId
     this.#refreshedAtMs = this.ports.clock.monotonicMs()
     const topics = answers.flatMap((answer) => answer.topics)
@@ -485,11 +488,13 @@ export class Cluster {
     const draws = [...this.#nodes.values()].map((node) => ({
       link: this.#link(node.address, 'requests', node.way),
       isSilent: silent.has(node.way),
+      isCutOff: node.id === this.#cutOffNodeId,
       lot: this.ports.random.below(1 << 30),
     }))
     draws.sort(
       (a, b) =>
         Number(a.isSilent) - Number(b.isSilent) ||
+        Number(a.isCutOff) - Number(b.isCutOff) ||
         Number(a.link === this.#doubted) - Number(b.link === this.#doubted) ||
         Number(b.link.ready !== null) - Number(a.link.ready !== null) ||
         a.link.notBeforeMs - b.link.notBeforeMs ||

@@ -7,6 +7,7 @@
  * v9 flexible (KIP-482) · v10 topic ids (KIP-516) · v11 operations on the cluster move to DescribeCluster (KIP-700) ·
  * v12 lookup by topic id (KIP-516) · v13 error code for the whole answer (KIP-1102)
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
@@ -69,6 +70,7 @@ export const MetadataResponse = message(
     ),
     clusterAuthorizedOperations: int32({ versions: '8-10', fallback: OPERATIONS_NOT_ASKED }),
     errorCode: int16({ versions: '13+', ignorable: true, fallback: 0 }),
+    cutOffNodeId: int32({ versions: '9+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the sender, if it has no controller
   },
 )
 export type MetadataResponse = Infer<typeof MetadataResponse>

@@ -35,3 +35,12 @@ it.each([
     await cluster.untilWhole()
   },
 )
+
+it('S3: a client that starts at a cut-off broker creates and finds topics at the others', async () => {
+  const cluster = await SimCluster.start()
+  cluster.simulation.network.partition(['b1'], ['b2', 'b3'])
+  await cluster.pass(4 * SESSION_MS)
+  const adminOf = (name) => cluster.client(name, { bootstrap: 'b1:9092' }).admin()
+  await cluster.run(adminOf('writer').createTopics([{ name: 't' }]))
+  expect(await cluster.run(adminOf('reader').listTopics())).toMatchObject([{ name: 't' }])
+})

@@ -68,13 +68,17 @@ export async function handleMetadata(
 export function clusterFields(
   services: BrokerServices,
   context: RequestContext,
-): Pick<Response, 'brokers' | 'clusterId' | 'controllerId'> {
+): Pick<Response, 'brokers' | 'clusterId' | 'controllerId' | 'cutOffNodeId'> {
   const { clusterId, config } = services
   const brokers = liveBrokers(services.image()).flatMap((broker) => {
     const address = findClientAddress(config, context, broker)
     return address === null ? [] : [{ nodeId: broker.id, ...address, rack: broker.rack }]
   })
-  return { brokers, clusterId, controllerId: advertisedControllerId(services) }
+  // A broker that is cut off cannot forward changes, so it must not attract them. Any other broker is a better guess.
+  const isCutOff = services.controller.leaderId === null && !services.isHeard()
+  const other = isCutOff ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
+  if (other === undefined) return { brokers, clusterId, controllerId: advertisedControllerId(services) }
+  return { brokers, clusterId, controllerId: other.nodeId, cutOffNodeId: config.nodeId }
 }
 
 export function asksForAllTopics({ topics }: Request, { apiVersion }: RequestContext): boolean {
