@@ -174,7 +174,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     current !== undefined &&
     !current.isFenced &&
     context.mayBeAlive(brokerId) &&
-    !isSameDisk(current, request)
+    (!isSameDisk(current, request) || mayBeCopy(current, request, context))
   ) {
     throw new Rejection(
       'DUPLICATE_BROKER_REGISTRATION',
@@ -267,6 +267,12 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
  */
 function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean {
   return logDirs.length > 0 && logDirs.every((id) => id !== ZERO_UUID && current.logDirs.includes(id))
+}
+
+/** The lock proves nothing about a directory on another host. A controller in that process has been elected by its peers. */
+function mayBeCopy(current: BrokerImage, request: RegisterBroker, { settings }: DecisionContext): boolean {
+  if (request.brokerId === settings.nodeId || request.previousBrokerEpoch === current.epoch) return false
+  return !request.listeners.some(({ host }) => current.listeners.some((listener) => listener.host === host))
 }
 
 function checkRegistration(request: RegisterBroker): void {

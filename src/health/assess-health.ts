@@ -25,6 +25,7 @@ import { humanCount } from '../base/human-count.ts'
 import { findFullBudgets } from './full-budgets.ts'
 import { findMirrorProblems } from './mirror-findings.ts'
 import type { MirrorFacts } from './mirror-findings.ts'
+import { refusingNode } from './refusing-nodes.ts'
 import { findSingleFailures } from './single-failures.ts'
 import { findUnreachableBrokers } from './unreachable-brokers.ts'
 import { statusOf } from './finding.ts'
@@ -118,6 +119,11 @@ export function assessHealth(facts: HealthFacts): Health {
     replicas: one.replicas.filter((id) => removing.get(one.name)?.includes(id) !== true),
   }))
   const down = cluster.brokers.filter(({ isFenced }) => isFenced)
+  const refusing = quorum
+    ? [...quorum.voters, ...quorum.observers].filter((one) => one.refusesLeader && isResponsive(one, quorum))
+    : []
+  const heldBy = (id: number): string[] =>
+    partitions.filter(({ replicas }) => replicas.includes(id)).map(({ name }) => name)
   const findings = [
     ...(quorum === null ? [noController()] : []),
     ...noLeader(partitions),
@@ -125,7 +131,10 @@ export function assessHealth(facts: HealthFacts): Health {
     ...stalledDisks(facts.stalledIds ?? [], partitions),
     ...fullDisks(facts, partitions),
     ...underReplicated(partitions),
-    ...down.map((broker) => brokerDown(broker, partitions)),
+    ...refusing.map((node) => refusingNode(node, cluster.brokers, heldBy(node.nodeId))),
+    ...down
+      .filter(({ id }) => !refusing.some(({ nodeId }) => nodeId === id))
+      .map((broker) => brokerDown(broker, partitions)),
     ...findUnreachableBrokers(cluster.brokers, topics, facts.logDirs, facts.unresponsiveIds ?? []),
     ...(quorum ? unresponsiveVoters(quorum) : []),
     ...stuckTransactions(facts, partitions),
@@ -364,7 +373,7 @@ function unresponsiveVoters(quorum: QuorumDescription): readonly Finding[] {
       advice: [
         ...replaced.map(
           (id) =>
-            `Broker ${id} runs with a new data directory: remove the old voter with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
+            `Broker ${id} runs with a new data directory. From feature level 5, the controller renews its vote if its address is unchanged. Otherwise remove the old voter with \`millrace cluster quorum remove ${id}\`, then \`millrace cluster quorum add ${id}\``,
         ),
         ...(gone.length === 0
           ? []

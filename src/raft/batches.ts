@@ -92,9 +92,10 @@ export function votersBatch(
   voters: readonly Voter[],
   timestampMs: number,
   layout: VotersLayout = 'legacy',
+  renewal: Voter | null = null,
 ): Uint8Array {
   const writer = new ByteWriter()
-  encodeVotersRecord(voters, layout, writer)
+  encodeVotersRecord(voters, layout, writer, renewal)
   return controlBatch(CONTROL_TYPES.KRAFT_VOTERS, writer, timestampMs)
 }
 

@@ -61,6 +61,8 @@ export interface ClusterFacts {
   allowsFoundingId(): boolean
   /** The nodes that have no reason to look for a leader on this node. */
   unawareNodeIds(isRecovered: boolean): readonly number[]
+  /** Whether the metadata is applied up to `endOffset`, and holds nothing that a client has made. Default: no. */
+  isUnused?(endOffset: number): boolean
 }
 
 /** A committed batch. A leader that lacks it belongs to another quorum, or has lost records. */
@@ -107,7 +109,12 @@ export type RaftEffect =
       readonly granting: readonly Voter[]
     }
   /** Appends a new voter set as the leader. Result: `appended`. */
-  | { readonly kind: 'appendVoters'; readonly epoch: number; readonly voters: readonly Voter[] }
+  | {
+      readonly kind: 'appendVoters'
+      readonly epoch: number
+      readonly voters: readonly Voter[]
+      readonly renewal?: Voter
+    }
   /** Appends the founding's identity as the leader. Result: `appended` or `appendRejected`. */
   | {
       readonly kind: 'appendFounding'
@@ -205,6 +212,8 @@ export class CoreState {
   staleVoterId: number | null = null
   /** While this log is empty: the nodes whose fetches have shown that they hold metadata. */
   readonly #historyHolders = new Set<number>()
+  /** The log was empty when this process started. */
+  readonly hasStartedEmpty: boolean
   readonly #foundingMs: number
   readonly #storedCommittedOffset: number
   #highWatermark: number
@@ -241,6 +250,7 @@ export class CoreState {
     this.isIncomplete = options.isIncomplete ?? false
     this.founding = options.founding ?? null
     this.cluster = options.cluster ?? { allowsFoundingId: () => false, unawareNodeIds: () => [] }
+    this.hasStartedEmpty = options.log.endOffset === 0
     this.#foundingMs = options.nowMs + (options.settings.foundingDelayMs ?? 0)
     this.#storedCommittedOffset = options.committedOffset ?? 0
     this.#highWatermark = options.highWatermark

@@ -268,6 +268,7 @@ export class Follower extends BaseRole {
       maxBytes: settings.fetchBytesMax,
       endpoints: this.#state.ownEndpoints,
       hasLostRecords: this.#hasLeaderLostRecords,
+      refusesLeader: this.#state.refusals.get(this.leaderId) === 'lost',
     })
   }
 

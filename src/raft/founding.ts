@@ -44,8 +44,13 @@ const CAUSES: Readonly<Record<RefusalReason, string>> = {
 
 /** The two remedies when the voters lack metadata that another node holds. */
 export const LOST_VOTERS_REMEDY =
-  'Start the voters with their original data directories. If those are lost, stop all nodes, empty the directories of the voters, and run "millrace cluster quorum recover" on the node with the newest metadata'
+  'Start the voters with their original data directories. If those are lost, stop all nodes, move __cluster_metadata-0 out of the new directories, and run "millrace cluster quorum recover" on the node with the newest metadata'
+
+/** The voters may be older copies of this cluster's, and then hold the other replicas. */
+const OLDER_VOTERS_REMEDY =
+  'The voters may have been restored from older snapshots; start them with their latest volumes if those exist. To continue with the metadata of this node, and lose their metadata changes since, stop all nodes and run "millrace cluster quorum recover" here'
 
 export function describeRefusal(nodeId: number, reason: RefusalReason): string {
-  return `Cannot follow node ${nodeId}: ${CAUSES[reason]}. This node keeps its metadata. ${LOST_VOTERS_REMEDY}. To discard this node's metadata instead, move __cluster_metadata-0 out of its data directory`
+  const remedy = reason === 'lost' ? OLDER_VOTERS_REMEDY : LOST_VOTERS_REMEDY
+  return `Cannot follow node ${nodeId}: ${CAUSES[reason]}. This node keeps its metadata. ${remedy}. To discard this node's metadata instead, stop it and move __cluster_metadata-0 out of its data directory; logs that the cluster does not know are set aside`
 }

@@ -42,6 +42,7 @@ export class LeaderSearch {
       maxBytes: 0,
       endpoints: state.ownEndpoints,
       hasLostRecords: id === state.staleVoterId,
+      refusesLeader: state.refusals.get(id) === 'lost',
     })
     this.#request = { id, correlationId }
   }

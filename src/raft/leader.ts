@@ -103,6 +103,7 @@ export class Leader extends BaseRole {
     if (replica.waiting !== null && isOlder(request, replica.waiting.request)) return true
     replica.waiting = null
     if (request.endpoints.length > 0) replica.endpoints = request.endpoints
+    replica.refusesLeader = request.refusesLeader
     if (!this.#canContinue(request)) {
       this.#sendDivergence(request)
       return true
@@ -143,15 +144,22 @@ export class Leader extends BaseRole {
   /**
    * Appends a new voter set if that is safe now (Raft dissertation section 4.1, and its correction of 2015). The record
    * includes each voter's reported endpoints, and its directory ID if that was unknown.
+   * @param intent - The record's `VoterSet.renewal`. By default it stays, until its node is a voter.
    */
-  changeVoters(requested: readonly Voter[], differenceMax: number): VoterChangeError | null {
+  changeVoters(
+    requested: readonly Voter[],
+    differenceMax: number,
+    intent: Voter | null = this.#state.voters.latest.renewal,
+  ): VoterChangeError | null {
     const state = this.#state
     const { latest, latestOffset } = state.voters
     // An earlier leader's uncommitted voter set can still be truncated until a record of this epoch is committed.
     if (this.#epochStartOffset === null || state.highWatermark <= this.#epochStartOffset) return 'not-ready'
     if (this.#isChangingVoters || latestOffset >= state.highWatermark) return 'change-pending'
     const voters = requested.map((voter) => this.#withReportedState(voter))
+    const renewal = voters.some(({ id }) => id === intent?.id) ? null : intent
     const isSame =
+      renewal === latest.renewal &&
       latest.voters.length === voters.length &&
       voters.every((voter) => isSameEntry(latest.find(voter.id), voter))
     if (isSame) return 'no-change'
@@ -161,7 +169,12 @@ export class Leader extends BaseRole {
     const removed = latest.voters.filter(({ id }) => !voters.some((voter) => voter.id === id)).length
     if (added + removed + 2 * moved > differenceMax) return 'too-many-changes'
     this.#isChangingVoters = true
-    state.effect({ kind: 'appendVoters', epoch: state.epoch, voters })
+    state.effect({
+      kind: 'appendVoters',
+      epoch: state.epoch,
+      voters,
+      ...(renewal === null ? {} : { renewal }),
+    })
     return null
   }
 
@@ -323,11 +336,15 @@ export class Leader extends BaseRole {
       if (state.nowMs - lastFetchMs >= fetchTimeoutMs / 2)
         state.send(voter.id, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: [] })
     }
-    const unawareIds = new Set(state.cluster.unawareNodeIds(isBeforeRecovery(0, state.epoch)))
+    const isRecovered = isBeforeRecovery(0, state.epoch)
+    const unawareIds = new Set(state.cluster.unawareNodeIds(isRecovered))
     this.#hasUnawareNodes = unawareIds.size > 0
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())
       if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
+    // The lost voters return empty, and must hear of this leader within their `foundingDelayMs`.
+    if (isRecovered && state.peers.length === 0 && unawareIds.size > 0)
+      this.#announceMs = state.nowMs + state.settings.retryMs
     for (const id of unawareIds)
       state.send(id, { kind: 'BeginQuorumEpochRequest', leaderEndpoints: state.ownEndpoints })
   }

@@ -104,9 +104,13 @@ export class RaftCore {
   }
 
   /** @see Leader.changeVoters */
-  changeVoters(voters: readonly Voter[], nowMs: number): VoterChangeError | 'not-leader' | null {
+  changeVoters(
+    voters: readonly Voter[],
+    nowMs: number,
+    renewal?: Voter | null,
+  ): VoterChangeError | 'not-leader' | null {
     this.state.nowMs = Math.max(this.state.nowMs, nowMs)
-    return this.leader?.changeVoters(voters, 1) ?? (this.leader === null ? 'not-leader' : null)
+    return this.leader?.changeVoters(voters, 1, renewal) ?? (this.leader === null ? 'not-leader' : null)
   }
 
   #onDisk(event: DiskEvent): void {
@@ -148,6 +152,10 @@ export class RaftCore {
     const { state } = this
     if (message.fromId === state.self.id) return
     if (message.kind === 'BeginQuorumEpochRequest') this.#checkNotForeign(message)
+    if (this.#yieldsTo(message)) {
+      const { foundingId: id, foundingOffset: offset } = message
+      state.founding = id === ZERO_UUID ? null : { id, offset }
+    }
     if (this.#isOfAnotherFounding(message)) {
       this.#onForeignMessage(message)
       return
@@ -204,6 +212,22 @@ export class RaftCore {
       case 'FetchSnapshotResponse':
         if (isCurrent) this.#role.onFetchSnapshotResponse(message)
     }
+  }
+
+  /**
+   * Empty voters that a recovered leader reaches too late have founded a cluster. While that is unused, a node takes the leader's
+   * identity and then its snapshot. It is foreign to its former peers from here on, so each of them decides by its own log.
+   */
+  #yieldsTo({ kind, epoch }: RaftMessage): boolean {
+    const { state } = this
+    return (
+      kind === 'BeginQuorumEpochRequest' &&
+      isBeforeRecovery(state.epoch, epoch) &&
+      state.hasStartedEmpty &&
+      state.log.endOffset > 0 &&
+      state.settings.forcesFounding !== true &&
+      state.cluster.isUnused?.(state.log.endOffset) === true
+    )
   }
 
   /** A current leader of an epoch after this log's last one has every committed record, and so the identity. */

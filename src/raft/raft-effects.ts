@@ -10,6 +10,7 @@ import type { LogPorts } from '../log/log-config.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { readBatchHeader } from '../records/batch-header.ts'
 import { leaderChangeBatch, votersBatch } from './batches.ts'
+import { isBeforeRecovery } from './core-state.ts'
 import type { RaftEffect } from './core-state.ts'
 import { describeRefusal } from './founding.ts'
 import type { ListenerFeed } from './listener-feed.ts'
@@ -117,7 +118,12 @@ export class RaftEffects {
       case 'appendVoters': {
         this.#appendControl(
           effect.epoch,
-          votersBatch(effect.voters, this.#ports.clock.wallTimeMs(), this.#host.votersLayout()),
+          votersBatch(
+            effect.voters,
+            this.#ports.clock.wallTimeMs(),
+            this.#host.votersLayout(),
+            effect.renewal,
+          ),
         )
         return
       }
@@ -194,7 +200,9 @@ export class RaftEffects {
   }
 
   #send(toId: number, message: RaftMessage, chunks: readonly Uint8Array[] | null = null): void {
-    this.#transport?.send(toId, encodeRaftMessage(message, chunks))
+    // Empty voters listen only briefly for a recovered leader before they found a cluster.
+    const skipsBackoff = message.kind === 'BeginQuorumEpochRequest' && isBeforeRecovery(0, message.epoch)
+    this.#transport?.send(toId, encodeRaftMessage(message, chunks), skipsBackoff)
   }
 
   async #sendRecords(effect: Extract<RaftEffect, { kind: 'sendRecords' }>): Promise<void> {

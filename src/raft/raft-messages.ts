@@ -95,6 +95,8 @@ const FetchRequest = message('FetchRequest', FIRST, {
   endpoints: endpoints(0),
   /** The leader is the only voter, and lacks records that it has committed and the sender holds. */
   hasLostRecords: bool({ tag: 1, fallback: false }),
+  /** The sender does not follow the receiver, which lacks committed records. For diagnosis. */
+  refusesLeader: bool({ tag: 2, fallback: false }),
 })
 const FetchResponse = message('FetchResponse', FIRST, {
   ...envelope,

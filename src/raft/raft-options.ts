@@ -3,6 +3,7 @@ import type { FileError, Random } from '../env/index.ts'
 import type { LogPorts } from '../log/log-config.ts'
 import type { ClusterFacts, RaftSettings } from './core-state.ts'
 import type { RefusalReason } from './founding.ts'
+import type { OpenedMetadataLog } from './metadata-log.ts'
 import type { RaftTransport } from './raft-transport.ts'
 import type { SnapshotLimits } from './snapshot-taker.ts'
 import type { Endpoint, Voter } from './voter-set.ts'
@@ -35,6 +36,8 @@ export interface RaftQuorumOptions extends SnapshotLimits {
   readonly segmentBytes?: number
   /** Default: the founding gets no identity, and a leader announces itself only to voters. */
   readonly cluster?: ClusterFacts
+  /** Called with the stored metadata before any message is sent or handled. If it rejects, so does `open`. @internal */
+  readonly beforeStart?: (opened: OpenedMetadataLog, voters: readonly Voter[]) => Promise<void>
 }
 
 /** For brokers on one site. An unresponsive leader is replaced in 2 to 3 s; one that resigns or exits, at once. */
@@ -55,6 +58,8 @@ export interface QuorumDescription {
   /** This node's. */
   readonly durableEndOffset: number
   readonly voters: readonly Voter[]
+  /** See `VoterSet.renewal`. @internal */
+  readonly renewal?: Voter | null
   /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */
   readonly committedVoters: readonly Voter[]
   /** The voters come from the configuration, because no record lists them yet. */
@@ -76,5 +81,9 @@ export interface QuorumDescription {
     readonly logEndOffset: number
     readonly lastFetchMs: number
     readonly lastCaughtUpMs: number
+    /** @internal */
+    readonly endpoints?: readonly Endpoint[]
+    /** @internal */
+    readonly refusesLeader?: boolean
   }[]
 }

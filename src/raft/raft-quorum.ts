@@ -197,6 +197,7 @@ export class RaftQuorum implements MetadataQuorum {
         const message = `Cannot start from ${opened.directory}: corruption has removed synced metadata, and no other voter has a copy. To continue without it, run "millrace cluster quorum recover"`
         throw new QuorumError('QUORUM_LOG_CORRUPT', message)
       }
+      await options.beforeStart?.(opened, voters.latest.voters)
       const hasVotersRecord = voters.latestOffset >= 0
       const soleVoterEnd = hasVotersRecord
         ? null
@@ -265,6 +266,8 @@ export class RaftQuorum implements MetadataQuorum {
       logEndOffset: replica.endOffset,
       lastFetchMs: replica.lastFetchMs,
       lastCaughtUpMs: replica.lastCaughtUpMs,
+      endpoints: replica.endpoints,
+      refusesLeader: replica.refusesLeader === true,
     }))
     return {
       leaderId,
@@ -272,6 +275,7 @@ export class RaftQuorum implements MetadataQuorum {
       highWatermark,
       durableEndOffset: this.#log.durableEndOffset,
       voters: voters.latest.voters,
+      renewal: voters.latest.renewal,
       committedVoters: voters.at(highWatermark).voters,
       isFounding: isBootstrapping,
       namedLeaderId: reportedLeaderId,
@@ -313,12 +317,16 @@ export class RaftQuorum implements MetadataQuorum {
   /**
    * Changes the voter set from the next record on. One change adds or removes one voter, or fills in unknown directory
    * IDs. A voter that has a new disk must be removed and then added (KIP-853).
+   * @param renewal - The voter to add next, or null for none. Default: unchanged.
    * @returns Null once the change is committed, or why nothing was changed.
    * @throws {QuorumError} As `append`.
    */
-  async changeVoters(voters: readonly Voter[]): Promise<VoterChangeError | 'not-leader' | null> {
+  async changeVoters(
+    voters: readonly Voter[],
+    renewal?: Voter | null,
+  ): Promise<VoterChangeError | 'not-leader' | null> {
     this.#throwIfFailed()
-    const error = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs())
+    const error = this.#core.changeVoters(voters, this.#ports.clock.monotonicMs(), renewal)
     if (error !== null) return error
     // Register before the append. If the log rejects it, this leader resigns, which fails all registered waiters.
     const committed = this.#feed.committed(this.#log.logEndOffset)

@@ -7,7 +7,7 @@
 
 export interface RaftTransport {
   /** Sends or drops a message, given in chunks. Never throws, and never calls `onMessage` synchronously. */
-  send(toId: number, message: readonly Uint8Array[]): void
+  send(toId: number, message: readonly Uint8Array[], skipsBackoff?: boolean): void
   /** Set by the quorum, which owns each received message. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }

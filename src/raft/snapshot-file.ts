@@ -98,7 +98,7 @@ export function* snapshotBatches(
     return batch
   }
   yield placed(snapshotHeaderBatch(timestampMs, snapshot.founding ?? null))
-  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, layout))
+  if (voters !== null) yield placed(votersBatch(voters.voters, timestampMs, layout, voters.renewal))
   let waiting: Uint8Array[] = []
   let waitingBytes = 0
   for (const record of snapshot.records) {
@@ -130,6 +130,7 @@ export async function readSnapshot(
 }
 
 export interface ReadSnapshot extends QuorumSnapshot {
+  readonly records: readonly Uint8Array[]
   /** Null if the snapshot has no voters record. */
   readonly voters: VoterSet | null
   readonly founding: Founding | null

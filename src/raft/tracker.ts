@@ -24,6 +24,8 @@ export interface Replica {
   highWatermark: number
   /** The endpoints that it last reported; may be empty. */
   endpoints: readonly Endpoint[]
+  /** By its last fetch, it holds committed records that this leader lacks. */
+  refusesLeader?: boolean
   waiting: { readonly request: FetchRequest; readonly untilMs: number } | null
 }
 

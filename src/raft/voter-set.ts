@@ -28,6 +28,8 @@ export interface Voter {
   readonly directoryId: string
   /** The endpoints that it last reported, if any. */
   readonly endpoints?: readonly Endpoint[]
+  /** The directory from which the controller moved this vote. @internal */
+  readonly formerDirectoryId?: string
 }
 
 /** Clusters usually have three or five voters; more only slow down each change. */
@@ -41,9 +43,12 @@ export class VoterSet {
   readonly voters: readonly Voter[]
   /** The layout of the record that this set was decoded from, if any. */
   readonly layout: VotersLayout | null
+  /** The voter that is to be added, because its old directory was removed for it. It has no vote yet. @internal */
+  readonly renewal: Voter | null
 
   /** @param voters - At most `VOTERS_MAX`, with distinct IDs. */
-  constructor(voters: readonly Voter[], layout: VotersLayout | null = null) {
+  constructor(voters: readonly Voter[], layout: VotersLayout | null = null, renewal: Voter | null = null) {
+    this.renewal = renewal
     this.layout = layout
     this.voters = [...voters].sort((a, b) => a.id - b.id)
     assert(voters.length <= VOTERS_MAX, `A quorum has at most ${VOTERS_MAX} voters: got ${voters.length}`)

@@ -8,14 +8,19 @@
  *
  *   00         legacy, no endpoints              01 00 00   kafka, no endpoints, minimum kraft.version 0
  *   01 00 nn   legacy, tag 0 of nn > 0 bytes     02 or more kafka, with endpoints
+ *
+ * From millrace.version 5, Kafka's layout has two tagged fields: the record's `VoterSet.renewal`, as an array of at most one
+ * voter, and a voter's `formerDirectoryId`.
  */
 import { ByteReader } from '../bytes/byte-reader.ts'
 import type { ByteWriter } from '../bytes/byte-writer.ts'
+import { ZERO_UUID } from '../bytes/uuid.ts'
+import { OWN_TAG_FIRST } from '../protocol/schema/check.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
 import { array, int16, int32, message, string, struct, uint16, uuid } from '../protocol/schema/fields.ts'
 import { endpoints } from './raft-messages.ts'
 import { VoterSet } from './voter-set.ts'
-import type { Voter, VotersLayout } from './voter-set.ts'
+import type { Endpoint, Voter, VotersLayout } from './voter-set.ts'
 
 const LegacyVotersRecord = message(
   'VotersRecord',
@@ -26,20 +31,18 @@ const LegacyVotersRecord = message(
   },
 )
 
+const kafkaVoter = struct({
+  voterId: int32(),
+  voterDirectoryId: uuid(),
+  endpoints: array(struct({ name: string(), host: string(), port: uint16() })),
+  kraftVersionFeature: struct({ minSupportedVersion: int16(), maxSupportedVersion: int16() }),
+  formerDirectoryId: uuid({ tag: OWN_TAG_FIRST }),
+})
+
 const KafkaVotersRecord = message(
   'VotersRecord',
   { versions: '0', flexible: '0+' },
-  {
-    version: int16(),
-    voters: array(
-      struct({
-        voterId: int32(),
-        voterDirectoryId: uuid(),
-        endpoints: array(struct({ name: string(), host: string(), port: uint16() })),
-        kraftVersionFeature: struct({ minSupportedVersion: int16(), maxSupportedVersion: int16() }),
-      }),
-    ),
-  },
+  { version: int16(), voters: array(kafkaVoter), renewals: array(kafkaVoter, { tag: OWN_TAG_FIRST }) },
 )
 
 /** Static and dynamic quorums. `layoutOf` depends on a minimum of 0. */
@@ -48,15 +51,16 @@ const KRAFT_VERSIONS = { minSupportedVersion: 0, maxSupportedVersion: 1 }
 /** Version, voter count (one byte up to `VOTERS_MAX`), first id and first directory id. */
 const COMMON_PREFIX_BYTES = 2 + 1 + 4 + 16
 
-export function encodeVotersRecord(voters: readonly Voter[], layout: VotersLayout, writer: ByteWriter): void {
+export function encodeVotersRecord(
+  voters: readonly Voter[],
+  layout: VotersLayout,
+  writer: ByteWriter,
+  renewal: Voter | null = null,
+): void {
   const record = {
     version: 0,
-    voters: voters.map((voter) => ({
-      voterId: voter.id,
-      voterDirectoryId: voter.directoryId,
-      endpoints: voter.endpoints ?? [],
-      kraftVersionFeature: KRAFT_VERSIONS,
-    })),
+    voters: voters.map(toWire),
+    renewals: renewal === null ? [] : [toWire(renewal)],
   }
   if (layout === 'kafka') encodeMessage(KafkaVotersRecord, 0, record, writer)
   else encodeMessage(LegacyVotersRecord, 0, record, writer)
@@ -69,13 +73,35 @@ export function decodeVotersRecord(value: Uint8Array): VoterSet {
   const record =
     layout === 'kafka'
       ? decodeMessage(KafkaVotersRecord, 0, reader)
-      : decodeMessage(LegacyVotersRecord, 0, reader)
-  const voters = record.voters.map((voter) => ({
+      : { ...decodeMessage(LegacyVotersRecord, 0, reader), renewals: [] }
+  return new VoterSet(record.voters.map(fromWire), layout, record.renewals.map(fromWire)[0])
+}
+
+interface WireVoter {
+  readonly voterId: number
+  readonly voterDirectoryId: string
+  readonly endpoints: readonly Endpoint[]
+  readonly formerDirectoryId?: string
+}
+
+function toWire(voter: Voter): WireVoter & { readonly kraftVersionFeature: typeof KRAFT_VERSIONS } {
+  return {
+    voterId: voter.id,
+    voterDirectoryId: voter.directoryId,
+    endpoints: voter.endpoints ?? [],
+    kraftVersionFeature: KRAFT_VERSIONS,
+    formerDirectoryId: voter.formerDirectoryId ?? ZERO_UUID,
+  }
+}
+
+function fromWire(voter: WireVoter): Voter {
+  const { formerDirectoryId = ZERO_UUID } = voter
+  return {
     id: voter.voterId,
     directoryId: voter.voterDirectoryId,
     ...(voter.endpoints.length === 0 ? {} : { endpoints: voter.endpoints }),
-  }))
-  return new VoterSet(voters, layout)
+    ...(formerDirectoryId === ZERO_UUID ? {} : { formerDirectoryId }),
+  }
 }
 
 function layoutOf(value: Uint8Array): VotersLayout {

@@ -28,8 +28,8 @@ export interface PeerPorts {
 export interface PeerAuthenticatorOptions {
   readonly self: PeerSelf
   readonly limits: PeerLimits
-  /** As `HandshakeContext.admits`. */
-  readonly admits: (peer: PeerIdentity) => string | null
+  /** As `HandshakeContext.admits`. The connection is null if this node dialled. */
+  readonly admits: (peer: PeerIdentity, inbound: Connection | null) => string | null
   /** Receives an inbound session, synchronously when it is authenticated. */
   readonly onSession: (session: PeerSession) => void
 }
@@ -65,7 +65,7 @@ export class PeerAuthenticator {
       return
     }
     const driver = new HandshakeDriver(this.#ports, limits, connection, {
-      handshake: new AcceptorHandshake(self, this.#contextOf(connection)),
+      handshake: new AcceptorHandshake(self, this.#contextOf(connection, connection)),
       opened: (peer, purpose) => {
         this.#accepted.delete(driver)
         onSession({ connection, peer, purpose, isDialled: false })
@@ -124,7 +124,7 @@ export class PeerAuthenticator {
     outcome: DialOutcome,
   ): HandshakeDriver {
     const { self, limits } = this.#options
-    const handshake = new DiallerHandshake(self, this.#contextOf(connection), toNodeId, purpose)
+    const handshake = new DiallerHandshake(self, this.#contextOf(connection, null), toNodeId, purpose)
     const driver = new HandshakeDriver(this.#ports, limits, connection, {
       handshake,
       opened: (peer) => outcome.opened({ connection, peer, purpose, isDialled: true }),
@@ -138,8 +138,12 @@ export class PeerAuthenticator {
     return driver
   }
 
-  #contextOf({ isLoopback }: Connection): HandshakeContext {
-    return { isLoopback, nonce: this.#ports.random.uuid(), admits: this.#options.admits }
+  #contextOf({ isLoopback }: Connection, inbound: Connection | null): HandshakeContext {
+    return {
+      isLoopback,
+      nonce: this.#ports.random.uuid(),
+      admits: (peer) => this.#options.admits(peer, inbound),
+    }
   }
 
   #warn(message: string, error: PeerError, remote: string): void {

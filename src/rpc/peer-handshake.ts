@@ -47,6 +47,10 @@ export interface PeerIdentity {
   readonly features?: readonly PeerFeature[]
   /** The API versions that it serves; only an acceptor sends them. Absent or empty for a node of the first release. */
   readonly apis?: readonly ServedApi[]
+  /** A hash of its advertised addresses. Absent or 0 if it announces none. */
+  readonly addressHash?: number
+  /** How long its process had run at the handshake. Absent or 0 if it does not say. */
+  readonly uptimeMs?: number
 }
 
 /** This node's identity and keys. */
@@ -124,6 +128,7 @@ export class DiallerHandshake implements Handshake {
       purpose: purposeNumber(this.#purpose),
       nonce: this.#context.nonce,
       features: [...(this.#self.features ?? [])],
+      ...originOf(this.#self),
     })
     return { kind: 'send', frame: this.#hello }
   }
@@ -152,6 +157,7 @@ export class DiallerHandshake implements Handshake {
       directoryId: message.directoryId,
       incarnationId: message.incarnationId,
       features: message.features,
+      ...originOf(message),
     }
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
@@ -216,6 +222,8 @@ export class AcceptorHandshake implements Handshake {
     }
     if (message.fromNodeId < 0) return reject('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
     if (message.fromNodeId === nodeId) {
+      if (message.fromIncarnationId === incarnationId)
+        return reject('PEER_WRONG_NODE', 'this node has dialled its own address')
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     }
     if (this.#self.key === null && !this.#context.isLoopback) return secretNeeded
@@ -224,6 +232,7 @@ export class AcceptorHandshake implements Handshake {
       directoryId: message.fromDirectoryId,
       incarnationId: message.fromIncarnationId,
       features: message.features,
+      ...originOf(message),
     }
     this.#hello = { frame, peer, purpose }
     const { nonce } = this.#context
@@ -236,6 +245,7 @@ export class AcceptorHandshake implements Handshake {
       incarnationId,
       nonce,
       features: [...(this.#self.features ?? [])],
+      ...originOf(this.#self),
     })
     return { kind: 'send', frame: this.#challenge }
   }
@@ -260,6 +270,12 @@ export class AcceptorHandshake implements Handshake {
     })
     return { kind: 'done', frame: welcome, peer, purpose }
   }
+}
+
+type Origin = Pick<PeerHello, 'addressHash' | 'uptimeMs'>
+
+function originOf({ addressHash = 0, uptimeMs = 0 }: Partial<Origin>): Origin {
+  return { addressHash, uptimeMs }
 }
 
 function proofOf(

@@ -69,6 +69,14 @@ export class PeerLink {
     else this.#state = { kind: 'waiting', cancel: this.#ports.clock.after(pauseMs, () => this.#dial()) }
   }
 
+  /** Lets the next attempt start at once. The caller must limit the rate. */
+  endBackoff(): void {
+    this.#notBeforeMs = 0
+    if (this.#state.kind !== 'waiting') return
+    this.#state.cancel()
+    this.#state = { kind: 'idle' }
+  }
+
   /** The session has ended. */
   lost(session: PeerSession): void {
     if (this.#state.kind !== 'up' || this.#state.session !== session) return

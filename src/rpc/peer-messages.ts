@@ -19,7 +19,18 @@ import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
 import { DecodeError } from '../bytes/decode-error.ts'
 import { decodeMessage, encodeMessage } from '../protocol/schema/codec.ts'
-import { array, bytes, int16, int32, int8, message, string, struct, uuid } from '../protocol/schema/fields.ts'
+import {
+  array,
+  bytes,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../protocol/schema/fields.ts'
 import type { Infer, Shape } from '../protocol/schema/fields.ts'
 
 /** The versions of the protocol after the handshake that this node supports. */
@@ -42,6 +53,9 @@ const VERSION = 0
 /** The feature levels that the sender supports. The first release omits the field. */
 const features = array(struct({ name: string(), min: int16(), max: int16() }), { tag: 0 })
 
+/** Tells a copy of a node from its restart (peer-sessions.ts). Releases up to 0.3.0 omit both fields. */
+const origin = { addressHash: int32({ tag: 1 }), uptimeMs: int64({ tag: 2 }) }
+
 const Hello = message('PeerHello', FIRST, {
   versionMin: int16(),
   versionMax: int16(),
@@ -56,6 +70,7 @@ const Hello = message('PeerHello', FIRST, {
   purpose: int8(),
   nonce: uuid(),
   features,
+  ...origin,
 })
 const Challenge = message('PeerChallenge', FIRST, {
   /** The highest version that both nodes support. */
@@ -66,6 +81,7 @@ const Challenge = message('PeerChallenge', FIRST, {
   incarnationId: uuid(),
   nonce: uuid(),
   features,
+  ...origin,
 })
 /** Empty if the sender has no secret. */
 const Proof = message('PeerProof', FIRST, { proof: bytes() })

@@ -13,7 +13,7 @@ import type { PeerSessions } from './peer-sessions.ts'
 /** Matches `RaftTransport`, which is declared in a higher layer. */
 export interface PeerTransport {
   /** Sends or drops a frame, given in chunks. Never throws, and never calls `onMessage` synchronously. */
-  send(toId: number, message: readonly Uint8Array[]): void
+  send(toId: number, message: readonly Uint8Array[], skipsBackoff?: boolean): void
   /** Set by the receiver, which owns each frame. */
   onMessage: (fromId: number, message: Uint8Array) => void
 }
@@ -39,7 +39,7 @@ export class PeerRaftTransport implements PeerTransport {
     return this.#droppedCount
   }
 
-  send(toId: number, message: readonly Uint8Array[]): void {
+  send(toId: number, message: readonly Uint8Array[], skipsBackoff = false): void {
     const session = this.#sessions.find(toId, 'raft')
     if (session !== null) {
       if (session.connection.bufferedBytes > this.#limits.raftBytesMax) this.#droppedCount++
@@ -47,6 +47,7 @@ export class PeerRaftTransport implements PeerTransport {
       return
     }
     const link = this.#linkTo(toId)
+    if (skipsBackoff) link?.endBackoff()
     link?.ensureConnected()
     if (link?.isDialling === true) this.#enqueue(toId, message)
     else this.#droppedCount++

@@ -4,16 +4,25 @@
  * Invariants:
  * - All sessions of a node ID have the same directory ID. Another directory that claims the ID is rejected until those
  *   sessions end, which for a dead node depends on `PeerLimits.idleMs`.
- * - All sessions of a node ID have the same incarnation. A new incarnation closes the old one's sessions at once.
+ * - All sessions of a node ID have the same incarnation. A new incarnation closes the old one's sessions at once, unless it is
+ *   at another address. It may then be a copy, and of two such processes the one that started first wins (M16).
  * - A node has at most one inbound session per purpose, except `forward`. A new one closes the old one, so nothing is
  *   delivered from a connection that the node has abandoned. There is one `forward` session per waiting client.
  */
+import type { Clock, Connection } from '../env/index.ts'
 import type { PeerIdentity } from './peer-handshake.ts'
 import type { PeerSession } from './peer-limits.ts'
 import type { PeerPurpose } from './peer-messages.ts'
 
 export class PeerSessions {
   readonly #byNode = new Map<number, Set<PeerSession>>()
+  /** When each session began, on this node's monotonic clock. */
+  readonly #beganMs = new WeakMap<PeerSession, number>()
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
 
   get count(): number {
     let count = 0
@@ -25,11 +34,20 @@ export class PeerSessions {
     for (const sessions of this.#byNode.values()) yield* sessions
   }
 
-  /** Why the node conflicts with a connected one, or null. */
-  conflictWith({ nodeId, directoryId }: PeerIdentity): string | null {
+  /** Why the node conflicts with a connected one, or null. @param inbound - Its connection, unless this node dialled. */
+  conflictWith(claimed: PeerIdentity, inbound: Connection | null): string | null {
+    const { nodeId, directoryId, incarnationId, uptimeMs = 0 } = claimed
     for (const { peer, connection } of this.#byNode.get(nodeId) ?? []) {
       if (peer.directoryId === directoryId) continue
       return `node id ${nodeId} is taken by ${connection.remote}, which has another data directory`
+    }
+    for (const session of this.#byNode.get(nodeId) ?? []) {
+      const { peer, purpose, connection } = session
+      // A forwarding connection can be paused for long, and its end is then not noticed.
+      if (peer.incarnationId === incarnationId || purpose === 'forward') continue
+      const connectedUptimeMs = (peer.uptimeMs ?? 0) + this.#clock.monotonicMs() - this.#beganMs.get(session)!
+      if (uptimeMs <= connectedUptimeMs && isElsewhere(session, claimed, inbound))
+        return `node id ${nodeId} is taken by ${connection.remote}, and the newer process has a copy of its data directory`
     }
     return null
   }
@@ -45,6 +63,7 @@ export class PeerSessions {
         (!session.isDialled && !isDialled && purpose === session.purpose && purpose !== 'forward'),
     )
     others.add(session)
+    this.#beganMs.set(session, this.#clock.monotonicMs())
     for (const { connection } of superseded) {
       connection.close(`superseded by a newer connection of node ${nodeId}`)
     }
@@ -72,4 +91,19 @@ export class PeerSessions {
     }
     return found
   }
+}
+
+/** Whether a process advertises other addresses than the session's, or connects from another host. */
+function isElsewhere(
+  { peer, connection, isDialled }: PeerSession,
+  claimed: PeerIdentity,
+  inbound: Connection | null,
+): boolean {
+  const hashes = [peer.addressHash ?? 0, claimed.addressHash ?? 0]
+  if (!hashes.includes(0) && hashes[0] !== hashes[1]) return true
+  return inbound !== null && !isDialled && hostOf(inbound) !== hostOf(connection)
+}
+
+function hostOf({ isLoopback, remote }: Connection): string {
+  return isLoopback ? 'localhost' : remote.replace(/:\d+$/, '')
 }

@@ -21,7 +21,7 @@ import { PeerAddresses } from './peer-addresses.ts'
 import { PeerAuthenticator } from './peer-authenticator.ts'
 import type { PeerPorts } from './peer-authenticator.ts'
 import type { PeerError } from './peer-error.ts'
-import type { PeerFeature } from './peer-handshake.ts'
+import type { PeerFeature, PeerIdentity } from './peer-handshake.ts'
 import { PEER_LIMITS } from './peer-limits.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import { PeerLink } from './peer-link.ts'
@@ -37,6 +37,9 @@ import type { Exchange } from './server-channel.ts'
 
 /** All requests of a peer have one overlap kind, so they may all be in progress at once. */
 const PEER_OVERLAP_KIND = 1
+
+/** How long a node that has moved waits for a response from its former address. */
+const PROBE_MS = 2000
 
 /** Purposes that carry requests. */
 export type RequestPurpose = Exclude<PeerPurpose, 'raft'>
@@ -62,6 +65,8 @@ export interface PeersOptions {
   readonly features?: readonly PeerFeature[]
   /** The API versions to announce. Default: those of this release. */
   readonly apis?: readonly ServedApi[]
+  /** Returns the hash of this node's addresses to announce. Default: 0, for none. */
+  readonly addressHash?: () => number
   readonly limits?: Partial<PeerLimits>
 }
 
@@ -87,8 +92,9 @@ export class Peers {
   readonly #limits: PeerLimits
   readonly #authenticator: PeerAuthenticator
   readonly #addresses: PeerAddresses
-  readonly #sessions = new PeerSessions()
-  readonly #features = new Map<number, readonly PeerFeature[]>()
+  readonly #sessions: PeerSessions
+  /** By node, what it announced in its most recent handshake. */
+  readonly #identities = new Map<number, PeerIdentity>()
   readonly #raft: PeerRaftTransport
   readonly #raftLinks = new Map<number, PeerLink>()
   readonly #channels = new Map<string, { readonly link: PeerLink; readonly channel: LinkedChannel }>()
@@ -107,6 +113,7 @@ export class Peers {
   constructor(ports: PeerPorts, options: PeersOptions) {
     this.#ports = ports
     this.#options = options
+    this.#sessions = new PeerSessions(ports.clock)
     this.#limits = { ...PEER_LIMITS, ...options.limits }
     this.#requestBudget = new ByteBudget(this.#limits.requestBytesMax)
     this.#responseBudget = new ByteBudget(this.#limits.responseBytesMax)
@@ -120,6 +127,7 @@ export class Peers {
     const [key = null, ...acceptedKeys] = [secret, ...(options.acceptedSecrets ?? [])].map((each) =>
       each === null ? null : proofKey(each),
     )
+    const startedMs = ports.clock.monotonicMs()
     this.#authenticator = new PeerAuthenticator(ports, {
       self: {
         clusterId,
@@ -130,9 +138,15 @@ export class Peers {
         acceptedKeys,
         features,
         apis,
+        get addressHash() {
+          return options.addressHash?.() ?? 0
+        },
+        get uptimeMs() {
+          return Math.floor(ports.clock.monotonicMs() - startedMs)
+        },
       },
       limits: this.#limits,
-      admits: (peer) => this.#sessions.conflictWith(peer),
+      admits: (peer, inbound) => this.#sessions.conflictWith(peer, inbound),
       onSession: (session) => this.#accepted(session),
     })
     this.exits = new ExitDetector(ports, this.#authenticator, this.#addresses)
@@ -179,7 +193,28 @@ export class Peers {
 
   /** What the node announced in its most recent handshake; null if it has never connected. */
   featuresOf(nodeId: number): readonly PeerFeature[] | null {
-    return this.#features.get(nodeId) ?? null
+    return this.#identities.get(nodeId)?.features ?? null
+  }
+
+  /** As `featuresOf`; 0 if the node announced none. */
+  addressHashOf(nodeId: number): number | null {
+    return this.#identities.get(nodeId)?.addressHash ?? null
+  }
+
+  /** Whether another process with this node's cluster ID and node ID responds at `url`. It changes no state there. */
+  isRunningAt(url: string): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = (isRunning: boolean): void => {
+        cancelTimer()
+        cancelDial()
+        resolve(isRunning)
+      }
+      const cancelTimer = this.#ports.clock.after(PROBE_MS, () => end(false))
+      const cancelDial = this.#authenticator.dial(url, this.#options.nodeId, 'forward', {
+        opened: ({ connection }) => connection.close(),
+        failed: ({ code }) => end(code === 'PEER_DUPLICATE_NODE'),
+      })
+    })
   }
 
   /** The number of Raft frames dropped because their receiver was unreachable or too slow. */
@@ -303,7 +338,7 @@ export class Peers {
     const { connection, peer, purpose, isDialled } = session
     this.#sessions.add(session)
     this.exits.sessionBegan(session, url)
-    this.#features.set(peer.nodeId, peer.features ?? [])
+    this.#identities.set(peer.nodeId, peer)
     this.#options.onAttempt?.(peer.nodeId, null)
     const fields = { nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote }
     this.#ports.logger[levelOf(purpose)]('Node connected', { event: 'peer.connected', ...fields })

@@ -18,7 +18,12 @@ import { EMPTY_IMAGE, type ClusterImage } from '../metadata/cluster-image.ts'
 import type { FeatureRange } from '../metadata/features.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'
 import { Peers } from '../rpc/peers.ts'
-import { Admission } from '../broker/cluster/admission.ts'
+import { Admission, type AdmissionView } from '../broker/cluster/admission.ts'
+import { CopyGuard } from '../broker/cluster/copy-guard.ts'
+import { addressHash } from '../broker/cluster/node-address.ts'
+import { advertisedAddresses, endpointsOf } from '../broker/cluster/registration.ts'
+import { readStoredAddresses } from '../broker/cluster/stored-addresses.ts'
+import { describeAwaitedVote, VoteRenewal } from '../broker/cluster/vote-renewal.ts'
 import { FeatureSupport } from '../broker/cluster/feature-support.ts'
 import { BrokerComponents, type BrokerResources } from './broker-components.ts'
 import { BrokerError } from '../broker/broker-error.ts'
@@ -82,6 +87,9 @@ export class Broker {
   readonly #config: BrokerConfig
   readonly #resources: BrokerResources
   readonly #components: BrokerComponents
+  readonly #voteRenewal: VoteRenewal
+  /** What the start waits for. */
+  #obstacles: () => readonly string[] = () => []
   /** Why it stops by itself. */
   #failure: Error | null = null
   #isServing = false
@@ -136,6 +144,8 @@ export class Broker {
     let peers: Peers | null = null
     let listeners: Listeners | null = null
     let quorum: RaftQuorum | null = null
+    let copyGuard: CopyGuard | null = null
+    const isInProcess = options.addressOf !== undefined
     const voterIds = config.quorumVoters.map(({ nodeId }) => nodeId)
     // By the newest metadata: whom this broker needs to be registered is known from it before any is in effect here.
     const newest = (): ClusterImage => (broker === null ? EMPTY_IMAGE : broker.#components.controller.image)
@@ -143,7 +153,11 @@ export class Broker {
       const given = options.addressOf?.(nodeId) ?? null
       if (given !== null) return [given]
       const registered = newest().brokers.get(nodeId)?.listeners ?? []
-      return peerAddresses(nodeId, config, { quorum: quorum?.endpointsOf(nodeId) ?? [], registered })
+      const logged = quorum?.endpointsOf(nodeId) ?? []
+      return peerAddresses(nodeId, config, {
+        quorum: copyGuard?.allowed(nodeId, logged) ?? logged,
+        registered: copyGuard?.allowed(nodeId, registered) ?? registered,
+      })
     }
     const features = new FeatureSupport({
       nodeId: config.nodeId,
@@ -166,6 +180,7 @@ export class Broker {
             acceptedSecrets: config.acceptedSecrets,
             addressesOf,
             features: features.own,
+            addressHash: () => (isInProcess ? 0 : addressHash(advertisedAddresses(listeners?.bound ?? []))),
             limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections tell of room by it.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
@@ -191,6 +206,7 @@ export class Broker {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
             replicasBehind: () =>
               broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
+            awaitedVote: () => broker?.awaitedVote() ?? null,
             metrics: () => broker?.scrapeMetrics() ?? '',
             holdResponse: (bytes) => {
               const user = principal && restrictedUser(config, principal)
@@ -206,6 +222,17 @@ export class Broker {
         ...(peers === null ? {} : { onPeer: (connection) => peers?.accept(connection) }),
       })
       options.onListening?.(listeners.bound)
+      if (peers !== null && !isInProcess)
+        copyGuard = new CopyGuard(
+          { clock, files: logs.withReserve(files), logger },
+          {
+            config,
+            directory,
+            peers,
+            ownAddresses: advertisedAddresses(listeners.bound),
+            currentImage: () => ((quorum?.leaderId ?? null) === null ? null : newest()),
+          },
+        )
       quorum = await RaftQuorum.open(
         { clock, files: logs.withReserve(files), logger, random },
         {
@@ -215,8 +242,9 @@ export class Broker {
           expectsMetadata: voterIds.length > 1 && logs.logs().length + logs.quarantined.size > 0,
           allowsKafkaVoters: (isNewLog) => features.allowsKafkaVoters(isNewLog),
           cluster: clusterFacts(config, newest),
+          beforeStart: async (opened, voters) => copyGuard?.check(await readStoredAddresses(opened, voters)),
           onDeviceFailed: (cause) => void logs.fail(cause),
-          ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers)),
+          ...(peers === null ? {} : quorumOptions(config, logs, listeners.bound, peers, isInProcess)),
         },
       )
       if (logs.failure !== null) throw logs.failure
@@ -231,12 +259,22 @@ export class Broker {
         features,
       })
       broker = started
-      await admission.until(Promise.race([started.#start(), started.#failed()]), {
+      const view: AdmissionView = {
+        isolation: () => copyGuard?.explanation ?? null,
         quorum: () => started.#resources.quorum.describe(),
         obstacle: () => started.#components.membership.obstacle,
         isRegistered: () => started.brokerEpoch >= 0,
         signal: options.signal,
-      })
+      }
+      if (peers !== null) started.#obstacles = () => admission.obstacles(view)
+      await admission
+        .until(Promise.race([started.#start(), started.#failed()]), view)
+        .catch(async (error: unknown) => {
+          // A copy that advertises the original's address has had no reason to look for it yet.
+          if (error instanceof BrokerError && error.code === 'BROKER_REFUSED')
+            await copyGuard?.checkOriginal()
+          throw error
+        })
       return started
     } catch (error) {
       if (broker !== null && broker.#failure !== null) await broker.#failed() // it stops by itself
@@ -244,6 +282,7 @@ export class Broker {
       const faults = new Faults()
       logs.noteFailure(error)
       await faults.during(async () => listeners?.close())
+      if (broker !== null) broker.#voteRenewal.stop()
       if (broker !== null) await broker.#components.stop(faults)
       await faults.during(async () => quorum?.close())
       await faults.during(async () => peers?.close())
@@ -260,6 +299,7 @@ export class Broker {
     this.#resources = resources
     this.stopped = new Promise((resolve) => (this.#resolveStopped = resolve))
     this.#components = new BrokerComponents(env, config, resources, (error) => this.#fail(error))
+    this.#voteRenewal = new VoteRenewal(env, resources.quorum, this.#components.controller)
     this.view = {
       ...resources,
       partitions: this.#components.partitions,
@@ -304,7 +344,8 @@ export class Broker {
   unreadiness(): readonly string[] {
     if (this.#failure !== null) return [`The broker is stopping: ${this.#failure.message}`]
     if (this.#closing !== null) return ['The broker is stopping']
-    if (!this.#isServing) return ['The broker is starting: it waits for the rest of the cluster']
+    if (!this.#isServing)
+      return ['The broker is starting: it waits for the rest of the cluster', ...this.#obstacles()]
     const { membership, partitions, replication } = this.#components
     const { disk, quorum } = this.#resources
     const noLeader = quorum.leaderId === null ? 'The metadata quorum has no leader' : null
@@ -317,6 +358,13 @@ export class Broker {
       ({ topic, index, reason }) => `Partition ${topic}-${index} is offline: ${reason}`,
     )
     return [...offline, ...replication.unreadiness()]
+  }
+
+  /** Why the vote of this node is still to be renewed, or null. @internal */
+  awaitedVote(): string | null {
+    const { quorum, logs, listeners } = this.#resources
+    const self = { id: this.nodeId, directoryId: logs.directoryId, endpoints: endpointsOf(listeners.bound) }
+    return describeAwaitedVote(quorum.describe(), this.#components.controller.image, self)
   }
 
   /** The metrics that need no I/O: all but disk space and the lag of partitions that other brokers lead. */
@@ -391,6 +439,7 @@ export class Broker {
           exchange.channel.close('does not serve yet')
         else dispatcher.dispatchPeer(exchange, fromNodeId, purpose)
       }
+    if (peers !== null) this.#voteRenewal.start((error) => this.#fail(error))
     await controller.start()
     if (peers !== null)
       await awaitObserver(this.#env.clock, quorum, controller.image, this.#config.quorumFetchTimeoutMs)
@@ -480,6 +529,7 @@ export class Broker {
   async #stop(reason: Error | null, handsOver = false): Promise<void> {
     const { logs, listeners, quorum, peers } = this.#resources
     const faults = new Faults()
+    this.#voteRenewal.stop()
     // Whose disk has failed can still say that others must lead; a part that has gone wrong says nothing any more.
     const hasDiskFailed = reason !== null && reason === logs.failure
     if ((handsOver || hasDiskFailed) && peers !== null)

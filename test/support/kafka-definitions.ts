@@ -61,6 +61,9 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'BrokerHeartbeatRequest.diskSyncMs': 'The controller relieves a broker whose disk is slow',
   'BrokerHeartbeatRequest.reachableBrokers':
     'The controller hands a leadership to a broker that followers reach',
+  'DescribeQuorumResponse.topics.partitions.refusingIds': 'Health names the nodes with newer metadata',
+  'DescribeQuorumResponse.topics.partitions.formerVoters':
+    'A renewed voter can be removed by its old directory',
   'BrokerHeartbeatRequest.unreachableBrokers': 'The controller replaces a leader that followers cannot reach',
   'BrokerHeartbeatResponse.shouldProbe': 'Brokers probe each other only while one is unreachable',
   'DescribeLogDirsResponse.unreachableBrokers': 'Health reports the brokers that others cannot reach',

@@ -13,6 +13,7 @@ const DEVIATIONS = [
   'ApiVersions response headers never have tagged fields, and an unsupported ApiVersions version gets a version 0 response with `UNSUPPORTED_VERSION` (KIP-511). Any other unsupported API or version closes the connection. Kafka does the same.',
   'UpdateFeatures sets one feature, `millrace.version`, which cannot be downgraded. `transaction.version` and `share.version` follow it. See [Upgrading](../operations/upgrade.md).',
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
+  'DescribeQuorum responses have two Millrace-specific tagged fields for the partition: `refusingIds` (tag 30) and `formerVoters` (tag 31).',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
   'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled`, `diskSyncMs`, `reachableBrokers` and `unreachableBrokers` (tags 30 to 34), and in the response `shouldProbe` (tag 30).',
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',

@@ -40,6 +40,8 @@ export interface AdmissionView {
     Partial<Pick<QuorumDescription, 'refusals' | 'historyHolderIds'>>
   /** Why the controller, once found, does not register the broker yet. */
   readonly obstacle: () => string | null
+  /** Why the node dials no stored address, if so. */
+  readonly isolation?: () => string | null
   readonly isRegistered: () => boolean
   /** Gives the start up. */
   readonly signal: AbortSignal | undefined
@@ -175,6 +177,8 @@ export class Admission {
     const what = isFounder
       ? `Waiting for the voters ${own}: a new cluster begins when all of them are up`
       : `Waiting for a majority of the voters ${own}`
+    const isolation = view.isolation?.() ?? null
+    if (isolation !== null) found.push(isolation)
     // Every voter responds and none is elected: too many of them may have new disks.
     if (!isFounder && found.length === 0)
       found.push('if a majority has lost its data, see "millrace cluster quorum recover --help"')

@@ -7,9 +7,12 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { QuorumDescription } from '../../raft/raft-options.ts'
+import { listedVoters } from './voter-changes.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
 const NONE = -1
+/** A refusal is reported for this long. The node repeats it after each fetch timeout. */
+const REFUSAL_MS = 10_000
 
 type Request = RequestOf<'DescribeQuorum'>
 type Response = ResponseOf<'DescribeQuorum'>
@@ -67,7 +70,7 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
       },
     ]),
   )
-  const currentVoters = quorum.voters.map(({ id, directoryId }): ReplicaState => {
+  const currentVoters = listedVoters(quorum).map(({ id, directoryId }): ReplicaState => {
     const key = `${id} ${directoryId}`
     const seen = replicas.get(key)
     replicas.delete(key)
@@ -89,6 +92,15 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
     highWatermark: quorum.highWatermark,
     currentVoters,
     observers: [...replicas.values()],
+    refusingIds: quorum.replicas
+      .filter(
+        ({ refusesLeader, lastFetchMs }) =>
+          refusesLeader === true && clock.monotonicMs() - lastFetchMs <= REFUSAL_MS,
+      )
+      .map(({ id }) => id),
+    formerVoters: quorum.voters.flatMap(({ id, formerDirectoryId }) =>
+      formerDirectoryId === undefined ? [] : [{ replicaId: id, replicaDirectoryId: formerDirectoryId }],
+    ),
   }
 }
 
@@ -101,5 +113,7 @@ function unknown(
     errorCode: errorCode(error),
     errorMessage: null,
     ...{ leaderId: NONE, leaderEpoch: NONE, highWatermark: NONE, currentVoters: [], observers: [] },
+    refusingIds: [],
+    formerVoters: [],
   }
 }

@@ -3,6 +3,8 @@ import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import type { MetadataRecordKind } from '../../metadata/records.ts'
+import { snapshotRecords } from '../../metadata/snapshot.ts'
 import type { ClusterFacts } from '../../raft/core-state.ts'
 import type { RaftQuorumOptions } from '../../raft/raft-options.ts'
 import type { Peers } from '../../rpc/peers.ts'
@@ -12,12 +14,24 @@ import { endpointsOf } from './registration.ts'
 
 /** Above the longest reconnect backoff of a peer link, so that every running broker has reached a voter by then. */
 const FOUNDING_DELAY_MS = 2000
+/** Voters that are brokers listen only for a recovered leader, which announces itself every 100 ms. */
+const BROKER_FOUNDING_DELAY_MS = 500
+
+/** What a cluster records without any client, beside its `min.insync.replicas`. */
+const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
+  'featureLevel',
+  'registerBroker',
+  'dedicatedController',
+  'producerIds',
+  'bucketClaim',
+])
 
 export function quorumOptions(
   config: BrokerConfig,
   { directoryId }: Pick<LogManager, 'directoryId'>,
   listeners: readonly BoundListener[],
   { raft: transport }: Pick<Peers, 'raft'>,
+  isInProcess: boolean,
 ): Pick<RaftQuorumOptions, 'directoryId' | 'endpoints' | 'voters' | 'transport' | 'settings'> {
   return {
     ...{ directoryId, endpoints: endpointsOf(listeners), transport },
@@ -26,7 +40,12 @@ export function quorumOptions(
       electionTimeoutMs: config.quorumElectionTimeoutMs,
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
       // The brokers of dedicated controllers are always other nodes.
-      foundingDelayMs: config.isDedicatedController === true ? FOUNDING_DELAY_MS : 0,
+      foundingDelayMs:
+        config.isDedicatedController === true
+          ? FOUNDING_DELAY_MS
+          : isInProcess
+            ? 0
+            : BROKER_FOUNDING_DELAY_MS,
       forcesFounding: config.forcesQuorumBootstrap,
     },
   }
@@ -44,5 +63,14 @@ export function clusterFacts(
     // A node looks for the leader among the voters of its log or its settings, and a recovery may have chosen neither.
     unawareNodeIds: (isRecovered) =>
       isRecovered || isUnlisted ? [...listedIds, ...image().brokers.keys()] : [],
+    isUnused: (endOffset) => image().endOffset === endOffset && isUnused(image()),
   }
+}
+
+function isUnused(image: ClusterImage): boolean {
+  for (const record of snapshotRecords(image)) {
+    const isInitial = record.kind === 'config' && record.name === 'min.insync.replicas'
+    if (!isInitial && !UNUSED_KINDS.has(record.kind)) return false
+  }
+  return true
 }

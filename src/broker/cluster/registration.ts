@@ -10,12 +10,20 @@ import { SECURITY_PROTOCOLS, isEveryAddress } from '../config/listener-spec.ts'
 import type { Endpoint } from '../../raft/voter-set.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
 import type { MembershipOptions } from './membership.ts'
+import type { Address } from './node-address.ts'
 
 /** Where other nodes find this one; a listener of which no other machine could tell where it is, is not among them. */
 export function endpointsOf(listeners: readonly BoundListener[]): readonly Endpoint[] {
   return listeners
     .filter(({ host, advertisedHost }) => !isEveryAddress(host) || advertisedHost !== 'localhost')
     .map(({ name, advertisedHost, advertisedPort }) => ({ name, host: advertisedHost, port: advertisedPort }))
+}
+
+export function advertisedAddresses(listeners: readonly BoundListener[]): readonly Address[] {
+  return listeners.map(({ advertisedHost, advertisedPort }) => ({
+    host: advertisedHost,
+    port: advertisedPort,
+  }))
 }
 
 /** @param random - Gives this life its id. */

@@ -26,7 +26,7 @@ export interface ChangingQuorum {
   readonly nodeId: number
   describe(): QuorumDescription
   /** @returns Once it is committed; or why nothing was changed. */
-  changeVoters(voters: readonly Voter[]): Promise<string | null>
+  changeVoters(voters: readonly Voter[], renewal?: Voter | null): Promise<string | null>
 }
 
 export interface VoterChangeParts {
@@ -78,8 +78,15 @@ export async function removeVoter(
     const described = quorum.describe()
     const rest = new VoterSet(described.voters.filter((each) => each.id !== request.voterId))
     const refusal = findRefusal(parts, request) ?? findProblemOfRemoving(parts, described, rest, request)
-    return refusal === null ? change(quorum, rest.voters) : final(refusal)
+    const renewal = described.renewal?.id === request.voterId ? null : described.renewal
+    return refusal === null ? change(quorum, rest.voters, renewal) : final(refusal)
   })
+}
+
+/** The voters as operators see them: until a renewal is complete, the node's vote is listed under its old directory. */
+export function listedVoters({ voters, renewal = null }: QuorumDescription): readonly Voter[] {
+  if (renewal === null) return voters
+  return [...voters, { id: renewal.id, directoryId: renewal.formerDirectoryId! }].sort((a, b) => a.id - b.id)
 }
 
 /** Tries again while something stands against it that passes by itself; everything is looked at anew each time. */
@@ -106,7 +113,8 @@ function findRefusal(
   return null
 }
 
-function findProblemOfAdding({ voters }: QuorumDescription, id: number, directoryId: string): Answer | null {
+function findProblemOfAdding(described: QuorumDescription, id: number, directoryId: string): Answer | null {
+  const voters = listedVoters(described)
   if (id < 0 || directoryId === ZERO_UUID)
     return answer('INVALID_REQUEST', 'A voter requires both a node id and a directory id')
   const known = voters.find((voter) => voter.id === id)
@@ -127,9 +135,10 @@ function findProblemOfRemoving(
   rest: VoterSet,
   { voterId: id, voterDirectoryId: directoryId }: RequestOf<'RemoveRaftVoter'>,
 ): Answer | null {
-  const voter = described.voters.find((each) => each.id === id)
+  const voter = listedVoters(described).find((each) => each.id === id)
   if (voter === undefined) return answer('VOTER_NOT_FOUND', `Node ${id} is not a voter`)
-  if (directoryId !== ZERO_UUID && directoryId !== voter.directoryId)
+  // A script that removes the old directory and adds the new one must also work after the controller has done so.
+  if (![ZERO_UUID, voter.directoryId, voter.formerDirectoryId].includes(directoryId))
     return answer('VOTER_NOT_FOUND', `Node ${id} is a voter with data directory ${voter.directoryId}`)
   if (rest.voters.length === 0) return answer('INVALID_REQUEST', `Node ${id} is the only voter`)
   const heard = rest.voters.filter((each) => isHeard(described, each, quorum.nodeId, clock.monotonicMs()))
@@ -153,20 +162,31 @@ function hasCaughtUp(
   )
 }
 
-function isHeard({ replicas }: QuorumDescription, voter: Voter, ownId: number, nowMs: number): boolean {
+export function isHeard(
+  { replicas }: QuorumDescription,
+  voter: Voter,
+  ownId: number,
+  nowMs: number,
+  withinMs = HEARD_MS_MAX,
+): boolean {
   if (voter.id === ownId) return true
   return replicas.some(
-    ({ id, directoryId, lastFetchMs }) =>
+    ({ id, directoryId, lastFetchMs, refusesLeader }) =>
+      refusesLeader !== true &&
       id === voter.id &&
       (voter.directoryId === ZERO_UUID || directoryId === voter.directoryId) &&
-      nowMs - lastFetchMs <= HEARD_MS_MAX,
+      nowMs - lastFetchMs <= withinMs,
   )
 }
 
-async function change(quorum: ChangingQuorum, voters: readonly Voter[]): Promise<Attempt> {
+async function change(
+  quorum: ChangingQuorum,
+  voters: readonly Voter[],
+  renewal?: Voter | null,
+): Promise<Attempt> {
   let refusal: string | null
   try {
-    refusal = await quorum.changeVoters(voters)
+    refusal = await quorum.changeVoters(voters, renewal)
   } catch (error) {
     const problem = `Cannot confirm the voter change, which may still be committed: ${String(error)}`
     return final(answer('REQUEST_TIMED_OUT', problem))

@@ -1,6 +1,6 @@
 /**
  * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/syncz` (it is also in every ISR), and `/metrics`. Services have route tables of their own.
+ * it should), `/syncz` (it is also in every ISR, and has its vote), and `/metrics`. Services have route tables of their own.
  * Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
@@ -15,6 +15,8 @@ export interface HealthSources {
   readonly unreadiness: () => readonly string[]
   /** Which of its replicas are outside the ISR; null if none is. */
   readonly replicasBehind: () => string | null
+  /** Why its vote is still to be renewed; null if it is not. */
+  readonly awaitedVote?: () => string | null
   readonly metrics: () => string | Promise<string>
   /** Counts a large response until it has left. False if the client must first read its earlier ones. */
   readonly holdResponse?: (bytes: number) => boolean
@@ -62,10 +64,10 @@ const ROUTES = new RouteTable<Route<'anyone' | 'describes-cluster', Handle>>([
     path: '/syncz',
     authorize: 'anyone',
     handle(sources) {
-      const behind = sources.replicasBehind()
+      const behind = [sources.replicasBehind(), sources.awaitedVote?.() ?? null]
       return probeResponse(
         'in sync',
-        [...sources.unreadiness(), ...(behind === null ? [] : [behind])],
+        [...sources.unreadiness(), ...behind.filter((reason) => reason !== null)],
         sources,
       )
     },

@@ -129,12 +129,22 @@ export async function describeQuorum(
   if (partition === undefined)
     throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: it is missing from the response`)
   if (partition.errorCode !== 0) throw brokerError(attempted, partition.errorCode, partition.errorMessage)
+  const describe = (state: ReplicaState): QuorumReplica => {
+    const former = partition.formerVoters.find(({ replicaId }) => replicaId === state.replicaId)
+    return {
+      ...quorumReplica(state),
+      ...(partition.refusingIds.includes(state.replicaId) ? { refusesLeader: true } : {}),
+      ...(former !== undefined && partition.currentVoters.includes(state)
+        ? { formerDirectoryId: former.replicaDirectoryId }
+        : {}),
+    }
+  }
   return {
     leaderId: countOrNull(partition.leaderId),
     leaderEpoch: partition.leaderEpoch,
     highWatermark: partition.highWatermark,
-    voters: partition.currentVoters.map(quorumReplica).sort((a, b) => a.nodeId - b.nodeId),
-    observers: partition.observers.map(quorumReplica).sort((a, b) => a.nodeId - b.nodeId),
+    voters: partition.currentVoters.map(describe).sort((a, b) => a.nodeId - b.nodeId),
+    observers: partition.observers.map(describe).sort((a, b) => a.nodeId - b.nodeId),
   }
 }
 

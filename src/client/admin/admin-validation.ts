@@ -236,7 +236,10 @@ export async function removeVoter(
   const attempted = `Cannot remove voter ${nodeId}`
   const { voters } = await describeQuorum(requests, options)
   const voter = voters.find((one) => one.nodeId === nodeId)
-  if (voter === undefined || (options.directoryId ?? voter.directoryId) !== voter.directoryId)
+  if (
+    voter === undefined ||
+    ![undefined, voter.directoryId, voter.formerDirectoryId].includes(options.directoryId)
+  )
     throw brokerError(attempted, errorCode('VOTER_NOT_FOUND'))
   if (voters.length === 1) throw brokerError(attempted, errorCode('INVALID_REQUEST'), 'it is the only voter')
 }

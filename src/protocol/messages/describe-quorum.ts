@@ -3,6 +3,7 @@
  *
  * v1 times of the last fetches (KIP-836) · v2 messages, directory ids and addresses of nodes (KIP-853)
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, int16, int32, int64, message, string, struct, uint16, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 
@@ -48,6 +49,12 @@ export const DescribeQuorumResponse = message(
             highWatermark: int64(),
             currentVoters: array(replicaState),
             observers: array(replicaState),
+            // Millrace: the nodes that hold committed metadata which the leader lacks
+            refusingIds: array(int32(), { tag: OWN_TAG_FIRST }),
+            // Millrace: the directories from which the controller has moved votes
+            formerVoters: array(struct({ replicaId: int32(), replicaDirectoryId: uuid() }), {
+              tag: OWN_TAG_FIRST + 1,
+            }),
           }),
         ),
       }),

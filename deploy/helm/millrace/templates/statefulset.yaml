@@ -112,7 +112,7 @@ spec:
             - name: {{ .name }}
               containerPort: {{ int .port }}
             {{- end }}
-          # A pod is not ready until it is back in every ISR, so rollouts and drains wait for that.
+          # A pod is not ready until it is back in every ISR and has its vote, so rollouts and drains wait for that.
           startupProbe:
             {{- include "millrace.probe" (list . "/syncz") | nindent 12 }}
             periodSeconds: 5
