@@ -40,7 +40,11 @@ describe('the record of the voters', () => {
       for (const name of ['', 'x'.repeat(121), 'x'.repeat(249)]) {
         const endpoints = Array.from({ length: count }, () => ({ name, host: '', port: 0 }))
         const voters = [count === 0 ? VOTERS[0] : { ...VOTERS[0], endpoints }, VOTERS[1]]
-        expect({ ...findVoters(votersBatch(voters, WRITTEN_MS, layout)) }).toEqual({ voters, layout })
+        expect({ ...findVoters(votersBatch(voters, WRITTEN_MS, layout)) }).toEqual({
+          voters,
+          layout,
+          renewal: null,
+        })
       }
   })
 

@@ -26,6 +26,8 @@ const MESSAGES: readonly PeerMessage[] = [
     purpose: 2,
     nonce: ID,
     features: [{ name: 'millrace.version', min: 1, max: 2 }],
+    addressHash: -7,
+    uptimeMs: 2 ** 33,
   },
   {
     kind: 'PeerChallenge',
@@ -36,6 +38,8 @@ const MESSAGES: readonly PeerMessage[] = [
     incarnationId: ID,
     nonce: ID,
     features: [],
+    addressHash: 0,
+    uptimeMs: 0,
   },
   { kind: 'PeerProof', proof: new Uint8Array(32).fill(7) },
   { kind: 'PeerWelcome', proof: new Uint8Array(0), apis: [{ key: 1, first: 4, last: 18 }] },

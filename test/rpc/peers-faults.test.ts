@@ -68,9 +68,11 @@ describe('Peers under faults', () => {
     const { simulation, cluster, nodes } = await start(2, SEED, { ...LIMITS, idleMs: 10_000 })
     const [one, two] = nodes
     await simulation.runUntil(one.ask(2, 1))
-    simulation.network.clog('n1', 'n2', 500)
+    simulation.network.delay('n1', 'n2', [500, 500])
     const late = settled(one.ask(2, 2))
-    const again = await simulation.runUntil(cluster.start(1, { name: 'again', limits: LIMITS }))
+    await simulation.run(simulation.nowMs + 1)
+    simulation.network.delay('n1', 'n2', [1, 1])
+    const again = await simulation.runUntil(cluster.start(1, { name: 'n1', port: 0, limits: LIMITS }))
     expect(await simulation.runUntil(again.ask(2, 3))).toBe(3)
     await simulation.run(simulation.nowMs + 1000)
     expect(two.requests.map(({ number }) => number)).toEqual([1, 3])

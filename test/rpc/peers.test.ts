@@ -269,7 +269,7 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
   tell('X4: a later life of a node ends what is left of the earlier one', async () => {
     const [one, two] = [await cluster.start(1), await cluster.start(2)]
     expect(await one.ask(2, 1)).toBe(1)
-    const again = await cluster.start(1, { name: 'again' })
+    const again = await cluster.start(1, { name: 'n1', port: 0 })
     const lost = new Promise<void>((resolve) => {
       two.onRequest = (exchange, number) => {
         if (number !== 2) answer(exchange, number)

@@ -61,6 +61,7 @@ export function simWorld(simulation: Simulation): World {
 }
 
 export interface NodeOptions {
+  readonly port?: number
   readonly clusterId?: string
   readonly secret?: string | null
   readonly directoryId?: string
@@ -167,7 +168,7 @@ export class PeerCluster {
     const listener = await network.listen(
       {
         host: this.world.host(name),
-        port: this.world.port,
+        port: options.port ?? this.world.port,
         protocols: ['websocket'],
         limits: LISTEN_LIMITS,
         origins: ['*'],

@@ -72,7 +72,7 @@ it.each(['its own', "the original's"])(
     void copy.revive(host)
     await cluster.pass(12_000)
     expect(cluster.ended, 'M16').toEqual([])
-    expect(copy.ended[0].error.message).toMatch(/is a copy.*was found running/)
+    expect(String(copy.ended[0]?.error), 'M16').toMatch(/is a copy.*was found running/)
     cluster.kill(original, 'crash')
     await cluster.pass(5000)
     expect(host.broker === null, 'M16').toBe(true)
