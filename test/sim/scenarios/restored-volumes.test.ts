@@ -96,7 +96,15 @@ it.each([1, 2, 3, 4])(
       host.node.restart()
     }
     await cluster.pass(10_000 + 170 * seed)
+    const lineCount = cluster.said.length
     for (const host of voters) void cluster.revive(host)
+    await cluster.pass(400)
+    const following = cluster.said
+      .slice(lineCount)
+      .filter(({ fields }) => fields.role === 'follower' && fields.leaderId === 4)
+    expect(new Set(following.map(({ node }) => node)).size, 'M14: each is reached before it may stand').toBe(
+      3,
+    )
     await cluster.pass(5000)
     expect([cluster.ended, cluster.isWhole], 'M14').toEqual([[], true])
     expect(await readIds(cluster, 'orders')).toEqual(SENT)
