@@ -7,7 +7,7 @@
  */
 import type { Cancel, Clock, Connection, Logger, Network, Random } from '../env/index.ts'
 import { PeerError } from './peer-error.ts'
-import { AcceptorHandshake, DiallerHandshake } from './peer-handshake.ts'
+import { AcceptorHandshake, DIALLED_ITSELF, DiallerHandshake } from './peer-handshake.ts'
 import type { Handshake, HandshakeContext, HandshakeStep, PeerIdentity, PeerSelf } from './peer-handshake.ts'
 import type { PeerLimits, PeerSession } from './peer-limits.ts'
 import {
@@ -72,7 +72,8 @@ export class PeerAuthenticator {
       },
       failed: (error) => {
         this.#accepted.delete(driver)
-        this.#warn('Rejected a peer connection', error, connection.remote)
+        if (error.reason !== DIALLED_ITSELF)
+          this.#warn('Rejected a peer connection', error, connection.remote)
       },
     })
     this.#accepted.add(driver)

@@ -90,6 +90,9 @@ export interface Handshake {
   receive(frame: Uint8Array): HandshakeStep
 }
 
+/** The reason that a node gives itself when it looks for its original, and finds none. */
+export const DIALLED_ITSELF = 'this node has dialled its own address'
+
 /** How much of a peer's cluster ID an error message quotes. */
 const SHOWN_CHARACTERS = 40
 
@@ -222,8 +225,7 @@ export class AcceptorHandshake implements Handshake {
     }
     if (message.fromNodeId < 0) return reject('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
     if (message.fromNodeId === nodeId) {
-      if (message.fromIncarnationId === incarnationId)
-        return reject('PEER_WRONG_NODE', 'this node has dialled its own address')
+      if (message.fromIncarnationId === incarnationId) return reject('PEER_WRONG_NODE', DIALLED_ITSELF)
       return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     }
     if (this.#self.key === null && !this.#context.isLoopback) return secretNeeded

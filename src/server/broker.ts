@@ -230,6 +230,7 @@ export class Broker {
             directory,
             peers,
             ownAddresses: advertisedAddresses(listeners.bound),
+            boundAddresses: listeners.bound,
             currentImage: () => ((quorum?.leaderId ?? null) === null ? null : newest()),
           },
         )
@@ -270,7 +271,7 @@ export class Broker {
       await admission
         .until(Promise.race([started.#start(), started.#failed()]), view)
         .catch(async (error: unknown) => {
-          // A copy that advertises the original's address has had no reason to look for it yet.
+          // The original may have been out of reach when this node started.
           if (error instanceof BrokerError && error.code === 'BROKER_REFUSED')
             await copyGuard?.checkOriginal()
           throw error

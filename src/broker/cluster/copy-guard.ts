@@ -6,6 +6,8 @@
  *   its settings name no stored address ──> it bars the stored addresses, and continues with the configured ones
  *   they name one ──> it dials its own former address, and does not start if the original responds there
  *
+ * A copy may also keep the original's advertised address, so a node that is not bound to its own dials that too.
+ *
  * Both outcomes outlive the process, in text files beside the metadata log. They are replaced atomically, and a line that does
  * not parse is ignored:
  *
@@ -45,7 +47,9 @@ export interface CopyGuardOptions {
   readonly config: BrokerConfig
   readonly directory: string
   readonly peers: Pick<Peers, 'addressHashOf' | 'isRunningAt'>
+  /** As advertised. */
   readonly ownAddresses: readonly Address[]
+  readonly boundAddresses: readonly Address[]
   /** The committed image, or null while this node knows no controller. */
   readonly currentImage: () => ClusterImage | null
 }
@@ -84,7 +88,12 @@ export class CopyGuard {
     this.#storedOwn = stored.find(({ id }) => id === config.nodeId)?.endpoints ?? []
     const own = ownAddresses.map(addressText)
     const formerOwn = identifyingAddresses(this.#storedOwn)
-    if (formerOwn.every((address) => own.includes(address))) return
+    if (formerOwn.every((address) => own.includes(address))) {
+      // An advertised address leads to this process for certain only if a listener is bound to it.
+      const bound = this.#options.boundAddresses.map(addressText)
+      if (!formerOwn.every((address) => bound.includes(address))) await this.checkOriginal(1)
+      return
+    }
     if (config.quorumVoters.some((voter) => includes(stored, voter.nodeId, voter)))
       return this.checkOriginal()
     if (stored.every(({ id }) => id === config.nodeId)) return
@@ -100,12 +109,16 @@ export class CopyGuard {
       })
   }
 
-  /** @throws {BrokerError} `BROKER_REFUSED` if another process runs as this node at its stored address. */
-  async checkOriginal(): Promise<void> {
+  /**
+   * @param urlsMax - How many addresses to try, beginning with the one that peers dial first.
+   * @throws {BrokerError} `BROKER_REFUSED` if another process runs as this node at its stored address.
+   */
+  async checkOriginal(urlsMax = Infinity): Promise<void> {
     const { config, peers } = this.#options
     const quorum = this.#storedOwn.filter((endpoint) => !includes(this.#barred(), config.nodeId, endpoint))
     const urls = peerAddresses(config.nodeId, { ...config, quorumVoters: [] }, { quorum, registered: [] })
-    if (!(await Promise.all(urls.map((url) => peers.isRunningAt(url)))).includes(true)) return
+    if (!(await Promise.all(urls.slice(0, urlsMax).map((url) => peers.isRunningAt(url)))).includes(true))
+      return
     // Otherwise a supervisor would start the copy again until it met a restart of the original.
     await this.#write(COPY_MARKER, this.#settingsText())
     throw this.#copyError()

@@ -58,7 +58,7 @@ it('M16: a copy of all volumes is a separate cluster with the same records', asy
   expect(await readIds(cluster, 'orders')).toEqual(SENT)
 })
 
-it.each(['its own', "the original's"])(
+it.each(['its own', "the original's", "the unreachable original's"])(
   'M16: a copy with %s address stays out while the original restarts',
   async (whose) => {
     const { cluster, copy } = await start()
@@ -70,7 +70,12 @@ it.each(['its own', "the original's"])(
     }
     copy.restartMs = 500
     void copy.revive(host)
-    await cluster.pass(12_000)
+    const isCut = whose.includes('unreachable')
+    if (isCut) cluster.simulation.network.partition([host.name], [original.name])
+    await cluster.pass(4000)
+    expect(copy.ended.length > 0, 'M16: it fails before it can vote').toBe(!isCut)
+    cluster.simulation.network.heal()
+    await cluster.pass(10_000)
     expect(cluster.ended, 'M16').toEqual([])
     expect(String(copy.ended[0]?.error), 'M16').toMatch(/is a copy.*was found running/)
     cluster.kill(original, 'crash')
@@ -108,6 +113,15 @@ it.each(['close', 'crash', 'power cut'])(
     expect(cluster.image.brokers.get(3).listeners[0].host).toBe('s3')
   },
 )
+
+it('S3: a node that listens on every interface restarts without a warning about itself', async () => {
+  const { cluster } = await start()
+  await cluster.restart(cluster.host(1), 'close', {
+    listeners: 'any://0.0.0.0:9092',
+    'advertised.listeners': 'any://b1:9092',
+  })
+  expect(cluster.said.filter(({ fields }) => fields.event === 'peer.rejected')).toEqual([])
+})
 
 it('S3: a node that finds itself at its former address starts', async () => {
   const { cluster } = await start()
