@@ -128,6 +128,10 @@ export interface QuorumReplica {
   /** In ms since the Unix epoch, on the leader's clock. For the leader itself, the time of the response. */
   readonly lastFetchTimestamp: number | null
   readonly lastCaughtUpTimestamp: number | null
+  /** Present if the node does not follow the leader, because it has committed metadata that the leader lacks. */
+  readonly refusesLeader?: true
+  /** Present if the controller has moved this vote from an earlier data directory. `removeVoter` accepts either ID. */
+  readonly formerDirectoryId?: string
 }
 
 export interface ElectLeadersOptions extends ValidatingOptions {

@@ -5,7 +5,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('R', 1, 24),
   ...numbered('D', 1, 12),
   ...numbered('M', 1, 6),
-  ...numbered('M', 8, 14),
+  ...numbered('M', 8, 16),
   ...numbered('P', 1, 4),
   ...numbered('G', 1, 9),
   ...numbered('K', 1, 10),
