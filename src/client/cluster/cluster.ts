@@ -80,7 +80,7 @@ export class Cluster {
   #denial: ClientError | null = null
   /** Asked last: it may be cut off from the cluster, and would say so of all others. */
   #doubted: BrokerLink | null = null
-  /** The broker that supplied the metadata without a controller, or -1. Other brokers may know more, and are asked first. */
+  /** The broker that supplied the metadata without a live session, or -1. Other brokers may know more, and are asked first. */
   #cutOffNodeId = -1
   /** Who has answered last. */
   #informant: BrokerLink | null = null

@@ -70,7 +70,7 @@ export const MetadataResponse = message(
     ),
     clusterAuthorizedOperations: int32({ versions: '8-10', fallback: OPERATIONS_NOT_ASKED }),
     errorCode: int16({ versions: '13+', ignorable: true, fallback: 0 }),
-    cutOffNodeId: int32({ versions: '9+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the sender, if it has no controller
+    cutOffNodeId: int32({ versions: '9+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the sender, if it has no live session
   },
 )
 export type MetadataResponse = Infer<typeof MetadataResponse>

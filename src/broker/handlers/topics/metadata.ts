@@ -74,11 +74,12 @@ export function clusterFields(
     const address = findClientAddress(config, context, broker)
     return address === null ? [] : [{ nodeId: broker.id, ...address, rack: broker.rack }]
   })
+  const controllerId = advertisedControllerId(services)
+  if (services.isHeard()) return { brokers, clusterId, controllerId }
   // A broker that is cut off cannot forward changes, so it must not attract them. Any other broker is a better guess.
-  const isCutOff = services.controller.leaderId === null && !services.isHeard()
-  const other = isCutOff ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
-  if (other === undefined) return { brokers, clusterId, controllerId: advertisedControllerId(services) }
-  return { brokers, clusterId, controllerId: other.nodeId, cutOffNodeId: config.nodeId }
+  const other =
+    services.controller.leaderId === null ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
+  return { brokers, clusterId, controllerId: other?.nodeId ?? controllerId, cutOffNodeId: config.nodeId }
 }
 
 export function asksForAllTopics({ topics }: Request, { apiVersion }: RequestContext): boolean {
