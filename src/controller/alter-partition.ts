@@ -74,13 +74,15 @@ function decideOne(
   const hasRecovered = requested.leaderRecoveryState === RECOVERED
   // With an unchanged ISR, the leader asks to commit without the last known ELR.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
-  if (isUnchanged && hasRecovered !== partition.isRecovering && !clearsLastKnown)
+  // It also asks to void the commit point, unless it retries a request from before that was recorded.
+  const resumesCommits = isUnchanged && !partition.isRecovering && partition.commitPoint !== undefined && requested.partitionEpoch === partition.partitionEpoch
+  if (isUnchanged && hasRecovered !== partition.isRecovering && !clearsLastKnown && !resumesCommits)
     return result(index, partition)
   if (requested.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')
   // A leader in controlled shutdown may add replicas, because it needs one to hand leadership to.
   const others = requested.newIsrWithEpochs.filter((member) => member.brokerId !== brokerId)
   if (others.some((member) => !isEligible(image, member))) return failed(index, 'INELIGIBLE_REPLICA')
-  const change = changeOf(partition, { isr, hasRecovered, isFromLeader: true }, rules)
+  const change = changeOf(partition, { isr, hasRecovered, isFromLeader: true, resumesCommits }, rules)
   if (change !== null) write(change)
   const after = stateAfter(partition, change)
   // The change also started a new leader epoch. The sender learns the new state from the metadata log.

@@ -55,6 +55,7 @@ export function electionRules(
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
     recordsLoss: isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS),
+    flagsLoss: isVersionFinalized(image, VersionLevel.COMMIT_POINTS),
     isBalancing: (partition) => isBalancing(image, partition),
     comparison:
       parseConfig(durability, explainConfig(durability, layers).value) === 'memory' ? undefined : comparison,

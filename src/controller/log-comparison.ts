@@ -7,8 +7,10 @@
  * - With `durability=disk`, one of two candidates on different machines is therefore complete, and so is any log that
  *   ends later. With `os`, a power cut can shorten every log, so all candidates must report.
  * - No winner lacks a record that a candidate knows to be committed, unless two other candidates lack it (R22).
+ * - A log that provably contains the partition's commit point is complete without a second one (R25).
  * - Time never replaces a report.
  */
+import type { PartitionImage } from '../metadata/cluster-image.ts'
 
 /** The leader epochs in one report. A log is presumed to match another before the oldest of them. */
 export const REPORTED_EPOCHS_MAX = 16
@@ -31,6 +33,12 @@ export interface LogReport {
   readonly epochs?: readonly { readonly epoch: number; readonly startOffset: number }[]
   /** The broker started without a clean shutdown, and the replica has not been in the ISR since. */
   readonly isAfterCrash?: boolean
+  /** The partition epoch in which the report was made. @internal */
+  readonly partitionEpoch?: number
+  /** The first readable offset. @internal */
+  readonly startOffset?: number
+  /** A read has found corruption. @internal */
+  readonly isDamaged?: boolean
 }
 
 export interface Verdict {
@@ -61,6 +69,28 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
     if (verdict !== null) return verdict
   }
   return null
+}
+
+/** @returns The longest available log that provably contains the commit point and every claim; null if there is none. */
+export function findHolderOfCommitPoint(
+  { candidates, mayLead }: Electorate,
+  { commitPoint: point, replicas, partitionEpoch, lossEpoch = 0 }: PartitionImage,
+  reports: readonly LogReport[],
+): Verdict | null {
+  if (point === undefined) return null
+  const holders = inOrderOf([...new Set([...candidates, ...replicas])], reports).filter((report) => {
+    const { brokerId, isIncomplete, isDamaged = false, startOffset = 0 } = report
+    if (!mayLead(brokerId) || isIncomplete || isDamaged) return false
+    if (!provablyContains(report, point.epoch, point.endOffset)) return false
+    if (!reports.every((claimant) => holdsClaim(report, claimant))) return false
+    // Its tail was dropped on purpose, by an unclean election or a mirror's truncation.
+    if (report.endOffset > point.endOffset && report.lastEpoch < lossEpoch) return false
+    if (candidates.includes(brokerId)) return true
+    // Any other replica may have missed a DeleteRecords, or been removed and added again with an empty log since its report.
+    return startOffset >= point.startOffset && report.partitionEpoch === partitionEpoch
+  })
+  const [winner] = longest(holders)
+  return winner === undefined ? null : { leader: winner.brokerId, overruled: [], mayLoseRecords: false }
 }
 
 /**
@@ -131,6 +161,20 @@ function contains(report: LogReport, epoch: number, endOffset: number): boolean 
   if (report.endOffset < endOffset) return false
   const entry = report.epochs?.findLast(({ startOffset }) => startOffset < endOffset)
   return entry === undefined || epoch < 0 || entry.epoch === epoch
+}
+
+/** As `contains`, but an unknown epoch is no match. */
+function provablyContains(report: LogReport, epoch: number, endOffset: number): boolean {
+  if (endOffset === 0) return true
+  const known = report.epochs?.findLast(({ startOffset }) => startOffset < endOffset)
+  return report.endOffset >= endOffset && known?.epoch === epoch
+}
+
+/** For a log that contains the commit point. A claim that precedes all its reported epochs precedes the point, which covers it. */
+function holdsClaim(report: LogReport, { committedEpoch = -1, committedEndOffset = 0 }: LogReport): boolean {
+  if (provablyContains(report, committedEpoch, committedEndOffset)) return true
+  const oldest = report.epochs?.[0]
+  return oldest !== undefined && committedEpoch < oldest.epoch && committedEndOffset <= oldest.startOffset
 }
 
 function isSufficient(electorate: Electorate, reports: readonly LogReport[]): boolean {

@@ -15,6 +15,7 @@
  *   candidate, because its log may have nothing in common with the leader's.
  * - Where logs are compared, the high watermark does not move while the last known ELR has members, so each of them has
  *   acknowledged every committed record (R20).
+ * - A commit point outlasts elections, until a leader has recovered and has a sufficient ISR (R25).
  * - Every leader change and every replica removal bumps the leader epoch. A replica that is added again must fetch in
  *   the new epoch before it counts (RP-10).
  */
@@ -22,7 +23,7 @@ import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { findBestReplica, findCompleteReplica, findSuccessorOfLoneCandidate } from './log-comparison.ts'
+import { findBestReplica, findCompleteReplica, findHolderOfCommitPoint, findSuccessorOfLoneCandidate } from './log-comparison.ts'
 import type { LogReport, Verdict } from './log-comparison.ts'
 
 /** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
@@ -44,6 +45,8 @@ export interface ElectionRules {
   readonly allowsUnclean: boolean
   /** Whether the feature level has `lossEpoch`. */
   readonly recordsLoss?: boolean
+  /** Whether the feature level has `hasUnacceptedLoss`. */
+  readonly flagsLoss?: boolean
   /** Absent where logs are not compared. */
   readonly comparison?: ComparisonRules | undefined
 }
@@ -73,6 +76,8 @@ export interface PartitionTarget {
    * large enough.
    */
   readonly isFromLeader?: boolean
+  /** The leader asks to commit again. Its default `min.insync.replicas` may be lower than the controller's. */
+  readonly resumesCommits?: boolean
   /** The log ends that replicas have reported while the partition has had no leader. */
   readonly reports?: readonly LogReport[]
 }
@@ -109,7 +114,11 @@ export function changeOf(
   const startsEmpty = target.hasLostLog === true && replicas.length === 1
   const mayLoseRecords = startsEmpty || (isUnclean && (elected.verdict?.mayLoseRecords ?? true))
   const acceptsLoss = mayLoseRecords && rules.recordsLoss === true
+  const canCommit = leader !== null && !isRecovering && isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+  const voidsPoint = before.commitPoint !== undefined && (canCommit || target.resumesCommits === true)
   const change: PartitionChange = {
+    ...(voidsPoint ? { commitPoints: [] } : {}),
+    ...(startsEmpty && rules.flagsLoss === true ? { unacceptedLoss: 1 } : {}),
     ...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),
     ...(raisesEpoch ? { leader: leader ?? NO_LEADER } : {}),
     ...(isSame(isr, before.isr) ? {} : { isr }),
@@ -191,9 +200,10 @@ function elect(
     const { reports = [] } = target
     const electorate = { ...comparison, mayLead, candidates: candidatesAfter(before, replicas, target) }
     const verdict =
-      before.isDisputed === true && electorate.candidates.length === 1
+      findHolderOfCommitPoint(electorate, { ...before, replicas }, reports) ??
+(      before.isDisputed === true && electorate.candidates.length === 1
         ? findSuccessorOfLoneCandidate(electorate, replicas, reports)
-        : findCompleteReplica(electorate, reports)
+        : findCompleteReplica(electorate, reports))
     if (verdict !== null) return { leader: verdict.leader, isr: [verdict.leader], isUnclean: true, verdict }
     const best = findBestReplica(electorate, reports)
     known = best === null ? electorate.candidates : [best]

@@ -67,6 +67,7 @@ export function* recoveredRecords(
         ...{ leader: NO_LEADER, isr: [], eligibleLeaderReplicas: null, leaderRecoveryState: 0 },
         leaderEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP,
         partitionEpoch: partition.partitionEpoch + PARTITION_EPOCH_STEP,
+        commitPoints: [],
         lastKnownElr: recoveredCandidates(image, partition, survivor),
         ...(isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
           ? { lossEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP, isDisputed: false }

@@ -8,6 +8,7 @@
  * - The leader of a partition is in its in-sync set, which lies within its replicas.
  * - Broker, leader and partition epochs and `nextProducerId` only rise from one image to the next.
  */
+import type { CommitPoint } from './commit-point.ts'
 import type { BalanceRun } from './management-records.ts'
 import { ShardedMap } from './sharded-map.ts'
 import type { ConfigEntries } from './config-table.ts'
@@ -107,6 +108,10 @@ export interface PartitionImage {
   readonly lossEpoch?: number
   /** The last leader lacked records that a follower knows to be committed, and no other has been elected. */
   readonly isDisputed?: true
+  /** From feature level 5. No leader commits while it is set. @internal */
+  readonly commitPoint?: CommitPoint
+  /** From feature level 5: the only replica has lost its log, and no operator has accepted that. @internal */
+  readonly hasUnacceptedLoss?: true
 }
 
 /** Kinds of resource that have settings, with Kafka's numbers. */

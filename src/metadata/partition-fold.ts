@@ -36,6 +36,8 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     ...(record.recoveryEpoch < 0 ? {} : { recoveryEpoch: record.recoveryEpoch }),
     ...(record.lossEpoch < 0 ? {} : { lossEpoch: record.lossEpoch }),
     ...(record.isDisputed ? { isDisputed: true } : {}),
+    ...(record.commitPoints[0] === undefined ? {} : { commitPoint: record.commitPoints[0] }),
+    ...(record.hasUnacceptedLoss ? { hasUnacceptedLoss: true } : {}),
   })
 }
 
@@ -59,6 +61,9 @@ export function changePartition(
   const recoveryEpoch = beginsRecovery ? before.leaderEpoch + 1 : before.recoveryEpoch
   const lossEpoch = change.lossEpoch < 0 ? before.lossEpoch : change.lossEpoch
   const isDisputed = change.leader < 0 && (change.isDisputed || before.isDisputed === true)
+  const keptPoint = change.lossEpoch >= 0 || change.isDisputed ? undefined : before.commitPoint
+  const commitPoint = change.commitPoints === null ? keptPoint : change.commitPoints[0]
+  const hasUnacceptedLoss = change.unacceptedLoss === 0 ? before.hasUnacceptedLoss === true : change.unacceptedLoss > 0
   return checked(topicName, change.partitionId, {
     leader: changesLeader ? (change.leader === NO_LEADER ? null : change.leader) : before.leader,
     leaderEpoch: before.leaderEpoch + (changesLeader ? 1 : 0),
@@ -74,6 +79,8 @@ export function changePartition(
     ...(recoveryEpoch === undefined ? {} : { recoveryEpoch }),
     ...(lossEpoch === undefined ? {} : { lossEpoch }),
     ...(isDisputed ? { isDisputed } : {}),
+    ...(commitPoint === undefined ? {} : { commitPoint }),
+    ...(hasUnacceptedLoss ? { hasUnacceptedLoss } : {}),
   })
 }
 

@@ -29,6 +29,7 @@ import {
   uuid,
 } from '../protocol/schema/fields.ts'
 import type { Infer, InferInput } from '../protocol/schema/fields.ts'
+import { commitPointStruct } from './commit-point.ts'
 import { MetadataError } from './metadata-error.ts'
 import { BucketClaimRecord, RemoteLogRecord } from './remote-logs.ts'
 import {
@@ -103,6 +104,9 @@ export const PartitionRecord = message(
     recoveryEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // ours, in snapshots from level 3
     lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: -1 }), // ours, from level 4
     isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 2, fallback: false }), // ours, from level 4
+    // Ours, in snapshots from level 5.
+    commitPoints: array(commitPointStruct, { versions: '2+', tag: OWN_TAG_FIRST + 3 }), // at most one
+    hasUnacceptedLoss: bool({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: false }),
   },
 )
 
@@ -135,6 +139,9 @@ export const PartitionChangeRecord = message(
     // Ours, from level 4. The next election ends a dispute.
     lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 as before
     isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false as before
+    // Ours, from level 5. One entry sets the commit point. An empty list voids it, as a loss or a dispute does.
+    commitPoints: array(commitPointStruct, { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, fallback: null }),
+    unacceptedLoss: int8({ versions: '2+', tag: OWN_TAG_FIRST + 3, fallback: 0 }), // -1 accepted, 0 as before, 1 lost
   },
 )
 

@@ -148,5 +148,7 @@ function partitionRecord(
     recoveryEpoch: partition.recoveryEpoch ?? -1,
     lossEpoch: partition.lossEpoch ?? -1,
     isDisputed: partition.isDisputed === true,
+    commitPoints: partition.commitPoint === undefined ? [] : [partition.commitPoint],
+    hasUnacceptedLoss: partition.hasUnacceptedLoss === true,
   }
 }

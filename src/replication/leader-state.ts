@@ -14,6 +14,7 @@
  * Invariants:
  * - Nothing is committed while the last known ELR has members, because an election may rely on them (R20). If the ISR
  *   is large enough, the leader proposes it unchanged, which clears that set.
+ * - The same holds for a commit point, from its report until an image of a later partition epoch has none (R25).
  * - Every position was reported in this leader epoch. The controller bumps the epoch whenever it removes a replica. A
  *   replica that was removed and added again with an empty log therefore does not inherit its old position, and one
  *   that has not seen its removal cannot join with a log that it is about to delete (RP-10).
@@ -104,7 +105,10 @@ export class LeaderState {
   #isRecovering: boolean
   /** As of the newest image. */
   #hasLastKnown: boolean
-  /** When the leader may next ask to clear the last known ELR; the image that shows the result comes after the response. */
+  #hasCommitPoint: boolean
+  /** The partition epoch of a reported commit point, until an image shows a later one. The controller may still record it. */
+  #reportedEpoch: number | null = null
+  /** When the leader may next ask to clear the last known ELR or the commit point; the image that shows the result comes after the response. */
   #clearAtMs = 0
   /** The newest leadership checks that the controller was asked about, and that it has confirmed. */
   #askedCheck = 0
@@ -136,6 +140,7 @@ export class LeaderState {
     this.#isr = new IsrState(state.isr, state.partitionEpoch)
     this.#isRecovering = state.isRecovering
     this.#hasLastKnown = this.#isLastKnownElrBinding(state)
+    this.#hasCommitPoint = state.commitPoint !== undefined
     const nowMs = this.#clock.monotonicMs()
     for (const id of state.replicas) this.#addReplica(id, state.isr.includes(id) ? nowMs : -Infinity)
   }
@@ -157,6 +162,16 @@ export class LeaderState {
 
   get partitionEpoch(): number {
     return this.#isr.partitionEpoch
+  }
+
+  /** Whether a commit point has been reported, and no image has shown the outcome. @internal */
+  get isReportingPoint(): boolean {
+    return this.#reportedEpoch !== null
+  }
+
+  /** Must precede the report of a commit point in this partition epoch. @internal */
+  stopCommitting(partitionEpoch: number): void {
+    this.#reportedEpoch = partitionEpoch
   }
 
   position(brokerId: number): ReplicaPosition | undefined {
@@ -264,11 +279,28 @@ export class LeaderState {
     this.#updateReplicas(state.replicas)
     const hadLastKnown = this.#hasLastKnown
     this.#hasLastKnown = this.#isLastKnownElrBinding(state)
-    if (!this.#hasLastKnown) this.#clearAtMs = 0
+    const hasPointChanged = this.#updateCommitPoint(state)
+    if (!this.#needsClearance) this.#clearAtMs = 0
     if (this.#isr.update(state.isr, state.partitionEpoch)) this.#isRecovering = state.isRecovering
-    else if (hadLastKnown === this.#hasLastKnown) return
+    else if (hadLastKnown === this.#hasLastKnown && !hasPointChanged) return
     this.#host.isrChanged()
     this.review()
+  }
+
+  /** @returns Whether a commit point was recorded or voided, or a report has become obsolete. */
+  #updateCommitPoint({ commitPoint, partitionEpoch }: PartitionState): boolean {
+    const hadPoint = this.#hasCommitPoint
+    this.#hasCommitPoint = commitPoint !== undefined
+    if (this.#reportedEpoch === null || partitionEpoch <= this.#reportedEpoch) return hadPoint !== this.#hasCommitPoint
+    this.#reportedEpoch = null
+    // The record may have overtaken a proposal, which can be repeated at once.
+    this.#pausedUntilMs = 0
+    return true
+  }
+
+  /** Whether the controller must change the partition before a sufficient ISR can commit. */
+  get #needsClearance(): boolean {
+    return this.#hasLastKnown || this.#hasCommitPoint
   }
 
   /** Ends the epoch. */
@@ -323,13 +355,13 @@ export class LeaderState {
       (position) => !committed.includes(position.brokerId) && this.#mayJoin(position, nowMs),
     )
     if (staying.length === committed.length && joining.length === 0 && !this.#isRecovering) {
-      if (!this.#hasLastKnown || !this.#meetsMinIsr(committed.length)) return
+      if (!this.#needsClearance || !this.#meetsMinIsr(committed.length)) return
       if (nowMs < this.#clearAtMs) {
         this.#schedule(this.#clearAtMs - nowMs, () => this.review())
         return
       }
     }
-    if (this.#hasLastKnown) this.#clearAtMs = nowMs + REJECTED_BACKOFF_MS
+    if (this.#needsClearance) this.#clearAtMs = nowMs + REJECTED_BACKOFF_MS
     const ids = [...staying, ...joining.map(({ brokerId }) => brokerId)]
     const proposal = this.#isr.propose(ids.map((id) => this.#memberOf(id)))
     this.#logger.debug('Proposing an ISR change', {
@@ -344,6 +376,7 @@ export class LeaderState {
 
   /** Whether the controller may elect a replica outside the maximal ISR. See `IsrState` for why an image must rule that out. */
   #mayHaveEligible(minInsyncReplicas: number): boolean {
+    if (this.#hasCommitPoint || this.#reportedEpoch !== null) return true
     const count = Math.min(this.#isr.committed.length, this.#isr.appliedCount)
     return this.#hasLastKnown || count < effectiveMinIsr(minInsyncReplicas, this.#positions.size + 1)
   }

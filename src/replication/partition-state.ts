@@ -2,6 +2,7 @@
  * A partition's inputs from the cluster. The broker's registry supplies the state of each committed metadata image,
  * broker lookups in the current image, and the connection to the controller.
  */
+import type { CommitPoint } from '../metadata/commit-point.ts'
 import type { AlterOutcome, IsrMember } from './isr-state.ts'
 import type { RemotePort } from './remote-part.ts'
 
@@ -20,6 +21,8 @@ export interface PartitionState {
   readonly recoveryEpoch?: number
   /** The leader epoch of the last accepted loss. */
   readonly lossEpoch?: number
+  /** @internal */
+  readonly commitPoint?: CommitPoint
 }
 
 /** A broker in the current image. */

@@ -38,6 +38,7 @@ import { hasMissedMarker } from '../log/state/missed-markers.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { type BatchHeader, isControl, readBatchHeader } from '../records/batch-header.ts'
 import { buildEndTransactionMarker } from '../records/control-batch.ts'
+import { CommitPointSource } from './commit-point-source.ts'
 import { FollowerState, endsInsideFirstBatch, findCommittedEnd } from './follower-state.ts'
 import type { EpochEnd } from './follower-state.ts'
 import { LeaderState } from './leader-state.ts'
@@ -76,6 +77,8 @@ export class Partition {
   followerThrottle: RateLimiter | null = null
   /** Set while the balancer copies the partition to this broker. */
   moveThrottle: MoveThrottle | null = null
+  /** @internal */
+  readonly commitPoints: CommitPointSource
   readonly #ports: { readonly clock: Clock; readonly logger: Logger }
   readonly #options: PartitionOptions<Partition>
   readonly #completeness: LogCompleteness
@@ -117,6 +120,7 @@ export class Partition {
     this.#ports = ports
     this.#options = options
     this.#waiters = new PartitionWaiters(ports.clock)
+    this.commitPoints = new CommitPointSource(this, options.nodeId)
     this.#completeness = new LogCompleteness(ports.logger, log, options.nodeId)
     this.#highWatermark = Math.max(log.logStartOffset, Math.min(options.highWatermark, log.durableEndOffset))
     log.onDurable = (durableEndOffset) => this.#onDurable(durableEndOffset)
@@ -274,6 +278,7 @@ export class Partition {
     this.#state = state
     this.hasBeenInSync ||= state.isr.includes(this.#options.nodeId)
     this.#completeness.update(state)
+    this.commitPoints.update(state)
     if (state.leaderEpoch === this.#leaderEpoch && this.#role.kind !== 'idle') {
       if (this.#role.kind === 'leader') this.#role.state.update(state)
       return undefined
@@ -309,6 +314,7 @@ export class Partition {
   updateMinInsyncReplicas(minInsyncReplicas: number): void {
     this.#minInsyncReplicas = minInsyncReplicas
     this.#isrChanged()
+    if (this.#state?.commitPoint !== undefined) this.leaderState?.review()
   }
 
   /** Stops serving the partition: fails all waiting requests and rejects new ones. */
@@ -637,6 +643,7 @@ export class Partition {
       }
       const leader = new LeaderState(this.#ports, this.log, this.#options, host, state)
       this.#role = { kind: 'leader', state: leader }
+      this.commitPoints.startEpoch(leader)
       this.#isrChanged()
       leader.review()
       if (this.isEpochSpent) this.#options.onEpochSpent?.()

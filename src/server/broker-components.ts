@@ -44,6 +44,7 @@ import { PartitionUpkeep } from '../broker/partitions/partition-upkeep.ts'
 import { producerIdBase } from '../metadata/producer-id-base.ts'
 import { ProducerIdSource } from '../broker/cluster/producer-id-source.ts'
 import { registrationOf } from '../broker/cluster/registration.ts'
+import { awaitsCommitPoints } from '../broker/partitions/replica-reports.ts'
 import { ReplicationLinks } from '../broker/partitions/replication-links.ts'
 import { RequestDispatcher } from '../broker/dispatch/request-dispatcher.ts'
 import { forwardingBetween } from '../broker/forwarding/request-forwarding.ts'
@@ -145,6 +146,7 @@ export class BrokerComponents {
       disk: () => disk.condition,
       reach: () => this.#reach,
       hasHeirs: () => liveBrokers(this.follower.image).some(({ id }) => id !== config.nodeId),
+      awaitsCommitPoints: () => awaitsCommitPoints(this.follower.image, this.partitions),
       onReplaced: fail,
       onFenced: () => this.#disconnectIfWithdrawn(),
     })

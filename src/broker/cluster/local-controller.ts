@@ -11,6 +11,7 @@ import { alterClientQuotas } from '../../controller/client-quotas.ts'
 import { alterPartition } from '../../controller/alter-partition.ts'
 import { alterConfigs, incrementalAlterConfigs } from '../../controller/configs.ts'
 import type { Controller } from '../../controller/controller.ts'
+import { recordCommitPoints } from '../../controller/commit-points.ts'
 import { disputeLeaders } from '../../controller/disputes.ts'
 import { electLeaders } from '../../controller/elect-leaders.ts'
 import { updateFeatures } from '../../controller/features.ts'
@@ -265,7 +266,9 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
           ? { error: await controller.reportLogs(request), errorMessage: null }
           : request.disputes.length > 0
             ? { error: await controller.decide(disputeLeaders, request), errorMessage: null }
-            : await controller.resignReplicas(request)
+            : request.commitPoints.length > 0
+              ? { error: await controller.decide(recordCommitPoints, request), errorMessage: null }
+              : await controller.resignReplicas(request)
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
     reject: (_request, error, errorMessage) => ({

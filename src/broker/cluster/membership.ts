@@ -44,6 +44,8 @@ export interface MembershipOptions {
   readonly reach?: () => Reach
   /** Whether some other broker could take over what this one leads, as far as it is known here. */
   readonly hasHeirs: () => boolean
+  /** Whether a partition that stops committing without this broker has no commit point yet. @internal */
+  readonly awaitsCommitPoints?: () => boolean
   /** The controller knows this process no more. */
   readonly onReplaced: (error: BrokerError) => void
   readonly onFenced?: () => void
@@ -57,6 +59,8 @@ const LEAVE_MS = 10_000
 const LEAVE_WITHOUT_CONTROLLER_MS = 1000
 /** The same when there is nobody to hand over to: who comes next need not wait for the end of the session, that is all. */
 const LEAVE_WITHOUT_HEIRS_MS = 200
+/** How long a stopping broker keeps its voter running for commit points, in ms. Their leader may be dead. */
+const COMMIT_POINTS_MS = 3000
 
 const ADVICE: ReadonlyMap<string, string> = new Map([
   [
@@ -238,7 +242,8 @@ export class Membership {
       const found = await this.#within(patienceMs, this.#heartbeat(true, patienceMs))
       const nowMs = this.#clock.monotonicMs()
       const name = typeof found === 'string' ? 'NOT_CONTROLLER' : errorByCode(found.errorCode).name
-      if (name === 'STALE_BROKER_EPOCH' || (typeof found !== 'string' && found.shouldShutDown)) return
+      if (name === 'STALE_BROKER_EPOCH') return
+      if (typeof found !== 'string' && found.shouldShutDown) return this.#awaitCommitPoints(patienceMs)
       if (name !== 'NOT_CONTROLLER') heardMs = nowMs
       if (nowMs - startedMs >= LEAVE_MS || nowMs - heardMs >= patienceMs) {
         // When all stop, the last ones have no controller, and need none.
@@ -250,6 +255,24 @@ export class Membership {
         return
       }
       await this.#pause(RETRY_MIN_MS)
+    }
+  }
+
+  /** The quorum may need this node's vote to record them. The heartbeats only show whether there still is a controller. */
+  async #awaitCommitPoints(patienceMs: number): Promise<void> {
+    const { awaitsCommitPoints = (): boolean => false, registration } = this.#options
+    const deadlineMs = this.#clock.monotonicMs() + COMMIT_POINTS_MS
+    while (awaitsCommitPoints()) {
+      if (this.#clock.monotonicMs() >= deadlineMs) {
+        this.#logger.warn(
+          'Cannot confirm the commit points of stopped partitions: the wait timed out; their next election may need two in-sync replicas',
+          { event: 'broker.commit_points_missing', nodeId: registration.brokerId },
+        )
+        return
+      }
+      const found = await this.#within(patienceMs, this.#heartbeat(true, patienceMs))
+      if (typeof found === 'string' || !found.shouldShutDown) return
+      if (awaitsCommitPoints()) await this.#pause(RETRY_MIN_MS)
     }
   }
 

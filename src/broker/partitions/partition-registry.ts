@@ -69,7 +69,7 @@ export interface PartitionRegistryOptions {
   readonly onEpochSpent: () => void
   /** Called when the log of a replica has failed, could not be opened or contradicts its leader's: see `replica-reports.ts`. */
   readonly onReplicaFailed?: () => void
-  /** Called when a replica without a leader has a log end to report. */
+  /** Called when a replica without a leader has a log end to report, or a leader a commit point. */
   readonly onLeaderless?: () => void
   readonly hasLease?: () => boolean
   readonly syncMetadata?: () => Promise<boolean>
@@ -240,6 +240,7 @@ export class PartitionRegistry {
         const state = this.#imageOf(partition)
         const minIsr = this.#minIsrOf(config, state)
         partition.updateMinInsyncReplicas(minIsr)
+        if (partition.commitPoints.isDue) this.#options.onLeaderless?.()
         this.#throttles.attach(partition, config, state, minIsr)
       }
     }
@@ -477,6 +478,7 @@ export class PartitionRegistry {
     const { fetchers } = this.#cluster
     if (partition.isFollower && partition.leaderId !== null) fetchers.assign(partition, partition.leaderId)
     else fetchers.remove(partition)
+    if (partition.commitPoints.isDue) this.#options.onLeaderless?.()
   }
 
   #newPartition(topic: TopicImage, index: number, log: PartitionLog): Partition {

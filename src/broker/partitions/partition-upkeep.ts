@@ -1,7 +1,7 @@
 /**
  * What partitions need and could not have at once, tried again until they have it: logs that the disk had no room to open
  * (docs/development/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
- * replicas whose logs cannot be used. It also reports the log ends of partitions without a leader until one is elected, and
+ * replicas whose logs cannot be used. It also reports commit points, and the log ends of partitions without a leader until one is elected, and
  * bounds the data that is set aside.
  *
  * Control plane. A try that fails is tried again; what cannot fail unless by a defect goes to `onDefect`.
@@ -16,7 +16,7 @@ import { boundKeptData } from './kept-data.ts'
 import type { KeptDataSource } from './kept-data.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
-import { failedReplicas, findDisputes, findLogEnds } from './replica-reports.ts'
+import { failedReplicas, findDisputes, findLogEnds, takeCommitPoints } from './replica-reports.ts'
 import type { ReplicaSource } from './replica-reports.ts'
 
 /** Between two looks, in ms: an operator who made room sees the broker whole again within seconds. */
@@ -28,7 +28,7 @@ const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
 /** Partitions in one request to the controller: its batch is bounded. The rest comes with the next look. */
 const ASKED_COUNT_MAX = 1000
 
-const NOTHING = { partitions: [], logEnds: [], disputes: [] }
+const NOTHING = { partitions: [], logEnds: [], disputes: [], commitPoints: [] }
 
 export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'logger'> {
   readonly nodeId: number
@@ -39,7 +39,7 @@ export interface PartitionUpkeepPorts extends Pick<Env, 'clock' | 'random' | 'lo
   readonly follower: MetadataFollower
   /** Asks the controller for new leader epochs; resolves with its error, `NONE` if they are committed. */
   readonly renewLeaderEpochs: (partitions: RenewLeaderEpochs['partitions']) => Promise<string>
-  /** Reports failed replicas, log ends or disputes to the controller; resolves with its error. */
+  /** Reports failed replicas, log ends, commit points or disputes to the controller; resolves with its error. */
   readonly report: (report: Omit<RequestOf<'ResignReplicas'>, 'brokerId' | 'brokerEpoch'>) => Promise<string>
   readonly onDefect: (error: Error) => void
 }
@@ -157,6 +157,11 @@ export class PartitionUpkeep {
   }
 
   async #reportLogs(): Promise<string | null> {
+    const points = [...takeCommitPoints(this.#source())]
+    if (points.length > 0) {
+      const error = await sendAll(points, (commitPoints) => this.#ports.report({ ...NOTHING, commitPoints }))
+      if (error !== null) return error
+    }
     const { ends, isPartial } = findLogEnds(this.#source())
     const error = await sendAll(ends, (logEnds) => this.#ports.report({ ...NOTHING, logEnds }))
     return error ?? (isPartial ? 'LOG_BUSY' : null)

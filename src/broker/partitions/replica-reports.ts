@@ -3,6 +3,7 @@ import { REPORTED_EPOCHS_MAX } from '../../controller/log-comparison.ts'
 import { logDirectoryName } from '../../log/fs/file-names.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { lastRecordEpoch } from '../../replication/follower-state.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
@@ -19,6 +20,8 @@ export type FailedReplica = RequestOf<'ResignReplicas'>['partitions'][number]
 export type LogEnd = RequestOf<'ResignReplicas'>['logEnds'][number]
 
 export type Dispute = RequestOf<'ResignReplicas'>['disputes'][number]
+
+type ReportedPoint = RequestOf<'ResignReplicas'>['commitPoints'][number]
 
 export interface ReplicaSource {
   readonly nodeId: number
@@ -67,6 +70,21 @@ export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<D
     if (isDisputing) yield { topicId, partitionId: index, leaderEpoch }
 }
 
+/** The commit points that are due. Their leaders commit nothing until the controller has decided, so the caller must send them. */
+export function* takeCommitPoints({ image, partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
+  if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return
+  for (const { topicId, index, commitPoints } of partitions.partitions()) {
+    const point = commitPoints.take()
+    if (point !== null) yield { topicId, partitionId: index, ...point }
+  }
+}
+
+/** Whether this broker's shutdown has stopped the commits of a partition whose commit point is not recorded yet. */
+export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSource['partitions']): boolean {
+  if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return false
+  return [...partitions.partitions()].some(({ commitPoints }) => commitPoints.isAwaited)
+}
+
 /** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
 export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
   readonly ends: LogEnd[]
@@ -95,6 +113,9 @@ export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
       committedEpoch: committedEnd?.epoch ?? -1,
       epochs: log.epochEntries().slice(-REPORTED_EPOCHS_MAX),
       isAfterCrash: logs.cleanBrokerEpoch < 0 && !partition.hasBeenInSync,
+      partitionEpoch: image.topicsById.get(topicId)?.partitions[partitionId]?.partitionEpoch ?? -1,
+      startOffset: partition.startOffset,
+      isDamaged: isDamaged(partition),
     })
   }
   return { ends, isPartial }

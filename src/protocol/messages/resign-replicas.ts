@@ -38,6 +38,10 @@ export const ResignReplicasRequest = message(
         committedEpoch: int32({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // of the last of them
         epochs: array(struct({ epoch: int32(), startOffset: int64() }), { tag: OWN_TAG_FIRST + 2 }), // the newest of the log
         isAfterCrash: bool({ tag: OWN_TAG_FIRST + 3, fallback: false }), // unsynced records may be lost
+        // For elections by a commit point, from `millrace.version` 5.
+        partitionEpoch: int32({ tag: OWN_TAG_FIRST + 4, fallback: -1 }),
+        startOffset: int64({ tag: OWN_TAG_FIRST + 5, fallback: 0 }), // the first readable offset
+        isDamaged: bool({ tag: OWN_TAG_FIRST + 6, fallback: false }), // a read has found corruption
       }),
       { tag: OWN_TAG_FIRST },
     ),
@@ -46,6 +50,11 @@ export const ResignReplicasRequest = message(
     disputes: array(struct({ topicId: uuid(), partitionId: int32(), leaderEpoch: int32() }), {
       tag: OWN_TAG_FIRST + 1,
     }),
+    // From `millrace.version` 5: partitions in which this leader has stopped committing. A request with these has nothing else.
+    commitPoints: array(
+      struct({ topicId: uuid(), partitionId: int32(), partitionEpoch: int32(), endOffset: int64(), epoch: int32(), startOffset: int64() }),
+      { tag: OWN_TAG_FIRST + 2 },
+    ),
   },
 )
 export type ResignReplicasRequest = Infer<typeof ResignReplicasRequest>
