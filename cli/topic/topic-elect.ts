@@ -44,7 +44,7 @@ export function electCommand(context: Context): Command {
     .summary('elect preferred leaders, or force an unclean election')
     .description(
       'Elect the preferred (first) replica of each partition if it is in sync. With --unclean, elect the most complete live replica ' +
-        'for a partition without a leader; records missing from that replica are permanently lost.',
+        'for a partition without a leader; records missing from that replica are permanently lost. It also accepts a lost log that cluster health reports.',
     )
     .argument('[topics...]', 'topic names')
     .addOption(new Option('--all-topics', 'every topic, including internal ones').conflicts('partitions'))
@@ -93,7 +93,8 @@ async function elect(
     names.length > 0 || replicas.some((id) => !offlineReplicas.includes(id))
   const leaderless = chosen.filter(({ leader }) => leader === null)
   if (isUnclean) for (const one of leaderless) if (!isPossible(one)) await context.err.line(describeLoss(one))
-  const targets = isUnclean ? leaderless.filter(isPossible) : chosen
+  const lost = chosen.filter(({ leader, hasUnacceptedLoss }) => leader !== null && hasUnacceptedLoss === true)
+  const targets = isUnclean ? [...leaderless.filter(isPossible), ...lost] : chosen
   if (isUnclean && targets.length > 0) await warn(context, targets, options)
   const election = isUnclean ? 'unclean' : 'preferred'
   const results: ElectionResult[] = []
@@ -158,6 +159,8 @@ async function warn(context: Context, targets: readonly Target[], { yes }: Elect
 export function describeLoss(target: Target): string {
   const { topic, partition, replicas, offlineReplicas } = target
   const name = `${topic}-${partition}`
+  if (target.leader !== null && target.hasUnacceptedLoss === true)
+    return `${name}: its only replica lost its log; this accepts the loss, and changes neither the leader nor any record`
   const live = replicas.filter((id) => !offlineReplicas.includes(id))
   const safe = [...new Set([...target.isr, ...target.eligibleLeaderReplicas])]
   if (live.length === 0)

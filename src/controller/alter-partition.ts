@@ -75,7 +75,11 @@ function decideOne(
   // With an unchanged ISR, the leader asks to commit without the last known ELR.
   const clearsLastKnown = rules.comparison !== undefined && partition.lastKnownEligibleLeaders.length > 0
   // It also asks to void the commit point, unless it retries a request from before that was recorded.
-  const resumesCommits = isUnchanged && !partition.isRecovering && partition.commitPoint !== undefined && requested.partitionEpoch === partition.partitionEpoch
+  const resumesCommits =
+    isUnchanged &&
+    !partition.isRecovering &&
+    partition.commitPoint !== undefined &&
+    requested.partitionEpoch === partition.partitionEpoch
   if (isUnchanged && hasRecovered !== partition.isRecovering && !clearsLastKnown && !resumesCommits)
     return result(index, partition)
   if (requested.partitionEpoch < partition.partitionEpoch) return failed(index, 'INVALID_UPDATE_VERSION')

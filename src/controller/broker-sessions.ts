@@ -47,6 +47,11 @@ export class BrokerSessions {
     this.#startedMs = this.#nowMs
   }
 
+  /** Whether less than a session timeout has passed since the controller became active. */
+  get isNew(): boolean {
+    return this.#nowMs - this.#startedMs < this.#sessionMs
+  }
+
   /** Renews the session. */
   touch(brokerId: number): void {
     this.#get(brokerId).lastContactMs = this.#nowMs

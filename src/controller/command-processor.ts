@@ -59,6 +59,7 @@ export type BrokerStatus = Pick<
   | 'isShutdownPropagated'
   | 'isMetadataStalled'
   | 'isResponsive'
+  | 'isNewController'
   | 'diskConditions'
   | 'reportsOf'
 >

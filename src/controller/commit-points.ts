@@ -14,8 +14,10 @@ import type { Operation } from './operation.ts'
 
 export const recordCommitPoints: Operation<RequestOf<'ResignReplicas'>, ErrorName> = {
   decide({ brokerId, brokerEpoch, commitPoints }, { image }) {
-    if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return { records: [], response: 'STALE_BROKER_EPOCH' }
-    if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return { records: [], response: 'UNSUPPORTED_VERSION' }
+    if (image.brokers.get(brokerId)?.epoch !== brokerEpoch)
+      return { records: [], response: 'STALE_BROKER_EPOCH' }
+    if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS))
+      return { records: [], response: 'UNSUPPORTED_VERSION' }
     const records: MetadataRecordInput[] = []
     const seen = new Set<PartitionImage>()
     for (const { topicId, partitionId, partitionEpoch, endOffset, epoch, startOffset } of commitPoints) {
@@ -24,7 +26,12 @@ export const recordCommitPoints: Operation<RequestOf<'ResignReplicas'>, ErrorNam
       seen.add(partition)
       const { leader, eligibleLeaderReplicas } = partition
       if (leader === null ? !eligibleLeaderReplicas.includes(brokerId) : leader !== brokerId) continue
-      records.push({ kind: 'partitionChange', topicId, partitionId, commitPoints: [{ endOffset, epoch, startOffset }] })
+      records.push({
+        kind: 'partitionChange',
+        topicId,
+        partitionId,
+        commitPoints: [{ endOffset, epoch, startOffset }],
+      })
     }
     return { records, response: 'NONE' }
   },

@@ -46,7 +46,7 @@ import type { ControllerPorts, BrokerStatus } from './command-processor.ts'
 import { drainBroker } from './drain.ts'
 import type { BrokerDrained } from './drain.ts'
 import { electLeaders } from './elect-leaders.ts'
-import { balanceLeaders, electByReports, relieveBroker } from './elections.ts'
+import { balanceLeaders, electByReports, electWithoutLateCandidates, relieveBroker } from './elections.ts'
 import { formatCluster, updateFeatures } from './features.ts'
 import { resignReplicas } from './failed-replicas.ts'
 import type { ReplicasResigned, ResignReplicas } from './failed-replicas.ts'
@@ -78,6 +78,8 @@ export class Controller {
   #grownImage: ClusterImage | null = null
   #sessions: BrokerSessions
   #reports = new LogReports()
+  /** True from activation until the first round after a session timeout. */
+  #isNew = true
   /**
    * When this node saw each broker become fenced. It is tracked on inactive controllers too, so that a failover does
    * not restart the replacement delay. Any other change to a fenced broker does restart it: the broker was then present
@@ -117,6 +119,7 @@ export class Controller {
       },
       isMetadataStalled: (brokerId: number): boolean => this.#sessions.isMetadataStalled(brokerId),
       isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
+      isNewController: () => this.#isNew,
       diskConditions: () => this.#sessions.diskConditions(),
       reachOf: (brokerId) => this.#sessions.reachOf(brokerId),
       reportsOf: (image, topicId, partitionId) => this.#reports.of(image, topicId, partitionId),
@@ -354,6 +357,7 @@ export class Controller {
 
   #activate(epoch: number): void {
     this.#sessions = this.#newSessions()
+    this.#isNew = true
     this.#balancer.reset()
     // Whatever ended the previous controller has probably also ended the broker in its process.
     const { lastLeader, nodeId } = this.#quorum
@@ -397,6 +401,10 @@ export class Controller {
           if (!this.image.features.has(MILLRACE_VERSION)) await this.#processor.run(formatCluster, null)
           await this.fenceExitedBrokers()
           await this.#fenceExpiredBrokers()
+          if (this.#isNew && !this.#sessions.isNew) {
+            this.#isNew = false
+            await this.#processor.run(electWithoutLateCandidates, null)
+          }
           await this.#relieveBrokers()
           if (this.hasUnreachableBroker) await this.#replaceUnreachableLeaders()
           this.#reports.prune(this.#processor.tip)

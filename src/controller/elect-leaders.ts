@@ -1,6 +1,6 @@
 /**
  * ElectLeaders (KIP-460): an operator requests a preferred election or an unclean one. An unclean election may lose
- * records, and is flagged as such (docs/development/faults.md R15).
+ * records, and is flagged as such (docs/development/faults.md R15). It also accepts the loss of a sole replica's log.
  */
 import type { PartitionImage, TopicImage } from '../metadata/cluster-image.ts'
 import { quote } from '../metadata/config-table.ts'
@@ -41,6 +41,13 @@ export const electLeaders: Operation<ElectLeadersRequest, ElectLeadersResponse> 
           const key = `${topic.id}:${partitionId}`
           if (elected.has(key)) return { partitionId, ...SUCCESS }
           const rules = rulesOf(topic)
+          const acceptsLoss = election === 'unclean' && partition.hasUnacceptedLoss === true
+          const accepted = acceptsLoss ? { unacceptedLoss: -1 } : {}
+          if (acceptsLoss && partition.leader !== null) {
+            elected.add(key)
+            records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...accepted })
+            return { partitionId, ...SUCCESS }
+          }
           checkNeeded(partition, election, rules)
           const reports = context.reportsOf(context.image, topic.id, partitionId)
           const change = changeOf(partition, { election, reports }, rules)
@@ -50,7 +57,7 @@ export const electLeaders: Operation<ElectLeadersRequest, ElectLeadersResponse> 
               'Cannot elect a leader: no replica of the partition is online',
             )
           elected.add(key)
-          records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
+          records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change, ...accepted })
           return { partitionId, ...SUCCESS }
         } catch (error) {
           if (!(error instanceof Rejection)) throw error

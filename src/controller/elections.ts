@@ -36,7 +36,7 @@ export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerI
 
 /** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
 export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
-  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf'>>
+  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController'>>
 
 /**
  * Returns a lookup of each topic's election rules. It caches the last topic.
@@ -55,6 +55,7 @@ export function electionRules(
   const rulesOf = (layers: readonly ConfigLayer[]): ElectionRules => ({
     mayLead,
     recordsLoss: isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS),
+    awaitsCandidates: context.isNewController?.() === true,
     flagsLoss: isVersionFinalized(image, VersionLevel.COMMIT_POINTS),
     isBalancing: (partition) => isBalancing(image, partition),
     comparison:
@@ -86,23 +87,35 @@ export type Loss = 'nothing' | 'unverified' | 'memory' | 'log'
  * Removes a fenced or newly registered broker from all leaderships and ISRs.
  * @param lossOf - Where the broker may have lost data, it is removed from the ELR too. An unverified log is, if another
  *   candidate's log can be compared with it.
+ * @param found - What a restarted broker has found in its data directory.
  */
 export function removeFromPartitions(
   brokerId: number,
   lossOf: (topic: TopicImage) => Loss,
   context: DecisionContext,
+  found: { readonly areLogsVerified?: boolean; readonly missingLogs?: readonly string[] } = {},
 ): MetadataRecordInput[] {
   const mayLead = (id: number): boolean => id !== brokerId && isAvailable(context.image, id)
   const comparesLogs = isVersionFinalized(context.image, VersionLevel.LOG_COMPARISON)
-  return changesIn(context, mayLead, (partition, topic) => {
+  const { areLogsVerified = false, missingLogs = [] } = isVersionFinalized(
+    context.image,
+    VersionLevel.COMMIT_POINTS,
+  )
+    ? found
+    : {}
+  const missing = new Set(missingLogs)
+  return changesIn(context, mayLead, (partition, topic, partitionId) => {
     const { isr: before, eligibleLeaderReplicas: elr, lastKnownEligibleLeaders: lastKnown } = partition
     const isInSync = before.includes(brokerId)
     if (!isInSync && !elr.includes(brokerId) && !lastKnown.includes(brokerId)) return null
-    const loss = lossOf(topic)
+    // A sole replica starts again with an empty log. Any other resigns.
+    const startsEmpty = partition.replicas.length === 1 && missing.has(`${topic.name}-${partitionId}`)
+    const loss = startsEmpty ? 'log' : lossOf(topic)
+    const isVerified = loss === 'unverified' && areLogsVerified
     const isr = before.filter((id) => id !== brokerId)
     const isTrusted =
       loss === 'nothing' || (loss === 'unverified' && (!comparesLogs || candidatesOf(partition).length === 1))
-    if (!isTrusted) return { isr, uncleanId: brokerId, hasLostLog: loss === 'log' }
+    if (!isTrusted) return { isr, uncleanId: brokerId, hasLostLog: loss === 'log', isVerified }
     return isInSync ? { isr } : null
   })
 }
@@ -153,6 +166,18 @@ export const electByReports: Operation<RequestOf<'ResignReplicas'>, ErrorName> =
   reject: (_request, error) => error,
 }
 
+/** Holds the elections that a new controller has put off for candidates that might have been starting. */
+export const electWithoutLateCandidates: Operation<null, null> = {
+  decide(_request, context) {
+    const mayLead = (id: number): boolean => isAvailable(context.image, id)
+    const records = changesIn(context, mayLead, ({ leader, commitPoint, verifiedReplicas }) =>
+      leader === null && (commitPoint ?? verifiedReplicas) !== undefined ? {} : null,
+    )
+    return { records, response: null }
+  },
+  reject: () => null,
+}
+
 /**
  * Moves a limited number of partitions to their preferred leader, where that is healthy, in sync and reachable
  * (`auto.leader.rebalance.enable`).
@@ -178,13 +203,13 @@ export const balanceLeaders: Operation<null, null> = {
 export function changesIn(
   context: ElectionContext,
   mayLead: (brokerId: number) => boolean,
-  targetOf: (partition: PartitionImage, topic: TopicImage) => PartitionTarget | null,
+  targetOf: (partition: PartitionImage, topic: TopicImage, partitionId: number) => PartitionTarget | null,
 ): MetadataRecordInput[] {
   const records: MetadataRecordInput[] = []
   const rulesOf = electionRules(context, mayLead)
   for (const topic of context.image.topicsById.values()) {
     for (const [partitionId, partition] of topic.partitions.entries()) {
-      const target = targetOf(partition, topic)
+      const target = targetOf(partition, topic, partitionId)
       if (target === null) continue
       const reports = context.reportsOf?.(context.image, topic.id, partitionId) ?? []
       const change = changeOf(partition, { ...target, reports }, rulesOf(topic))

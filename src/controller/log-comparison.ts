@@ -7,7 +7,8 @@
  * - With `durability=disk`, one of two candidates on different machines is therefore complete, and so is any log that
  *   ends later. With `os`, a power cut can shorten every log, so all candidates must report.
  * - No winner lacks a record that a candidate knows to be committed, unless two other candidates lack it (R22).
- * - A log that provably contains the partition's commit point is complete without a second one (R25).
+ * - A log that provably contains the partition's commit point is complete without a second one (R25). So is the log of a
+ *   verified replica (R26).
  * - Time never replaces a report.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
@@ -71,26 +72,35 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
   return null
 }
 
-/** @returns The longest available log that provably contains the commit point and every claim; null if there is none. */
-export function findHolderOfCommitPoint(
+/** @returns The longest available log that is verified or provably contains the commit point, and has every claim; else null. */
+export function findProvenReplica(
   { candidates, mayLead }: Electorate,
-  { commitPoint: point, replicas, partitionEpoch, lossEpoch = 0 }: PartitionImage,
+  { commitPoint: point, verifiedReplicas = [], replicas, partitionEpoch, lossEpoch = 0 }: PartitionImage,
   reports: readonly LogReport[],
 ): Verdict | null {
-  if (point === undefined) return null
-  const holders = inOrderOf([...new Set([...candidates, ...replicas])], reports).filter((report) => {
-    const { brokerId, isIncomplete, isDamaged = false, startOffset = 0 } = report
-    if (!mayLead(brokerId) || isIncomplete || isDamaged) return false
-    if (!provablyContains(report, point.epoch, point.endOffset)) return false
-    if (!reports.every((claimant) => holdsClaim(report, claimant))) return false
+  const usable = inOrderOf([...new Set([...candidates, ...replicas])], reports)
+    .filter(
+      ({ brokerId, isIncomplete, isDamaged = false }) => mayLead(brokerId) && !isIncomplete && !isDamaged,
+    )
+    .filter((report) => reports.every((claimant) => holdsClaim(report, claimant)))
+  const holders = usable.filter((report) => {
+    const { brokerId, startOffset = 0 } = report
+    if (verifiedReplicas.includes(brokerId)) return true
+    if (point === undefined || !provablyContains(report, point.epoch, point.endOffset)) return false
     // Its tail was dropped on purpose, by an unclean election or a mirror's truncation.
     if (report.endOffset > point.endOffset && report.lastEpoch < lossEpoch) return false
     if (candidates.includes(brokerId)) return true
     // Any other replica may have missed a DeleteRecords, or been removed and added again with an empty log since its report.
     return startOffset >= point.startOffset && report.partitionEpoch === partitionEpoch
   })
-  const [winner] = longest(holders)
-  return winner === undefined ? null : { leader: winner.brokerId, overruled: [], mayLoseRecords: false }
+  // A candidate that extends such a log is complete too, and keeps more `acks=1` records.
+  const [proven] = longest(holders)
+  if (proven === undefined) return null
+  const extensions = inOrderOf(candidates, usable).filter((report) =>
+    provablyContains(report, proven.lastEpoch, proven.endOffset),
+  )
+  const [winner] = longest([...extensions, proven])
+  return { leader: winner!.brokerId, overruled: [], mayLoseRecords: false }
 }
 
 /**
@@ -170,7 +180,7 @@ function provablyContains(report: LogReport, epoch: number, endOffset: number): 
   return report.endOffset >= endOffset && known?.epoch === epoch
 }
 
-/** For a log that contains the commit point. A claim that precedes all its reported epochs precedes the point, which covers it. */
+/** For a log that is proven complete. That proof also covers a claim which precedes all the log's reported epochs. */
 function holdsClaim(report: LogReport, { committedEpoch = -1, committedEndOffset = 0 }: LogReport): boolean {
   if (provablyContains(report, committedEpoch, committedEndOffset)) return true
   const oldest = report.epochs?.[0]

@@ -23,7 +23,12 @@ import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
 import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
-import { findBestReplica, findCompleteReplica, findHolderOfCommitPoint, findSuccessorOfLoneCandidate } from './log-comparison.ts'
+import {
+  findBestReplica,
+  findCompleteReplica,
+  findProvenReplica,
+  findSuccessorOfLoneCandidate,
+} from './log-comparison.ts'
 import type { LogReport, Verdict } from './log-comparison.ts'
 
 /** The size limit of the last known ELR. One change may touch every partition, and must fit in one batch (MQ-11). */
@@ -47,6 +52,8 @@ export interface ElectionRules {
   readonly recordsLoss?: boolean
   /** Whether the feature level has `hasUnacceptedLoss`. */
   readonly flagsLoss?: boolean
+  /** Candidates may still be starting. A single log is not elected yet, because theirs may have more `acks=1` records. */
+  readonly awaitsCandidates?: boolean
   /** Absent where logs are not compared. */
   readonly comparison?: ComparisonRules | undefined
 }
@@ -69,6 +76,8 @@ export interface PartitionTarget {
   readonly uncleanId?: number
   /** That broker also lost its log, so any replica with a log is preferred to it. */
   readonly hasLostLog?: boolean
+  /** That broker's log is as its last incarnation left it at a clean shutdown. */
+  readonly isVerified?: boolean
   /** `preferred`: elect the first replica if it is in sync. `unclean`: elect any live replica if necessary. */
   readonly election?: 'preferred' | 'unclean'
   /**
@@ -114,9 +123,11 @@ export function changeOf(
   const startsEmpty = target.hasLostLog === true && replicas.length === 1
   const mayLoseRecords = startsEmpty || (isUnclean && (elected.verdict?.mayLoseRecords ?? true))
   const acceptsLoss = mayLoseRecords && rules.recordsLoss === true
-  const canCommit = leader !== null && !isRecovering && isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+  const canCommit =
+    leader !== null && !isRecovering && isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
   const voidsPoint = before.commitPoint !== undefined && (canCommit || target.resumesCommits === true)
   const change: PartitionChange = {
+    ...verificationOf(before, lastKnown, target),
     ...(voidsPoint ? { commitPoints: [] } : {}),
     ...(startsEmpty && rules.flagsLoss === true ? { unacceptedLoss: 1 } : {}),
     ...(acceptsLoss ? { lossEpoch: before.leaderEpoch + 1 } : {}),
@@ -134,6 +145,18 @@ export function changeOf(
     ...(isSame(lastKnown, before.lastKnownEligibleLeaders) ? {} : { lastKnownElr: lastKnown }),
   }
   return Object.keys(change).length === 0 ? null : change
+}
+
+/** An unchanged log is complete only if it was before the restart (R26). */
+function verificationOf(
+  before: PartitionImage,
+  lastKnown: readonly number[],
+  { uncleanId: id, isVerified = false }: PartitionTarget,
+): PartitionChange {
+  if (id === undefined || !lastKnown.includes(id)) return {}
+  if (!isVerified) return before.verifiedReplicas?.includes(id) === true ? { unverifiedReplica: id } : {}
+  const wasComplete = before.isr.includes(id) || before.eligibleLeaderReplicas.includes(id)
+  return wasComplete ? { verifiedReplica: id } : {}
 }
 
 interface Assignment {
@@ -199,9 +222,16 @@ function elect(
   else {
     const { reports = [] } = target
     const electorate = { ...comparison, mayLead, candidates: candidatesAfter(before, replicas, target) }
+    const hasReported = (id: number): boolean =>
+      mayLead(id) && reports.some(({ brokerId }) => brokerId === id)
+    const mayProve =
+      rules.awaitsCandidates !== true ||
+      target.election === 'unclean' ||
+      rules.allowsUnclean ||
+      electorate.candidates.every(hasReported)
     const verdict =
-      findHolderOfCommitPoint(electorate, { ...before, replicas }, reports) ??
-(      before.isDisputed === true && electorate.candidates.length === 1
+      (mayProve ? findProvenReplica(electorate, { ...before, replicas }, reports) : null) ??
+      (before.isDisputed === true && electorate.candidates.length === 1
         ? findSuccessorOfLoneCandidate(electorate, replicas, reports)
         : findCompleteReplica(electorate, reports))
     if (verdict !== null) return { leader: verdict.leader, isr: [verdict.leader], isUnclean: true, verdict }

@@ -68,6 +68,7 @@ export function* recoveredRecords(
         leaderEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP,
         partitionEpoch: partition.partitionEpoch + PARTITION_EPOCH_STEP,
         commitPoints: [],
+        verifiedReplicas: [],
         lastKnownElr: recoveredCandidates(image, partition, survivor),
         ...(isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
           ? { lossEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP, isDisputed: false }

@@ -18,6 +18,7 @@ export type FindingName =
   | 'disk-low'
   | 'disk-stalled'
   | 'set-aside-records'
+  | 'lost-log'
   | 'remote-storage'
   | 'upload-lag'
   | 'mirror-errors'

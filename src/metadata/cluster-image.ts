@@ -110,6 +110,8 @@ export interface PartitionImage {
   readonly isDisputed?: true
   /** From feature level 5. No leader commits while it is set. @internal */
   readonly commitPoint?: CommitPoint
+  /** From feature level 5: members of the last known ELR whose logs have survived their restarts. Never empty. @internal */
+  readonly verifiedReplicas?: readonly number[]
   /** From feature level 5: the only replica has lost its log, and no operator has accepted that. @internal */
   readonly hasUnacceptedLoss?: true
 }

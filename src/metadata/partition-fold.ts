@@ -37,6 +37,7 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     ...(record.lossEpoch < 0 ? {} : { lossEpoch: record.lossEpoch }),
     ...(record.isDisputed ? { isDisputed: true } : {}),
     ...(record.commitPoints[0] === undefined ? {} : { commitPoint: record.commitPoints[0] }),
+    ...(record.verifiedReplicas.length === 0 ? {} : { verifiedReplicas: record.verifiedReplicas }),
     ...(record.hasUnacceptedLoss ? { hasUnacceptedLoss: true } : {}),
   })
 }
@@ -61,9 +62,8 @@ export function changePartition(
   const recoveryEpoch = beginsRecovery ? before.leaderEpoch + 1 : before.recoveryEpoch
   const lossEpoch = change.lossEpoch < 0 ? before.lossEpoch : change.lossEpoch
   const isDisputed = change.leader < 0 && (change.isDisputed || before.isDisputed === true)
-  const keptPoint = change.lossEpoch >= 0 || change.isDisputed ? undefined : before.commitPoint
-  const commitPoint = change.commitPoints === null ? keptPoint : change.commitPoints[0]
-  const hasUnacceptedLoss = change.unacceptedLoss === 0 ? before.hasUnacceptedLoss === true : change.unacceptedLoss > 0
+  const hasUnacceptedLoss =
+    change.unacceptedLoss === 0 ? before.hasUnacceptedLoss === true : change.unacceptedLoss > 0
   return checked(topicName, change.partitionId, {
     leader: changesLeader ? (change.leader === NO_LEADER ? null : change.leader) : before.leader,
     leaderEpoch: before.leaderEpoch + (changesLeader ? 1 : 0),
@@ -79,9 +79,27 @@ export function changePartition(
     ...(recoveryEpoch === undefined ? {} : { recoveryEpoch }),
     ...(lossEpoch === undefined ? {} : { lossEpoch }),
     ...(isDisputed ? { isDisputed } : {}),
-    ...(commitPoint === undefined ? {} : { commitPoint }),
+    ...proofsAfter(before, change),
     ...(hasUnacceptedLoss ? { hasUnacceptedLoss } : {}),
   })
+}
+
+/** What can prove a single log complete (faults.md R25, R26). A loss or a dispute voids it. */
+function proofsAfter(
+  before: PartitionImage,
+  change: RecordOfKind<'partitionChange'>,
+): Pick<PartitionImage, 'commitPoint' | 'verifiedReplicas'> {
+  if (change.lossEpoch >= 0 || change.isDisputed) return {}
+  const commitPoint = change.commitPoints === null ? before.commitPoint : change.commitPoints[0]
+  const verifiedReplicas = (change.lastKnownElr ?? before.lastKnownEligibleLeaders).filter(
+    (id) =>
+      id === change.verifiedReplica ||
+      (id !== change.unverifiedReplica && before.verifiedReplicas?.includes(id) === true),
+  )
+  return {
+    ...(commitPoint === undefined ? {} : { commitPoint }),
+    ...(verifiedReplicas.length === 0 ? {} : { verifiedReplicas }),
+  }
 }
 
 /** A replica that stays keeps its directory; a new one has none yet. */

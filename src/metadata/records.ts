@@ -107,6 +107,7 @@ export const PartitionRecord = message(
     // Ours, in snapshots from level 5.
     commitPoints: array(commitPointStruct, { versions: '2+', tag: OWN_TAG_FIRST + 3 }), // at most one
     hasUnacceptedLoss: bool({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: false }),
+    verifiedReplicas: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 5 }),
   },
 )
 
@@ -140,8 +141,16 @@ export const PartitionChangeRecord = message(
     lossEpoch: int32({ versions: '2+', tag: OWN_TAG_FIRST, fallback: -1 }), // -1 as before
     isDisputed: bool({ versions: '2+', tag: OWN_TAG_FIRST + 1, fallback: false }), // false as before
     // Ours, from level 5. One entry sets the commit point. An empty list voids it, as a loss or a dispute does.
-    commitPoints: array(commitPointStruct, { versions: '2+', nullable: '2+', tag: OWN_TAG_FIRST + 2, fallback: null }),
+    commitPoints: array(commitPointStruct, {
+      versions: '2+',
+      nullable: '2+',
+      tag: OWN_TAG_FIRST + 2,
+      fallback: null,
+    }),
     unacceptedLoss: int8({ versions: '2+', tag: OWN_TAG_FIRST + 3, fallback: 0 }), // -1 accepted, 0 as before, 1 lost
+    // A replica joins or leaves the verified ones; -1 none. It also leaves them with the last known ELR, a loss or a dispute.
+    verifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: -1 }),
+    unverifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 5, fallback: -1 }),
   },
 )
 

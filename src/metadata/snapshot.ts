@@ -149,6 +149,7 @@ function partitionRecord(
     lossEpoch: partition.lossEpoch ?? -1,
     isDisputed: partition.isDisputed === true,
     commitPoints: partition.commitPoint === undefined ? [] : [partition.commitPoint],
+    verifiedReplicas: partition.verifiedReplicas ?? [],
     hasUnacceptedLoss: partition.hasUnacceptedLoss === true,
   }
 }

@@ -77,7 +77,12 @@ export class CommitPointSource {
 
   get #canReport(): boolean {
     const { stopped, log } = this.#replica
-    return this.#isConfirmed && stopped === null && this.#state!.replicas.length > 1 && log.config.durability !== 'memory'
+    return (
+      this.#isConfirmed &&
+      stopped === null &&
+      this.#state!.replicas.length > 1 &&
+      log.config.durability !== 'memory'
+    )
   }
 
   /** An earlier leader may have committed any record that this one inherited. */

@@ -291,7 +291,8 @@ export class LeaderState {
   #updateCommitPoint({ commitPoint, partitionEpoch }: PartitionState): boolean {
     const hadPoint = this.#hasCommitPoint
     this.#hasCommitPoint = commitPoint !== undefined
-    if (this.#reportedEpoch === null || partitionEpoch <= this.#reportedEpoch) return hadPoint !== this.#hasCommitPoint
+    if (this.#reportedEpoch === null || partitionEpoch <= this.#reportedEpoch)
+      return hadPoint !== this.#hasCommitPoint
     this.#reportedEpoch = null
     // The record may have overtaken a proposal, which can be repeated at once.
     this.#pausedUntilMs = 0

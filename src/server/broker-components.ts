@@ -137,6 +137,10 @@ export class BrokerComponents {
     this.membership = new Membership(env, this.gateway, {
       registration: registrationOf(config, logs, resources.listeners.bound, env.random, features.own),
       previousBrokerEpoch: logs.cleanBrokerEpoch,
+      logs: {
+        areLogsVerified: logs.matchesCleanShutdown,
+        missingLogs: [...logs.quarantined].flatMap(([name, { code }]) => (code === 'LOG_GONE' ? name : [])),
+      },
       isAlone: peers === null,
       heartbeatMs: config.brokerHeartbeatIntervalMs,
       sessionMs: config.brokerSessionTimeoutMs,

@@ -27,7 +27,12 @@ export interface MembershipGateway {
 }
 
 export interface MembershipOptions {
-  readonly registration: Omit<RequestOf<'BrokerRegistration'>, 'previousBrokerEpoch'>
+  readonly registration: Omit<
+    RequestOf<'BrokerRegistration'>,
+    'previousBrokerEpoch' | 'areLogsVerified' | 'missingLogs'
+  >
+  /** What startup has found in the data directory. @internal */
+  readonly logs?: Pick<RequestOf<'BrokerRegistration'>, 'areLogsVerified' | 'missingLogs'>
   /** Broker epoch of the last incarnation, if that one stopped cleanly; else -1: what it had in memory may be lost. */
   readonly previousBrokerEpoch: number
   /** The controller is in this process, and there is no other broker: nobody needs a sign of life. */
@@ -174,13 +179,14 @@ export class Membership {
    */
   async join(): Promise<void> {
     const { registration, previousBrokerEpoch, sessionMs } = this.#options
+    const { logs = { areLogsVerified: false, missingLogs: [] } } = this.#options
     let taken = { controllerEpoch: -1, sinceMs: Infinity }
     let pauseMs = RETRY_MIN_MS
     while (!this.#isStopped) {
       const sentMs = this.#clock.monotonicMs()
       const found = await this.#ask(
         'BrokerRegistration',
-        { ...registration, previousBrokerEpoch },
+        { ...registration, ...logs, previousBrokerEpoch },
         this.#options.sessionMs,
       )
       if (typeof found !== 'string') {

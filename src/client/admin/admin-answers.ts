@@ -67,6 +67,7 @@ export function describePartition(one: PartitionAnswer): PartitionDescription {
     eligibleLeaderReplicas: 'eligibleLeaderReplicas' in one ? (one.eligibleLeaderReplicas ?? []) : [],
     lastKnownEligibleLeaders: 'lastKnownElr' in one ? (one.lastKnownElr ?? []) : [],
     offlineReplicas: one.offlineReplicas,
+    ...('hasUnacceptedLoss' in one && one.hasUnacceptedLoss ? { hasUnacceptedLoss: true } : {}),
   }
 }
 

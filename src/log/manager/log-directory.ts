@@ -64,6 +64,8 @@ export class LogDirectory {
   readonly wasClosedCleanly: boolean
   /** The broker epoch of the last clean shutdown; -1 if there was none, it had no epoch, or logs are missing. */
   cleanBrokerEpoch: number
+  /** From the same marker; see logs-checksum.ts. @internal */
+  readonly cleanLogsChecksum: number | null
   /**
    * Whether a sync makes everything readable durable. If not, the page cache may hold pages that a failed sync marked
    * clean: see `tail-rewrite.ts`.
@@ -98,6 +100,7 @@ export class LogDirectory {
     this.#meta = meta
     this.wasClosedCleanly = cleanMarker !== null
     this.cleanBrokerEpoch = cleanMarker?.brokerEpoch ?? NO_BROKER_EPOCH
+    this.cleanLogsChecksum = cleanMarker?.logsChecksum ?? null
   }
 
   /**
@@ -187,8 +190,8 @@ export class LogDirectory {
   }
 
   /** Call when all logs are closed and the checkpoints are final. Nothing may be written afterwards. */
-  async writeCleanShutdownMarker(brokerEpoch: number): Promise<void> {
-    const mark = new TextEncoder().encode(JSON.stringify({ version: 0, brokerEpoch }))
+  async writeCleanShutdownMarker(brokerEpoch: number, logsChecksum?: number): Promise<void> {
+    const mark = new TextEncoder().encode(JSON.stringify({ version: 0, brokerEpoch, logsChecksum }))
     await writeAtomically(this.#files, this.path, CLEAN_SHUTDOWN, mark)
   }
 
@@ -328,6 +331,8 @@ function mismatch(path: string, what: string, found: string | number, expected: 
 /** The content of `.kafka_cleanshutdown`, as in Kafka (KIP-966). */
 interface CleanShutdownMarker {
   readonly brokerEpoch: number
+  /** Millrace's own. */
+  readonly logsChecksum?: number
 }
 
 const NO_BROKER_EPOCH = -1
@@ -338,10 +343,13 @@ async function readCleanShutdownMarker(files: FileSystem, path: string): Promise
   if (found === null) return null
   const content = found.size > CLEAN_MARKER_BYTES_MAX ? null : await readWhole(files, path)
   try {
-    const { brokerEpoch } = JSON.parse(
+    const { brokerEpoch, logsChecksum } = JSON.parse(
       new TextDecoder().decode(content ?? undefined),
     ) as Partial<CleanShutdownMarker>
-    return { brokerEpoch: Number.isSafeInteger(brokerEpoch) ? brokerEpoch! : NO_BROKER_EPOCH }
+    return {
+      brokerEpoch: Number.isSafeInteger(brokerEpoch) ? brokerEpoch! : NO_BROKER_EPOCH,
+      ...(typeof logsChecksum === 'number' ? { logsChecksum } : {}),
+    }
   } catch {
     return { brokerEpoch: NO_BROKER_EPOCH }
   }

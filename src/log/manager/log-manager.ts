@@ -38,6 +38,7 @@ import { type LogStartupState, entriesOf } from './checkpoint-offsets.ts'
 import { LogError } from '../log-error.ts'
 import { type LogShared, createLogShared } from '../log-options.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
+import { logsChecksum } from './logs-checksum.ts'
 import { LogMaintenance } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'
@@ -208,6 +209,12 @@ export class LogManager {
   /** The broker epoch of the last shutdown; -1 if that was unclean. */
   get cleanBrokerEpoch(): number {
     return this.dataDirectory.cleanBrokerEpoch
+  }
+
+  /** Whether all logs are as the last clean shutdown left them. Read it before any log changes. @internal */
+  get matchesCleanShutdown(): boolean {
+    const { cleanLogsChecksum: expected, cleanBrokerEpoch } = this.dataDirectory
+    return expected !== null && expected === logsChecksum(this.logs(), cleanBrokerEpoch)
   }
 
   /** `LOG_DIRECTORY_FAILED` once the directory is offline, otherwise null. */
@@ -436,7 +443,13 @@ export class LogManager {
       // A quarantined log may hold journal entries of its own.
       if (faults.length === 0 && this.quarantined.size === 0)
         await attempt(() => this.dataDirectory.markJournal(false))
-      if (faults.length === 0) await attempt(() => this.dataDirectory.writeCleanShutdownMarker(brokerEpoch))
+      // A process that never registered has reported no damage, so it must not vouch for the logs that it found.
+      const hasRegistered = brokerEpoch !== this.cleanBrokerEpoch
+      const checksum = hasRegistered
+        ? logsChecksum(this.logs(), brokerEpoch)
+        : this.dataDirectory.cleanLogsChecksum
+      if (faults.length === 0)
+        await attempt(() => this.dataDirectory.writeCleanShutdownMarker(brokerEpoch, checksum ?? undefined))
     } finally {
       await this.#reserve.file.stop()
       await this.dataDirectory.release()

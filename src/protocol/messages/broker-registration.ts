@@ -36,6 +36,9 @@ export const BrokerRegistrationRequest = message(
     previousBrokerEpoch: int64({ versions: '3+', ignorable: true, fallback: -1 }), // -1: it did not stop cleanly
     // Ours: the node has no broker role. It sends no listeners, so a release without this field rejects it.
     isDedicatedController: bool({ tag: OWN_TAG_FIRST, fallback: false }),
+    // Ours, used from `millrace.version` 5.
+    areLogsVerified: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // they are as the clean shutdown left them
+    missingLogs: array(string(), { tag: OWN_TAG_FIRST + 2 }), // `topic-partition` of flushed logs whose directory is gone
   },
 )
 export type BrokerRegistrationRequest = Infer<typeof BrokerRegistrationRequest>

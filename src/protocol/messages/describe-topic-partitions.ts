@@ -1,6 +1,7 @@
 /**
  * DescribeTopicPartitions (API key 75): topics and their partitions page by page, with eligible leader replicas (KIP-966).
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 import { OPERATIONS_NOT_ASKED } from './metadata.ts'
@@ -48,6 +49,7 @@ export const DescribeTopicPartitionsResponse = message(
             eligibleLeaderReplicas: array(int32(), { nullable: '0+', fallback: null }),
             lastKnownElr: array(int32(), { nullable: '0+', fallback: null }),
             offlineReplicas: array(int32(), { ignorable: true }),
+            hasUnacceptedLoss: bool({ tag: OWN_TAG_FIRST, fallback: false }), // ours, from `millrace.version` 5
           }),
         ),
         topicAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set

@@ -52,7 +52,14 @@ export const ResignReplicasRequest = message(
     }),
     // From `millrace.version` 5: partitions in which this leader has stopped committing. A request with these has nothing else.
     commitPoints: array(
-      struct({ topicId: uuid(), partitionId: int32(), partitionEpoch: int32(), endOffset: int64(), epoch: int32(), startOffset: int64() }),
+      struct({
+        topicId: uuid(),
+        partitionId: int32(),
+        partitionEpoch: int32(),
+        endOffset: int64(),
+        epoch: int32(),
+        startOffset: int64(),
+      }),
       { tag: OWN_TAG_FIRST + 2 },
     ),
   },

@@ -216,7 +216,7 @@ export class MetadataRules {
       // R1 then checks that the winner has everything.
       const isCandidate = old.lastKnownEligibleLeaders.includes(leader) || old.isDisputed === true
       if (allowsUnclean(image, topic) && (!isCandidate || this.#events.isDamaged(leader))) truth.forget()
-      else if (!isCandidate)
+      else if (!isCandidate && old.commitPoint === undefined)
         fail(
           'R15',
           `unclean election of ${leader} in ${name}, whose candidates were ${truth.candidates.join()}`,

@@ -9,6 +9,7 @@
  *   R11   who could be elected does not cut below what was ever committed
  *   R12   log start <= high watermark <= log end, and the log start never falls
  *   R20   nothing is committed without a replica that stays in the last known ELR
+ *   R25   nothing is committed beyond a recorded commit point
  *   D1    what a leader counts as durable is on the platters of those whom it counts
  *
  * Only what moved is looked at: a partition that stands still costs five comparisons.
@@ -132,6 +133,7 @@ export class ReplicaRules {
   /** Whoever says so: a leader may have committed while it still started, or in the very turn in which it stopped. */
   #committed(truth: PartitionTruth, highWatermark: number): void {
     if (highWatermark > truth.trueHighWatermark && !truth.isUnclean) truth.trueHighWatermark = highWatermark
+    truth.checkCommitPoint()
   }
 
   #check(life: Life, replica: ReplicaLike, seen: Seen): void {

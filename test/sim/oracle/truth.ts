@@ -4,6 +4,7 @@
  * has seen. Kept by the oracle alone (docs/development/faults.md section 7.8).
  */
 import type { PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import { fail } from './violation.ts'
 import type { Violation } from './violation.ts'
 
 /** What identifies a batch wherever it lies: the checksum covers all but offset and epoch. */
@@ -74,10 +75,21 @@ export class PartitionTruth {
   follow(image: PartitionImage | null): void {
     const hasChanged = image?.partitionEpoch !== this.image?.partitionEpoch
     this.image = image
+    this.checkCommitPoint()
     if (!hasChanged) return
     const suspects = this.#suspects
     this.#suspects = []
     for (const { id, violation } of suspects) if (this.isCandidate(id)) throw violation
+  }
+
+  /** R25: a recorded point covers everything committed. @throws Violation */
+  checkCommitPoint(): void {
+    const point = this.image?.commitPoint
+    if (point === undefined || this.isUnclean || point.endOffset >= this.trueHighWatermark) return
+    fail(
+      'R25',
+      `the commit point of ${this.name} is ${point.endOffset}; committed is ${this.trueHighWatermark}`,
+    )
   }
 
   /** At rest nothing is behind any more. @throws Violation */

@@ -93,6 +93,7 @@ function describe(
       isrNodes: [...partition.isr],
       eligibleLeaderReplicas: [...partition.eligibleLeaderReplicas],
       lastKnownElr: [...partition.lastKnownEligibleLeaders],
+      hasUnacceptedLoss: partition.hasUnacceptedLoss === true,
       ...describeLeader(services, image, topic, startIndex + position),
     })),
   }
