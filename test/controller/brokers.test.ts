@@ -402,6 +402,8 @@ describe('brokers', () => {
       isr,
       eligibleLeaderReplicas: [99],
       lastKnownElr: isr.slice(0, LAST_KNOWN_MAX),
+      commitPoints: [],
+      verifiedReplica: 1,
     } as const
     const framingBytes = 16 // length, attributes, timestamp and offset deltas, key, value length, headers
     expect((encodeMetadataRecord(change).length + framingBytes) * PARTITIONS_TOTAL_MAX).toBeLessThan(

@@ -53,14 +53,15 @@ async function stopAndRollBack(cluster) {
 
 describe('After a clean stop', () => {
   it.each(['disk', 'os'])(
-    'R20: with durability=%s, a log leads only when a second candidate confirms it',
+    'R20: with durability=%s, a log leads only when a second witness confirms it',
     async (durability) => {
       const cluster = await start(`clean ${durability}`, { durability })
       await stopAndRollBack(cluster)
       await revive(cluster, 1)
       expect(cluster.partition('orders').leader).toBeNull()
       await revive(cluster, 3)
-      expect(cluster.partition('orders').leader).toBeNull()
+      // It is no candidate, but it contains the commit point.
+      expect(cluster.partition('orders').leader).toBe(3)
       await revive(cluster, 2)
       await cluster.untilWhole()
       expect(await readIds(cluster, 'orders')).toEqual(SENT)

@@ -24,8 +24,6 @@ export interface StoppedCluster {
   readonly disks: readonly DirectoryInode[]
   /** The same, halfway through the cluster's life. */
   readonly oldDisks: readonly DirectoryInode[]
-  /** The brokers that an election may rely on. One that stops cleanly while two others remain in sync is none. */
-  readonly candidateIds: readonly number[]
   /** The committed records of `orders` from its log start offset. */
   readonly orders: readonly string[]
   /** The last value of each key of the compacted topic `table`. */
@@ -92,7 +90,6 @@ export async function stopAfterUse(stop: Stop): Promise<StoppedCluster> {
   return {
     disks: cluster.hosts.map(copyDisk),
     oldDisks,
-    candidateIds: stop === 'close' ? [1, 2] : [1, 2, 3],
     orders: [...orders.slice(TRIMMED_COUNT), 'last'],
     table,
   }

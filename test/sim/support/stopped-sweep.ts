@@ -77,18 +77,16 @@ async function startAndCheck(
   }
   const isServed = (): boolean =>
     cluster.hasImage && TOPICS.every((topic) => cluster.partition(topic).isr.length >= 2)
-  // One log cannot confirm itself, so a partition may wait unless two intact candidates are up.
-  const mustServeAlone = stopped.candidateIds.filter((id) => id !== damagedId).length >= 2
   if (order !== null) {
     for (const id of order.slice(0, 2)) {
       void cluster.revive(cluster.host(id))
       await cluster.pass(id === order[0] ? SESSION_MS / 2 : 3 * SESSION_MS)
     }
-    if ((order[2] === damagedId && mustServeAlone) || isServed()) await check('before the last start')
+    if (order[2] === damagedId || isServed()) await check('before the last start')
   }
   for (const host of cluster.hosts) if (!host.node.isUp) void cluster.revive(host)
   await cluster.run(() => cluster.isWhole || damaged.failure !== null)
-  if (damaged.failure === null || mustServeAlone) await check('after the last start')
+  await check('after the last start')
   if (damaged.failure !== null) {
     assert.match(String((damaged.failure as { code?: string }).code), REFUSALS)
     cluster.kill(damaged, 'crash')

@@ -13,7 +13,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/committed-records.test.ts',
-        name: 'log leads only when a second candidate confirms it',
+        name: 'log leads only when a second witness confirms it',
       },
     },
   },

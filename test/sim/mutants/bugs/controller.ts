@@ -92,7 +92,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   {
     id: 'back-before-anybody-noticed',
     file: 'src/controller/brokers.ts',
-    find: 'const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]',
+    find: 'const records = [registration, ...removeFromPartitions(brokerId, lossOf, context, request)]',
     replace: 'const records = [registration]',
     what: 'a broker that comes back within its session goes on leading in the same leader epoch, with what it has left',
     breaks: ['R6', 'R1', 'R2'],
