@@ -1,5 +1,6 @@
 /** What a log promises while nothing fails. */
 import { describe, expect, it, vi } from 'vitest'
+import { writeAtomically } from '../../src/log/fs/atomic-file.ts'
 import { TailCacheBudget } from '../../src/log/write/tail-cache.ts'
 import { USUAL_LATENCY } from '../../src/env/sim/sim-disk.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
@@ -478,6 +479,17 @@ describe('Lookups by time', () => {
 })
 
 describe('Leader epochs', () => {
+  it('D5: an old copy of the checkpoint is rebuilt after a clean stop', async () => {
+    const { simulation, env } = simulate('old epochs')
+    const log = await simulation.runUntil(openLog(env))
+    for (const epoch of [3, 4, 4]) append(log, { records: 1 }, epoch)
+    await simulation.runUntil(log.close())
+    const old = new TextEncoder().encode('0\n1\n3 0\n')
+    await simulation.runUntil(writeAtomically(env.files, DIRECTORY, 'leader-epoch-checkpoint', old))
+    const reopened = await simulation.runUntil(openLog(env, {}, { recoveryPoint: 3, wasClosedCleanly: true }))
+    expect(reopened.epochEntries()).toEqual(log.epochEntries())
+  })
+
   it('D5: a lost checkpoint is rebuilt with a warning; a log that was just made has nothing to warn of', async () => {
     const { simulation, env } = simulate('lost epochs')
     const warnings: string[] = []

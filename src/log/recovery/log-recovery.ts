@@ -44,7 +44,13 @@ import {
   removeLogFiles,
 } from '../segment/log-files.ts'
 import type { LogDependencies } from '../log-options.ts'
-import { loadSnapshot, replayEpochs, replayProducers, segmentIndexOf } from './log-replay.ts'
+import {
+  endsInLaterEpoch,
+  loadSnapshot,
+  replayEpochs,
+  replayProducers,
+  segmentIndexOf,
+} from './log-replay.ts'
 import { encodeProducerSnapshot } from '../state/producer-snapshot.ts'
 import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
@@ -441,7 +447,8 @@ async function recoverEpochs(
   const firstOffset = segments[0]!.baseOffset
   if (saved !== null) {
     const epochs = await replayEpochs(segments, saved, Math.max(checkedOffset, firstOffset), logEndOffset)
-    if (await matchesFirstBatches(segments, epochs)) {
+    const isOld = await endsInLaterEpoch(segments, saved.at(-1)?.epoch ?? NO_EPOCH, logEndOffset)
+    if (!isOld && (await matchesFirstBatches(segments, epochs))) {
       const coversLogStart = logEndOffset === logStartOffset || epochs.epochAt(logStartOffset) !== NO_EPOCH
       // Deleted records can reappear if the log start offset is not checkpointed, as in the metadata log. Rebuild their
       // epochs from the batches. Otherwise a leader would make followers that have only those epochs truncate

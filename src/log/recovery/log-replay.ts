@@ -225,6 +225,28 @@ export async function replayEpochs(
   return epochs
 }
 
+/**
+ * Whether an epoch checkpoint that ends with `epoch` is an old copy. That takes two later batches: the CRC does not cover a batch's
+ * epoch, so a single one may be the corrupt party.
+ */
+export async function endsInLaterEpoch(
+  segments: readonly Segment[],
+  epoch: number,
+  endOffset: number,
+): Promise<boolean> {
+  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
+  if (last === undefined || epoch === NO_EPOCH) return false
+  const countFrom = async (position: number): Promise<number> => {
+    let count = 0
+    await last.scan(position, false, (bytes, at) => {
+      count = leaderEpochAt(bytes, at) > epoch ? count + 1 : 0
+      return true
+    })
+    return count
+  }
+  return (await countFrom(await last.probeBelow(endOffset))) > 0 && (await countFrom(0)) > 1
+}
+
 async function firstEpochOf(segment: Segment): Promise<number | null> {
   let epoch: number | null = null
   await segment.walk(0, (bytes, at) => {

@@ -128,6 +128,10 @@ describe('A data directory', () => {
       manager = await open(env)
       expect(manager.cleanBrokerEpoch).toBe(7)
       await manager.close(7)
+      // R26: closing in the same broker epoch does not vouch for what was found.
+      manager = await open(env)
+      expect(manager.matchesCleanShutdown).toBe(false)
+      await manager.close(7)
       await take('taken')
       manager = await open(env)
       expect(manager.cleanBrokerEpoch).toBe(-1)
@@ -142,6 +146,7 @@ describe('A data directory', () => {
       await manager.close(8)
       manager = await open(env)
       expect(manager.cleanBrokerEpoch).toBe(8)
+      expect(manager.matchesCleanShutdown).toBe(true)
       // With the directory left, but nothing in it.
       await manager.close(8)
       for (const name of await env.files.list(`${HOME}/kept-0`))

@@ -135,4 +135,16 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: { test: { file: CONTROLLER, name: 'keeps a replica verified only while' } },
   },
+  {
+    id: 'old-epoch-checkpoint-is-believed',
+    file: 'src/log/recovery/log-replay.ts',
+    find: '(await countFrom(0)) > 1',
+    replace: 'false',
+    what: 'A log reports the epochs of an old checkpoint.',
+    breaks: ['D5', 'R25'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/log/partition-log.test.ts', name: 'an old copy of the checkpoint is rebuilt' },
+    },
+  },
 ]
