@@ -182,10 +182,12 @@ describe('A clean stop without a quorum', () => {
   async function stopAlone(seed) {
     const world = await start(seed)
     await stop(world.cluster, 1)
+    const backup = world.cluster.host(2).node.disk.backUp()
     await sendEach(world.cluster, 'orders', ['b'])
     world.cluster.kill(world.cluster.host(3), 'crash')
     await world.cluster.run(world.cluster.end(world.cluster.host(2), 'close'), 2900)
-    return world
+    // Broker 1 claims nothing that the backup lacks, so only the checksum shows the loss.
+    return { ...world, rollBack: () => restoreOldLogs(world.cluster.host(2), backup) }
   }
 
   it('R26: leaves a log that can lead alone', async () => {
@@ -196,7 +198,7 @@ describe('A clean stop without a quorum', () => {
 
   it('R26: does not vouch for a log that changed afterwards, even after another clean stop', async () => {
     const { cluster, rollBack } = await stopAlone('changed')
-    rollBack(2)
+    rollBack()
     await revive(cluster, 1, 2)
     await stop(cluster, 2)
     await revive(cluster, 2)
