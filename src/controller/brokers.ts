@@ -51,6 +51,10 @@ export interface RegisterBroker {
    * incarnation's loss. Default: -1, for an unclean shutdown.
    */
   readonly previousBrokerEpoch?: number
+  /** Every log is as that shutdown left it. @internal */
+  readonly areLogsVerified?: boolean
+  /** `topic-partition` of the flushed logs whose directory is gone. @internal */
+  readonly missingLogs?: readonly string[]
   /** The node has no broker role. It gets no broker epoch and sends no heartbeats. */
   readonly isDedicatedController?: boolean
 }
@@ -201,7 +205,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     if (!isSame) return 'log'
     return isClean ? 'unverified' : 'memory'
   }
-  const records = [registration, ...removeFromPartitions(brokerId, lossOf, context)]
+  const records = [registration, ...removeFromPartitions(brokerId, lossOf, context, request)]
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
 }
 

@@ -23,6 +23,7 @@ import type { StuckTransaction } from './stuck-transactions.ts'
 import type { Finding, HealthStatus } from './finding.ts'
 import { humanCount } from '../base/human-count.ts'
 import { findFullBudgets } from './full-budgets.ts'
+import { describeWait, findLostLogs } from './loss-findings.ts'
 import { findMirrorProblems } from './mirror-findings.ts'
 import type { MirrorFacts } from './mirror-findings.ts'
 import { refusingNode } from './refusing-nodes.ts'
@@ -126,7 +127,7 @@ export function assessHealth(facts: HealthFacts): Health {
     partitions.filter(({ replicas }) => replicas.includes(id)).map(({ name }) => name)
   const findings = [
     ...(quorum === null ? [noController()] : []),
-    ...noLeader(partitions),
+    ...noLeader(partitions, cluster),
     ...belowMinIsr(partitions),
     ...stalledDisks(facts.stalledIds ?? [], partitions),
     ...fullDisks(facts, partitions),
@@ -140,6 +141,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...stuckTransactions(facts, partitions),
     ...findDeadLetterFailures(facts.queues ?? []),
     ...corruptSegments(facts, partitions),
+    ...findLostLogs(topics),
     ...findDiskProblems(facts.logDirs, topics),
     ...findBucketProblems(facts.logDirs),
     ...(facts.mirrors ? findMirrorProblems(facts.mirrors) : []),
@@ -199,7 +201,7 @@ function noController(): Finding {
   }
 }
 
-function noLeader(partitions: readonly Placed[]): readonly Finding[] {
+function noLeader(partitions: readonly Placed[], cluster: ClusterDescription): readonly Finding[] {
   const found = partitions.filter(({ leader }) => leader === null)
   if (found.length === 0) return []
   const complete = idsOf(
@@ -220,7 +222,7 @@ function noLeader(partitions: readonly Placed[]): readonly Finding[] {
       status: 'unavailable',
       name: 'no-leader',
       message: `${subject(found, 'has', 'have')} no leader: clients cannot read or write ${found.length === 1 ? 'it' : 'them'}`,
-      advice,
+      advice: advice + describeWait(found, cluster.brokers),
       partitions: found.map(({ name }) => name),
     },
   ]

@@ -77,6 +77,8 @@ export interface PartitionDescription {
   readonly lastKnownEligibleLeaders: readonly number[]
   /** Replicas whose broker or log is offline. */
   readonly offlineReplicas: readonly number[]
+  /** The only replica has lost its log, so offsets may have been issued twice. An unclean election accepts that. Millrace only. */
+  readonly hasUnacceptedLoss?: true
 }
 
 /** A topic to add partitions to. */

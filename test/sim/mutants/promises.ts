@@ -2,7 +2,7 @@
 
 /** Invariants that some check sees to. A planted bug must violate each of them, or nobody knows whether the check works. */
 export const INVARIANTS: readonly string[] = [
-  ...numbered('R', 1, 24),
+  ...numbered('R', 1, 26),
   ...numbered('D', 1, 12),
   ...numbered('M', 1, 6),
   ...numbered('M', 8, 16),

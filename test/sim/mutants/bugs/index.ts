@@ -7,6 +7,7 @@ import { BALANCER_BUGS } from './balancer.ts'
 import { CLIENT_BUGS } from './clients.ts'
 import { CONTROLLER_BUGS } from './controller.ts'
 import { CUT_BUGS } from './cut.ts'
+import { COMMIT_POINT_BUGS } from './commit-points.ts'
 import { COMMITTED_RECORD_BUGS } from './committed-records.ts'
 import { FAILOVER_BUGS } from './failover.ts'
 import { FOUNDING_BUGS } from './founding.ts'
@@ -49,6 +50,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...BAD_DISK_BUGS,
   ...KEPT_DATA_BUGS,
   ...COMMITTED_RECORD_BUGS,
+  ...COMMIT_POINT_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
