@@ -8,10 +8,11 @@ import type { RemotePort } from '../replication/remote-part.ts'
 import type { BucketService } from './cluster/local-controller.ts'
 import type { TransactionsPort } from './produce/partition-verifier.ts'
 import type { TokenFences } from './produce/token-fences.ts'
+import type { RetentionParts } from './retention-port.ts'
 
 type Validated = RecordsResult | Promise<RecordsResult>
 
-export interface ServicePorts {
+export interface ServicePorts extends RetentionParts {
   readonly transactions: TransactionsPort
   readonly fences: TokenFences
   readonly schemaValidation: {

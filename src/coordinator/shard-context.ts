@@ -9,6 +9,7 @@ import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { TransactionMarker } from './coordinator-log.ts'
+import type { ConfirmExpiry } from '../base/expiry.ts'
 
 /**
  * Appends the records atomically and replays each into the state within the call. Resolves when they and all earlier
@@ -49,6 +50,8 @@ export interface ShardContext<R, Config> {
   readonly batchBytesMax: () => number
   readonly write: ShardWrite<R>
   readonly read: ShardRead
+  /** Asks a second broker before state expires, and never rejects. Absent: the shard decides alone. */
+  readonly confirmExpiry?: () => Promise<ConfirmExpiry>
 }
 
 /** Why a coordinator cannot answer: what a client is told, nearly always to look for the coordinator again. */

@@ -57,6 +57,7 @@ import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
 import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
+import type { RetentionConsent } from './cleanup/cleanup-guard.ts'
 
 export type { AppendResult, LogError, LogSlice, PartitionLogOptions, RecoveryTruncation, TimestampedOffset }
 
@@ -513,8 +514,8 @@ export class PartitionLog implements LogEvents {
    *
    * @param nowMs - Wall clock, as trusted by the caller (S8). @returns Segments deleted.
    */
-  async applyRetention(nowMs: number, highWatermark: number): Promise<number> {
-    return applyRetention(this.#core, nowMs, highWatermark)
+  async applyRetention(nowMs: number, highWatermark: number, consent?: RetentionConsent): Promise<number> {
+    return applyRetention(this.#core, nowMs, highWatermark, consent)
   }
 
   /** Expires producers that have not appended for `producerIdExpirationMs`. @returns Their number. */

@@ -200,6 +200,7 @@ import {
   MirrorBatchesRequest,
   MirrorBatchesResponse,
 } from './messages/mirrors.ts'
+import { DescribeRetentionRequest, DescribeRetentionResponse } from './messages/describe-retention.ts'
 
 /** Who may send a request: `client`, anybody; `peer`, other brokers of the cluster alone. */
 export type Audience = 'client' | 'peer'
@@ -440,6 +441,8 @@ const extensionApis = {
   // Mirrors: 1100 to 1109.
   ManageMirrors: api('ManageMirrors', 1100, ManageMirrorsRequest, ManageMirrorsResponse),
   MirrorBatches: api('MirrorBatches', 1101, MirrorBatchesRequest, MirrorBatchesResponse),
+  // Retention: 1120 to 1129.
+  DescribeRetention: peerApi('DescribeRetention', 1120, DescribeRetentionRequest, DescribeRetentionResponse),
 } as const
 
 export const apis = { ...publicApis, ...extensionApis } as const

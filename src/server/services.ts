@@ -9,8 +9,10 @@ import { transactionService } from '../services/transactions/service.ts'
 import { serviceList } from './service-list.ts'
 import type { ServiceSet } from './service-list.ts'
 import { mirrorService } from '../services/mirrors/service.ts'
+import { retentionService } from '../services/retention/service.ts'
 
 export const SERVICES: ServiceSet = serviceList()
+  .with(retentionService)
   .with(groupService)
   .with(registryService)
   .with(transactionService)

@@ -26,7 +26,17 @@ const BELOW_BROKER = [
   ...['rpc', 'log', 'schemas', 'records', 'protocol', ...BASE],
 ] as const
 
-const SERVICES = ['groups', 'transactions', 'keys', 'registry', 'cuts', 'tiered', 'scrub', 'mirrors'] as const
+const SERVICES = [
+  'groups',
+  'transactions',
+  'keys',
+  'registry',
+  'cuts',
+  'tiered',
+  'scrub',
+  'mirrors',
+  'retention',
+] as const
 
 /** @param uses - The folders under `services/` that it may import. */
 function service(name: (typeof SERVICES)[number], purpose: string, uses: readonly string[]): Layer {
@@ -178,6 +188,7 @@ export const LAYERS: readonly Layer[] = [
     purpose: 'one node without its services: config, networking, partitions, limits, request handling',
     mayImport: BELOW_BROKER,
   },
+  service('retention', 'the second opinion before a deletion by a clock or a settings file', []),
   service('groups', 'consumer groups, offsets and share groups', ['groups/state']),
   service('transactions', 'transactions and their markers', ['transactions/state', 'groups', 'groups/state']),
   service('keys', 'keys, leases and locks', ['keys/state']),

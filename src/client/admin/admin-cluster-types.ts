@@ -43,6 +43,15 @@ export interface LogDirDescription {
   })[]
   /** The brokers that are not fenced, and that this one cannot reach. Absent if it knows of none. */
   readonly unreachableBrokers?: readonly number[]
+  /** Clocks and settings that differ between nodes, and retention that waits for a second broker. Absent if there is nothing to note. */
+  readonly retentionNotes?: readonly {
+    /** Equal in the notes of several brokers on the same fact. */
+    readonly key: string
+    readonly message: string
+    readonly advice: string
+    /** `topic-partition` of each affected partition. */
+    readonly partitions: readonly string[]
+  }[]
   /** Tiered storage on this broker. Absent if it is off. */
   readonly bucket?: {
     readonly url: string

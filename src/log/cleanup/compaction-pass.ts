@@ -63,6 +63,7 @@ import { replaceSegments } from './segment-swap.ts'
 import { isMarker } from '../../records/control-batch.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
 import { NO_EPOCH } from '../state/leader-epoch-cache.ts'
+import { UNRESTRICTED } from './cleanup-guard.ts'
 
 /** The scratch file. Startup removes every `.cleaned` file, also in Kafka and in older releases. */
 const SPILL_NAME = offsetFileName(0, OFFSET_INDEX_SUFFIX) + CLEANED_SUFFIX
@@ -345,11 +346,16 @@ export class CompactionPass {
 
   /** The delete horizon that this pass sets, or null for none. */
   #horizonMs(): number | null {
-    const { deleteRetentionMs } = this.#core.config
+    const { horizonMsMin } = this.#plan.consent ?? UNRESTRICTED
+    const deleteRetentionMs = Math.max(
+      this.#core.config.deleteRetentionMs,
+      Math.floor(horizonMsMin - this.#nowMs),
+    )
     return deleteRetentionMs <= DELETE_RETENTION_MS_MAX ? Math.floor(this.#nowMs) + deleteRetentionMs : null
   }
 
   #isExpired(bytes: Uint8Array, at: number): boolean {
+    if (baseTimestampAt(bytes, at) > (this.#plan.consent ?? UNRESTRICTED).confirmedNowMs) return false
     return hasDeleteHorizon(attributesAt(bytes, at)) && baseTimestampAt(bytes, at) <= this.#nowMs
   }
 

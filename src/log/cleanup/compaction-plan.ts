@@ -13,6 +13,7 @@ import type { LogCore } from '../log-core.ts'
 import { isOlderThan } from './retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { firstTimestampMs } from '../segment/segment-age.ts'
+import type { TombstoneConsent } from './cleanup-guard.ts'
 
 export interface CompactionPlan {
   /** A prefix of the log's segments, all closed and synced. At least one has dirty offsets. */
@@ -30,6 +31,8 @@ export interface CompactionPlan {
   readonly keepsTombstones?: boolean
   /** @internal Tombstones from this offset on stay for followers: see missed-tombstones.ts. */
   readonly tombstoneEndOffset?: number
+  /** @internal Absent: this broker's clock and settings decide alone. */
+  readonly consent?: TombstoneConsent
 }
 
 /** @param nowMs - From the `RetentionClock`. @returns Null if nothing is cleanable. */

@@ -13,6 +13,7 @@ import { LogError } from '../log-error.ts'
 import type { Random } from '../../env/index.ts'
 import type { LogPorts } from '../log-config.ts'
 import type { PartitionLog } from '../partition-log.ts'
+import type { TombstoneConsent } from './cleanup-guard.ts'
 
 interface CleanerPorts extends LogPorts {
   readonly random: Random
@@ -25,6 +26,8 @@ export interface LogCleanerOptions {
   readonly bytesPerSecond: () => number
   /** The time of the `RetentionClock`. */
   readonly nowMs: () => number
+  /** See `CleanupGuard`. */
+  readonly allowCompaction: (log: PartitionLog) => Promise<TombstoneConsent | null>
   readonly highWatermarkOf: (log: PartitionLog) => number
   /** Checkpoints the high watermarks, capped at the recovery points. */
   readonly saveHighWatermarks: () => Promise<void>
@@ -54,9 +57,13 @@ export class LogCleaner {
    */
   async clean(logs: () => readonly PartitionLog[], save: () => Promise<void>): Promise<number> {
     const done = new Set<PartitionLog>()
+    const allowed = new Map<PartitionLog, boolean>()
     let count = 0
     while (!this.#isStopped) {
-      const next = await this.#dirtiest(logs().filter((log) => !done.has(log)))
+      const next = await this.#dirtiest(
+        logs().filter((log) => !done.has(log)),
+        allowed,
+      )
       if (next === null) break
       const hasMore = await this.#compact(next.log, next.plan)
       // A log whose pass filled the map stays eligible.
@@ -79,8 +86,10 @@ export class LogCleaner {
     this.#wake()
   }
 
+  /** @param allowed - The guard's verdicts in this round. Without them, each log that it rejects would cost a search. */
   async #dirtiest(
     logs: readonly PartitionLog[],
+    allowed: Map<PartitionLog, boolean>,
   ): Promise<{ readonly log: PartitionLog; readonly plan: CompactionPlan } | null> {
     let best: { log: PartitionLog; plan: CompactionPlan } | null = null
     for (const log of logs) {
@@ -89,6 +98,8 @@ export class LogCleaner {
         const plan = await log.compaction.plan(this.#options.nowMs(), this.#options.highWatermarkOf(log))
         if (plan === null) continue
         if (!plan.isOverdue && plan.dirtyRatio <= log.config.minCleanableDirtyRatio) continue
+        if (!allowed.has(log)) allowed.set(log, (await this.#options.allowCompaction(log)) !== null)
+        if (allowed.get(log) === false) continue
         if (best === null || rank(plan) > rank(best.plan)) best = { log, plan }
       } catch (error) {
         this.#handleFailure(log, error)
@@ -100,11 +111,13 @@ export class LogCleaner {
   /** @returns Whether dirty records remain because the map was full; null if the pass did not complete. */
   async #compact(log: PartitionLog, plan: CompactionPlan): Promise<boolean | null> {
     try {
+      const consent = await this.#options.allowCompaction(log)
+      if (consent === null) return null
       // After a crash, a follower that truncates must know which records may have superseded others: see
       // `FollowerState`.
       if (log.recoveryPoint < plan.endOffset) await log.checkpoint()
       await this.#options.saveHighWatermarks()
-      const result = await log.compaction.run(plan, this.#options.nowMs(), {
+      const result = await log.compaction.run({ ...plan, consent }, this.#options.nowMs(), {
         codecs: this.#codecs,
         mapBytesMax: this.#options.mapBytesMax(),
         hashKey: this.#randomHashKey(),

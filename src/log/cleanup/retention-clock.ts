@@ -7,7 +7,8 @@
  *
  * At startup the clock resumes from the time of the last checkpoint, so downtime counts as a jump. A broker that was
  * down for days resumes time-based retention after an hour, and a wrong clock that is corrected within that hour
- * deletes nothing. Limitation: a checkpoint written under a wrong clock is trusted by the next startup.
+ * deletes nothing. A checkpoint written under a wrong clock is trusted by the next startup; in a cluster, a second broker
+ * then prevents the deletion (cleanup-guard.ts).
  */
 import type { Clock } from '../../env/index.ts'
 

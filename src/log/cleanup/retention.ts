@@ -10,6 +10,42 @@ import { isCorruptOrUnreadable } from '../log-error.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogCore } from '../log-core.ts'
 import { NO_TIMESTAMP } from '../../records/batch-header.ts'
+import { CLOCK_TOLERANCE_MS, type RetentionConsent, type RetentionRule } from './cleanup-guard.ts'
+
+/**
+ * For another node's rule, a timestamp up to this far ahead is not replaced by the file's time, which comes from this node's clock.
+ * It is the default of `message.timestamp.after.max.ms`.
+ */
+const NEAR_FUTURE_MS = 3_600_000
+
+/** As `countExpiredSegments`, restricted to the segments that `consent` allows. */
+export async function countDeletableSegments(
+  core: LogCore,
+  nowMs: number,
+  highWatermark: number,
+  consent: RetentionConsent | undefined,
+): Promise<number> {
+  // Evicting a segment that the bucket has deletes no record.
+  const isEviction = core.config.keepsUncopied === true
+  const ownCount = await countExpiredSegments(core, nowMs, highWatermark)
+  if (consent === undefined || isEviction) return ownCount
+  // A follower whose leader has deleted every record still has to roll and remove its active segment.
+  if (core.offsets.start === core.offsets.end) return ownCount
+  const rules = ownCount === 0 ? [] : consent.rules()
+  const countAfter = async (delayMs: number): Promise<number> => {
+    let count = 0
+    for (const rule of rules)
+      if (count < ownCount)
+        count = Math.max(
+          count,
+          await countExpiredSegments(core, rule.nowMs + delayMs, highWatermark, rule, NEAR_FUTURE_MS),
+        )
+    return Math.min(count, ownCount)
+  }
+  const count = await countAfter(0)
+  if (count < ownCount && (await countAfter(CLOCK_TOLERANCE_MS)) < ownCount) consent.onHeldBack()
+  return count
+}
 
 /**
  * @param nowMs - Wall clock ms.
@@ -19,8 +55,9 @@ export async function countExpiredSegments(
   core: LogCore,
   nowMs: number,
   highWatermark: number,
+  config: Omit<RetentionRule, 'nowMs'> = core.config,
+  futureMsMax = 0,
 ): Promise<number> {
-  const { config } = core
   const segments = core.segments.all
   if (!config.deletesOldSegments) return 0
   const endOffset = Math.min(highWatermark, deletableEndOffset(core))
@@ -30,7 +67,7 @@ export async function countExpiredSegments(
   if (config.retentionMs >= 0) {
     while (count < segments.length && segments[count]!.sizeBytes > 0 && isCommitted(count)) {
       const segment = segments[count]!
-      if (!(await isOlderThan(core, segment, nowMs, config.retentionMs))) break
+      if (!(await isOlderThan(core, segment, nowMs, config.retentionMs, futureMsMax))) break
       // Check again: during the await, the active segment may have grown or rolled.
       if (!isCommitted(count)) break
       count++
@@ -59,9 +96,10 @@ export async function isOlderThan(
   segment: Segment,
   nowMs: number,
   ageMs: number,
+  futureMsMax = 0,
 ): Promise<boolean> {
   const isOld = async (timestampMs: number): Promise<boolean> => {
-    if (timestampMs >= 0 && timestampMs <= nowMs) return nowMs - timestampMs > ageMs
+    if (timestampMs >= 0 && timestampMs <= nowMs + futureMsMax) return nowMs - timestampMs > ageMs
     return nowMs - ((await core.ports.files.stat(segment.path))?.modifiedMs ?? nowMs) > ageMs
   }
   try {

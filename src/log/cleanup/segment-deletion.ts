@@ -6,8 +6,9 @@ import { isResourceExhausted } from '../fs/atomic-file.ts'
 import { createSegmentFile, removeLogFiles } from '../segment/log-files.ts'
 import type { LogCore } from '../log-core.ts'
 import { isCorruptOrUnreadable } from '../log-error.ts'
-import { countExpiredSegments, deletableEndOffset } from './retention.ts'
+import { countDeletableSegments, countExpiredSegments, deletableEndOffset } from './retention.ts'
 import { retryWhileFull } from './segment-swap.ts'
+import type { RetentionConsent } from './cleanup-guard.ts'
 
 export function advanceLogStart(core: LogCore, offset: number): boolean {
   if (core.state.kind === 'closed' || !core.offsets.advanceStart(offset)) return false
@@ -16,20 +17,30 @@ export function advanceLogStart(core: LogCore, offset: number): boolean {
 }
 
 /** Deletes the segments that exceed retention. @returns Their number. */
-export async function applyRetention(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {
+export async function applyRetention(
+  core: LogCore,
+  nowMs: number,
+  highWatermark: number,
+  consent?: RetentionConsent,
+): Promise<number> {
   // An audit can read whole segments, so it runs before the maintenance queue is held. The second count reports any failure.
   if (core.isOpen() && core.timestamps.trustedFromOffset > core.segments.first.baseOffset)
     await countExpiredSegments(core, nowMs, highWatermark).catch(() => undefined)
   return core.maintain('Cannot delete expired segments of', () =>
-    deleteExpiredSegments(core, nowMs, highWatermark),
+    deleteExpiredSegments(core, nowMs, highWatermark, consent),
   )
 }
 
-async function deleteExpiredSegments(core: LogCore, nowMs: number, highWatermark: number): Promise<number> {
+async function deleteExpiredSegments(
+  core: LogCore,
+  nowMs: number,
+  highWatermark: number,
+  consent?: RetentionConsent,
+): Promise<number> {
   const { checkpoints, state } = core
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
-  const count = await countExpiredSegments(core, nowMs, highWatermark)
+  const count = await countDeletableSegments(core, nowMs, highWatermark, consent)
   const endOffset = Math.min(highWatermark, deletableEndOffset(core))
   if (count === segments.length && !(await rollSegment(core, endOffset))) return 0
   let isStartSaved = true

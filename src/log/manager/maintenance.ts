@@ -21,6 +21,7 @@ import { RetentionClock } from '../cleanup/retention-clock.ts'
 import { LogError } from '../log-error.ts'
 import type { DiskReserve } from '../space/disk-reserve.ts'
 import type { ProducerBudget } from '../state/producer-budget.ts'
+import { type CleanupGuard, type RetentionConsent, UNRESTRICTED } from '../cleanup/cleanup-guard.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
 const PRODUCER_EXPIRY_MS = 600_000
@@ -53,6 +54,8 @@ type CleanerOptions = Pick<
 >
 
 export class LogMaintenance {
+  /** Null: each log decides alone. @internal */
+  guard: CleanupGuard<PartitionLog> | null = null
   readonly #ports: LogManagerPorts
   readonly #options: LogManagerOptions
   readonly #host: MaintenanceHost
@@ -77,6 +80,7 @@ export class LogMaintenance {
       mapBytesMax: () => this.#cleanerOptions.cleanerMapBytes ?? DEFAULTS.cleanerMapBytes,
       bytesPerSecond: () => this.#cleanerOptions.cleanerBytesPerSecond ?? Infinity,
       nowMs: () => this.#clock.nowMs(),
+      allowCompaction: async (log) => (this.guard === null ? UNRESTRICTED : this.guard.allowCompaction(log)),
       highWatermarkOf: host.highWatermarkOf,
       saveHighWatermarks: () => this.#saveRecoveryCheckpoints(),
     })
@@ -143,7 +147,10 @@ export class LogMaintenance {
     const nowMs = this.#clock.nowMs()
     let count = 0
     await this.forEach(logs, async (log) => {
-      count += await log.applyRetention(nowMs, this.#host.highWatermarkOf(log))
+      const apply = (consent?: RetentionConsent): Promise<number> =>
+        log.applyRetention(nowMs, this.#host.highWatermarkOf(log), consent)
+      const deletedCount = await (this.guard?.retain(log, apply) ?? apply())
+      count += deletedCount
     })
     return count
   }

@@ -126,6 +126,11 @@ export const DescribeLogDirsResponse = message(
       }),
       { versions: '2+', tag: OWN_TAG_FIRST + 4, ignorable: true },
     ),
+    // Ours: clocks and settings that differ between nodes, and retention that is held back. Notes on the same fact have the same key.
+    retentionNotes: array(
+      struct({ key: string(), message: string(), advice: string(), partitions: array(string()) }),
+      { versions: '2+', tag: OWN_TAG_FIRST + 5, ignorable: true },
+    ),
     // Ours: the build of the broker that responds.
     brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
     brokerCommit: string({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: '' }),

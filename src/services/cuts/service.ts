@@ -5,8 +5,13 @@ import { takeCutApi } from './take-cut.ts'
 import type { CutParts } from './take-cut.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { TransactionParts } from '../transactions/parts.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
-export const cutService: ServiceDefinition<CutParts, TransactionParts, 'TakeCut' | 'RestoreBatches'> = {
+export const cutService: ServiceDefinition<
+  CutParts,
+  TransactionParts & RetentionParts,
+  'TakeCut' | 'RestoreBatches'
+> = {
   apis: { TakeCut: takeCutApi, RestoreBatches: restoreBatchesApi },
   peerApis: {
     cut: {
@@ -18,7 +23,9 @@ export const cutService: ServiceDefinition<CutParts, TransactionParts, 'TakeCut'
   http: null,
   recovery: 'issues no numbers',
   create: (env, node) => ({
-    parts: { cuts: new Cuts(env, { ...node, nodeId: node.config.nodeId }) },
+    parts: {
+      cuts: new Cuts({ ...env, clock: node.retention.clock }, { ...node, nodeId: node.config.nodeId }),
+    },
     coordinator: null,
     // Holds and pins have budgets of their own.
     stateKinds: [],

@@ -21,6 +21,7 @@ import type { GroupCensus } from './group-metrics.ts'
 import type { SharePlace } from './share-metrics.ts'
 import { InternalTopic } from '../../broker/coordinator/internal-topic.ts'
 import { offsetsTopicSpec } from './offsets-topic.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 export interface GroupCoordinationPorts {
   readonly clock: Clock
@@ -28,7 +29,7 @@ export interface GroupCoordinationPorts {
   readonly random: Random
 }
 
-export interface GroupCoordinationParts {
+export interface GroupCoordinationParts extends RetentionParts {
   readonly config: BrokerConfig
   readonly image: () => ClusterImage
   readonly partitions: PartitionRegistry
@@ -42,11 +43,11 @@ export class GroupCoordination {
 
   constructor(
     ports: GroupCoordinationPorts,
-    { config, image, partitions, controller }: GroupCoordinationParts,
+    { config, image, partitions, controller, retention }: GroupCoordinationParts,
   ) {
     this.#image = image
     const groupConfig = toGroupConfig(config)
-    const { clock, logger, random } = ports
+    const { logger, random } = ports
     this.#topic = new InternalTopic({ logger, config, image, controller }, offsetsTopicSpec(config))
     const batchBytesMax = (): number => partitions.topicConfig(CONSUMER_OFFSETS_TOPIC).maxMessageBytes
     this.#coordinators = new Coordinators(ports, {
@@ -57,7 +58,11 @@ export class GroupCoordination {
       writeTimeoutMs: config.offsetsCommitTimeoutMs,
       readsWhileStalled: true,
       createShard: (_index, write, _leaderEpoch, read) =>
-        new GroupShard({ clock, logger, random, config: groupConfig, image, batchBytesMax, write, read }),
+        new GroupShard({
+          ...{ logger, random, config: groupConfig, image, batchBytesMax, write, read },
+          clock: retention.clock,
+          confirmExpiry: () => retention.confirmExpiry('committed offsets'),
+        }),
     })
   }
 

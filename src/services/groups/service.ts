@@ -13,12 +13,13 @@ import { ShareCoordination } from './share/share-coordination.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
 import { groupStateKinds } from './parts.ts'
 import type { GroupParts } from './parts.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 const apis = { ...coordinatorApis, ...shareApis }
 
 export const groupService: ServiceDefinition<
   GroupParts & Pick<ServicePorts, 'laggedPartitions'>,
-  unknown,
+  RetentionParts,
   keyof typeof apis
 > = {
   apis,

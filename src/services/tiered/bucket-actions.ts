@@ -107,7 +107,7 @@ async function release({ bucket, controller, keeper }: ActionParts, found: Point
     throw invalid(
       'Cannot release earlier generations: this one has no restore point yet. Run "millrace cluster restore-point" first',
     )
-  const kept = findKept({ ...found, branches: [] }, keeper.keepRules(generation))
+  const kept = findKept({ ...found, branches: [] }, await keeper.keepRules(generation))
   const released = found.points.filter(
     (point) => point.generation < generation && (kept.get(point.key) ?? 'unrestored') === 'unrestored',
   )
@@ -118,8 +118,12 @@ async function release({ bucket, controller, keeper }: ActionParts, found: Point
   return released.map((point) => describeOne(point, null))
 }
 
-function describe({ keeper }: ActionParts, found: Points, points: readonly ListedPoint[]): Described {
-  const kept = findKept(found, keeper.keepRules(found.points.at(-1)?.generation ?? 0))
+async function describe(
+  { keeper }: ActionParts,
+  found: Points,
+  points: readonly ListedPoint[],
+): Promise<Described> {
+  const kept = findKept(found, await keeper.keepRules(found.points.at(-1)?.generation ?? 0))
   return points.map((point) => describeOne(point, kept.get(point.key) ?? null))
 }
 

@@ -26,7 +26,7 @@ const OPERATIONS_MAX = 8
 
 export interface KeeperParts extends Pick<
   WriterParts,
-  'config' | 'clusterId' | 'bucket' | 'cuts' | 'image' | 'poll'
+  'config' | 'clusterId' | 'bucket' | 'cuts' | 'image' | 'poll' | 'retention'
 > {
   readonly controller: Controller
   readonly problems: RemoteProblems
@@ -77,10 +77,11 @@ export class BucketKeeper {
     return this.#parts.controller.isActive && this.sweeper.keepsBranches
   }
 
-  keepRules(generation: number): KeepRules {
-    const { config, nowMs } = this.#parts
+  async keepRules(generation: number): Promise<KeepRules> {
+    const { config, nowMs, retention } = this.#parts
+    const confirm = await retention.confirmExpiry('restore points')
     const { restorePointRetentionMs: retentionMs, remoteUploadDelayMs: intervalMs } = config
-    return { generation, retentionMs, intervalMs, nowMs: nowMs() }
+    return { generation, intervalMs, ...confirm({ retentionMs, nowMs: nowMs() }) }
   }
 
   /** Runs an operation while nothing is deleted. A sweep in progress ends early. @throws {Rejection} */
@@ -213,11 +214,12 @@ export class BucketKeeper {
       this.#operationCount === 0 &&
       this.claimant.mayDelete &&
       controller.image.bucketClaim?.generation === generation
+    const rules = await this.keepRules(generation)
     // After a takeover, the new owner may have read any restore point that was stored before this check.
     await bucket.check()
     if (bucket.standing !== 'owner') return
     const keys = { basisKey: basis.key, newestKey: newest.key }
-    await this.sweeper.sweep({ ...this.keepRules(generation), ...keys, mayContinue })
+    await this.sweeper.sweep({ ...rules, ...keys, mayContinue })
   }
 
   /** Runs one task of each kind at a time. */

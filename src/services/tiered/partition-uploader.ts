@@ -28,10 +28,12 @@ import type { PartitionCopy } from './store/restore-points.ts'
 import { OBJECT_BYTES } from './store/segment-upload.ts'
 import type { UploadedSegment, UploadRange } from './store/segment-upload.ts'
 import type { Mark } from '../cuts/mark.ts'
-import { copyKindOf } from './copy-kind.ts'
+import { copyKindOf, mayBeCompacted } from './copy-kind.ts'
 import { rebuildManifest } from './manifest-rebuild.ts'
 import type { RebuildPorts } from './manifest-rebuild.ts'
 import { UploadLag } from './upload-lag.ts'
+import type { RetentionParts, TopicOpinion } from '../../broker/retention-port.ts'
+import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 
 /** Bounds on one commit, so that disk space is freed steadily and partitions take turns. */
 const STEP_BYTES_MAX = 2 * OBJECT_BYTES
@@ -46,7 +48,7 @@ const CHECK_INTERVALS = 60
 /** Sooner while objects are missing, because an operator may be putting them back. */
 const GAP_CHECK_INTERVALS = 5
 
-export interface UploaderPorts {
+export interface UploaderPorts extends RetentionParts {
   readonly clock: Clock
   readonly random: Random
   readonly manifests: Manifests
@@ -154,6 +156,10 @@ export class PartitionUploader {
       const step = remote.manifest === '' ? RemoteLogStep.REMOVE : RemoteLogStep.UPDATE
       return () => this.#commit(step, { ...remote, version: remote.version + 1, isLoading: false })
     }
+    const isRetentionDue =
+      this.#ports.clock.monotonicMs() - this.#retentionCheckedMs >= this.#ports.retentionCheckMs
+    if (kind === null && !remote.isTiered && mayBeCompacted(partition.topic, config, this.#ports.retention))
+      return isRetentionDue ? () => this.#removeIfConfirmed(remote) : null
     if (kind === null) return () => this.#commit(RemoteLogStep.REMOVE, remote)
     const isCheckDue =
       this.#checked?.era !== eraOf(remote.version) ||
@@ -169,8 +175,6 @@ export class PartitionUploader {
     if (endOffset > Math.max(remote.endOffset, log.logStartOffset))
       return () => this.#copyTiered(remote, endOffset, config)
     if (marked !== null) return () => this.#finishMark(remote, marked, isCopying)
-    const isRetentionDue =
-      this.#ports.clock.monotonicMs() - this.#retentionCheckedMs >= this.#ports.retentionCheckMs
     return isRetentionDue ? () => this.#copyTiered(remote, remote.endOffset, config) : null
   }
 
@@ -230,20 +234,12 @@ export class PartitionUploader {
   }
 
   async #copyTiered(remote: RemoteLogImage, endOffset: number, config: TopicConfig): Promise<void> {
-    const { manifests, clock, nowMs } = this.#ports
+    const { manifests, clock } = this.#ports
     const names = this.#namesFor(remote)
     const before = await manifests.read(remote.directory, remote.manifest)
     const { log, manifest } = await this.#extend({ log: remote, manifest: before }, names, endOffset)
     const checkedMs = clock.monotonicMs()
-    const parts = partsOf(manifest)
-    const deletes = config.cleanupPolicy.includes('delete')
-    const totalBytes = totalOf(parts).sizeBytes + this.partition.log.export.bytesFrom(log.endOffset)
-    const expiredEnd = await manifests.findExpiredEnd(
-      log.directory,
-      manifest,
-      deletes && config.retentionMs >= 0 ? nowMs() - config.retentionMs : -Infinity,
-      deletes && config.retentionBytes >= 0 ? totalBytes - config.retentionBytes : -Infinity,
-    )
+    const expiredEnd = await this.#findExpiredEnd({ log, manifest }, config)
     const startOffset = Math.max(log.startOffset, expiredEnd)
     const first = await manifests.find(log.directory, manifest, 0)
     if (log.endOffset > remote.endOffset || (first !== null && first.endOffset <= startOffset))
@@ -253,6 +249,49 @@ export class PartitionUploader {
         await this.#store({ log: { ...log, startOffset }, manifest }, names),
       )
     this.#retentionCheckedMs = checkedMs
+  }
+
+  /** The offset below which both this broker and a second one consider the copy expired. */
+  async #findExpiredEnd({ log, manifest }: Extended, ownConfig: TopicConfig): Promise<number> {
+    const { manifests, retention } = this.#ports
+    const { partition } = this
+    const totalBytes = totalOf(partsOf(manifest)).sizeBytes + partition.log.export.bytesFrom(log.endOffset)
+    const endBy = async (opinions: readonly TopicOpinion[], delayMs = 0): Promise<number> => {
+      let endOffset = log.startOffset
+      for (const { nowMs, config } of opinions) {
+        if (!config.cleanupPolicy.includes('delete')) continue
+        const expiry = {
+          nowMs: nowMs + delayMs,
+          retentionMs: config.retentionMs >= 0 ? config.retentionMs : Infinity,
+        }
+        const excessBytes = config.retentionBytes >= 0 ? totalBytes - config.retentionBytes : -Infinity
+        endOffset = Math.max(
+          endOffset,
+          await manifests.findExpiredEnd(log.directory, manifest, expiry, excessBytes),
+        )
+      }
+      return endOffset
+    }
+    const ownEnd = await endBy([{ nowMs: this.#ports.nowMs(), config: ownConfig }])
+    const opinions = ownEnd > log.startOffset ? await retention.opinionsOn(partition.topic) : null
+    retention.noteBucketCheck(
+      partition.log,
+      opinions !== null && (await endBy(opinions, CLOCK_TOLERANCE_MS)) < ownEnd,
+    )
+    return opinions === null ? ownEnd : Math.min(ownEnd, await endBy(opinions))
+  }
+
+  /** Removes the copy of a compacted log if a second broker's default policy does not compact it either. */
+  async #removeIfConfirmed(remote: RemoteLogImage): Promise<void> {
+    const { retention, clock } = this.#ports
+    const { topic, log } = this.partition
+    const opinions = await retention.opinionsOn(topic)
+    const isConfirmed =
+      opinions?.some(({ config, isOfBroker }) => isOfBroker === true && copyKindOf(topic, config) === null) ??
+      true
+    retention.noteBucketCheck(log, !isConfirmed)
+    if (isConfirmed) await this.#commit(RemoteLogStep.REMOVE, remote)
+    this.#retentionCheckedMs = clock.monotonicMs()
   }
 
   async #copyCompacted(remote: RemoteLogImage, marked: MarkedUpload, config: TopicConfig): Promise<void> {

@@ -27,11 +27,12 @@ import type { RemoteProblem } from './problems.ts'
 import { ReplicaPort } from './replica-port.ts'
 import { Restorer } from './restorer.ts'
 import { Uploads } from './uploads.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 const POLL_CALL = { timeoutMs: 10_000 }
 const OWNER_RETRY_MS = 500
 
-export interface RemoteStorageParts {
+export interface RemoteStorageParts extends RetentionParts {
   readonly config: BrokerConfig
   readonly logs: LogManager
   readonly partitions: PartitionRegistry
@@ -70,7 +71,8 @@ export class RemoteStorage {
   #isStopped = false
 
   constructor(env: Env, parts: RemoteStorageParts) {
-    const { config, logs, partitions, controller, gateway, follower, cuts, peers, onDefect } = parts
+    const { config, logs, partitions, controller, gateway, follower, cuts, peers, retention, onDefect } =
+      parts
     const { clock, logger } = env
     const image = (): typeof follower.image => follower.image
     const problems = new RemoteProblems(env)
@@ -89,12 +91,22 @@ export class RemoteStorage {
       peers,
     })
     this.uploads = new Uploads(env, {
-      ...{ config, bucket, partitions, problems, onDefect },
+      ...{ config, bucket, partitions, problems, retention, onDefect },
       nowMs: () => logs.maintenance.nowMs(),
       commit: (...change) => commitRemoteLog(this.#commits, ...change),
     })
     this.keeper = new BucketKeeper(env, {
-      ...{ config, clusterId: logs.clusterId, bucket, cuts, image, controller, problems, onDefect },
+      ...{
+        config,
+        clusterId: logs.clusterId,
+        bucket,
+        cuts,
+        image,
+        controller,
+        problems,
+        retention,
+        onDefect,
+      },
       poll: (brokerId, request) => this.#poll(brokerId, request),
       nowMs: () => logs.maintenance.nowMs(),
     })

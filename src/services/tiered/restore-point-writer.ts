@@ -26,13 +26,14 @@ import type { Cut, Cuts } from '../cuts/cuts.ts'
 import type { Bucket } from './bucket.ts'
 import { emptyCopy, holdBack } from './consistent-copies.ts'
 import type { CutEntry } from './consistent-copies.ts'
-import { copyKindOf } from './copy-kind.ts'
+import { copyKindOf, mayBeCompacted } from './copy-kind.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 const POLL_MS = { first: 20, max: 1000 }
 /** Uploads get at least this long, however short the interval is. A backlog gets no longer. */
 const WAIT_MS = 5000
 
-export interface WriterParts {
+export interface WriterParts extends RetentionParts {
   readonly clock: Clock
   readonly config: BrokerConfig
   readonly clusterId: string
@@ -66,8 +67,16 @@ interface Reports {
 /** @throws {CutError | ObjectStoreError} */
 export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint> {
   const { config, cuts, bucket, clusterId, generation, previous } = parts
-  const kindIn = (image: ClusterImage, topic: string): ReturnType<typeof copyKindOf> =>
-    copyKindOf(topic, resolveTopicConfig(topicLayers(topic, image, config.nodeId, config.given)))
+  const kindIn = (image: ClusterImage, topic: string): ReturnType<typeof copyKindOf> => {
+    const own = resolveTopicConfig(topicLayers(topic, image, config.nodeId, config.given))
+    const { id, partitions } = image.topicsByName.get(topic)!
+    const hasCopy = partitions.some(
+      (_, index) => image.remoteLogs.get(remoteLogKey(id, index))?.isTiered === false,
+    )
+    return (
+      copyKindOf(topic, own) ?? (hasCopy && mayBeCompacted(topic, own, parts.retention) ? 'compacted' : null)
+    )
+  }
   // A later generation begins with data, so its first point has nothing to fall back on.
   const allowsLag =
     isVersionFinalized(parts.image(), VersionLevel.BUCKET_HISTORY) && (previous !== null || generation === 1)

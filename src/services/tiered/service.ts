@@ -4,10 +4,11 @@ import type { ServiceDefinition } from '../../broker/service.ts'
 import { remoteFamilies } from './remote-metrics.ts'
 import { RemoteStorage } from './remote-storage.ts'
 import { bucketApis } from './bucket-apis.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 export const tieredService: ServiceDefinition<
   { readonly remote: RemoteStorage },
-  CutParts,
+  CutParts & RetentionParts,
   keyof typeof bucketApis
 > = {
   apis: bucketApis,
@@ -23,25 +24,29 @@ export const tieredService: ServiceDefinition<
   recovery: 'issues no numbers',
   create(env, node) {
     const { config, runtime, localController, controller, partitions } = node
-    const remote = new RemoteStorage(env, {
-      ...node,
-      config: {
-        ...config,
-        get remoteCopyBytesPerSecond() {
-          return runtime().remoteCopyBytesPerSecond
+    const { clock } = node.retention
+    const remote = new RemoteStorage(
+      { ...env, clock },
+      {
+        ...node,
+        config: {
+          ...config,
+          get remoteCopyBytesPerSecond() {
+            return runtime().remoteCopyBytesPerSecond
+          },
+          get remoteFetchBytesPerSecond() {
+            return runtime().remoteFetchBytesPerSecond
+          },
         },
-        get remoteFetchBytesPerSecond() {
-          return runtime().remoteFetchBytesPerSecond
-        },
+        controller: localController,
+        gateway: controller,
       },
-      controller: localController,
-      gateway: controller,
-    })
+    )
     return {
       parts: { remote },
       coordinator: null,
       stateKinds: [],
-      metrics: () => remoteFamilies(remote, partitions, env.clock.wallTimeMs()),
+      metrics: () => remoteFamilies(remote, partitions, clock.wallTimeMs()),
       start: () => remote.start(),
       close: () => remote.stop(),
     }

@@ -43,7 +43,7 @@ const REPLACED_MAX = 50_000
 
 type Poll = ResponseOf<'PollUploads'>
 
-export interface UploadsParts extends Pick<UploaderPorts, 'commit' | 'nowMs'> {
+export interface UploadsParts extends Pick<UploaderPorts, 'commit' | 'nowMs' | 'retention'> {
   readonly config: BrokerConfig
   readonly bucket: Bucket
   readonly partitions: PartitionRegistry
@@ -92,6 +92,7 @@ export class Uploads {
     this.#pacer = new Pacer(env.clock, () => config.remoteCopyBytesPerSecond)
     this.#ports = {
       ...{ clock: env.clock, random: env.random, manifests: bucket.manifests, commit, nowMs },
+      retention: parts.retention,
       delayMs: config.remoteUploadDelayMs,
       retentionCheckMs: config.retentionCheckMs,
       configOf: ({ topic }) => partitions.topicConfig(topic),

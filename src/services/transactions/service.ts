@@ -13,13 +13,14 @@ import { upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { GroupParts } from '../groups/parts.ts'
 import type { TransactionParts } from './parts.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 /** librdkafka sends this version of FindCoordinator, and retries every error except one about the transactional ID. */
 const LIBRDKAFKA_VERSION = 2
 
 export const transactionService: ServiceDefinition<
   TransactionParts,
-  GroupParts,
+  GroupParts & RetentionParts,
   keyof typeof transactionApis
 > = {
   apis: transactionApis,

@@ -36,6 +36,7 @@ import type {
   PartitionsResult,
   TransactionalWriter,
 } from '../../broker/produce/partition-verifier.ts'
+import type { RetentionParts } from '../../broker/retention-port.ts'
 
 const PEER_CALL = { timeoutMs: WRITE_TIMEOUT_MS + 1000 }
 /** A log can be reopened without a metadata change, and its transactions must end even if no client asks for them. */
@@ -43,7 +44,7 @@ const REFRESH_MS = 5000
 const ID_BYTES_MAX = 32_767
 const BATCH_BYTES_MAX = 8_388_608
 
-export interface TransactionCoordinationParts extends Omit<MarkerPorts, 'clock'> {
+export interface TransactionCoordinationParts extends Omit<MarkerPorts, 'clock'>, RetentionParts {
   readonly config: BrokerConfig
   readonly controller: ControllerGateway
   readonly producerIds: ProducerIdSource
@@ -88,6 +89,8 @@ export class TransactionCoordination {
         }
         return new TransactionShard({
           ...common,
+          clock: parts.retention.clock,
+          confirmExpiry: () => parts.retention.confirmExpiry('transactional IDs'),
           config,
           write,
           read,

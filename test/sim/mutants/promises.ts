@@ -13,6 +13,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('T', 1, 8),
   ...numbered('O', 1, 8),
   ...numbered('MR', 1, 8),
+  'W1',
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),
   ...numbered('Q', 1, 6), // docs/development/share-design.md

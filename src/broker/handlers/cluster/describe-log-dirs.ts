@@ -89,6 +89,7 @@ export async function handleDescribeLogDirs(
     bucket: services.remote.describeBucket(),
     unreachableBrokers: services.unreachableIds(),
     fullBudgets: findNearlyFull(services.limits.measure(), services.heapLimitBytes),
+    retentionNotes: await services.retention.describe(),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [

@@ -290,7 +290,7 @@ function checkBatch(
   if (rejection !== null) return rejected(call, partition, rejection)
   if (isTransactional(header.attributes) && !services.transactions.isEnabled)
     return failed(index, 'INVALID_TXN_STATE', transactionsDisabled(services))
-  return recordsJob(batch, header, config, services.clock.wallTimeMs())
+  return recordsJob(batch, header, config, services.retention.clock.wallTimeMs())
 }
 
 /** Appends a batch whose records have been checked, and responds once it is acknowledged. */
@@ -366,7 +366,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const denied = call.transaction?.admit(partition, job.header) ?? null
   if (denied !== null)
     return { endOffset: NONE, response: failed(partition.index, denied.error, denied.message) }
-  const { clock, counters, limits } = call.services
+  const { retention, counters, limits } = call.services
   const limit = limits.findAppendLimit(call.context, partition, job.header.producerId)
   if (limit !== null) {
     const message = `Cannot append the batch: ${limit}. Delete records, lower the retention or reuse producers`
@@ -377,7 +377,7 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
     job.batch,
     job.header,
     records,
-    usesAppendTime ? clock.wallTimeMs() : null,
+    usesAppendTime ? retention.clock.wallTimeMs() : null,
   )
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }

@@ -15,6 +15,8 @@ import type { GroupContext } from './group-context.ts'
 import type { GroupRegistry } from './group-registry.ts'
 import type { OffsetStore } from './offset-store.ts'
 import type { RetentionClock } from '../../../coordinator/retention-clock.ts'
+import type { ConfirmExpiry } from '../../../base/expiry.ts'
+import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 
 /** Groups looked at in a turn: some ms of work if each has a hundred offsets. */
 const GROUPS_PER_TURN = 200
@@ -38,8 +40,10 @@ export class Housekeeping {
 
   /** Begins; the first round comes after one interval. */
   start(): void {
-    const { clock, config } = this.#context
-    this.#cancel = clock.after(config.offsetsRetentionCheckMs, () => this.#goOn(this.#groupIds()))
+    const { config } = this.#context
+    this.#cancel = scheduleExpiryCheck(this.#context, config.offsetsRetentionCheckMs, (confirm) =>
+      this.#goOn(this.#groupIds(), confirm),
+    )
   }
 
   stop(): void {
@@ -47,26 +51,29 @@ export class Housekeeping {
     this.#cancel = null
   }
 
-  #goOn(groupIds: Iterator<string>): void {
+  #goOn(groupIds: Iterator<string>, confirm: ConfirmExpiry): void {
     for (let count = 0; count < GROUPS_PER_TURN; count++) {
       const next = groupIds.next()
       if (next.done === true) {
         this.start()
         return
       }
-      this.#clean(next.value)
+      this.#clean(next.value, confirm)
     }
-    this.#cancel = this.#context.clock.after(0, () => this.#goOn(groupIds))
+    this.#cancel = this.#context.clock.after(0, () => this.#goOn(groupIds, confirm))
   }
 
-  #clean(groupId: string): void {
+  #clean(groupId: string, confirm: ConfirmExpiry): void {
+    const expiry = confirm({
+      nowMs: this.#time.judgeMs(),
+      retentionMs: this.#context.config.offsetsRetentionMs,
+    })
     const groups = this.#groups
     const group = groups.find(groupId)
     const records: CoordinatorRecord[] = this.#offsets.expire(groupId, group, {
       image: this.#context.image(),
-      nowMs: this.#time.judgeMs(),
-      isSpared: (expiryMs) => this.#time.spares(expiryMs, this.#context.config.offsetsRetentionMs),
-      retentionMs: this.#context.config.offsetsRetentionMs,
+      ...expiry,
+      isSpared: (expiryMs) => this.#time.spares(expiryMs, expiry.retentionMs),
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length
     if (!keepsOffsets && (group === null || group.findDeleteFault() === null)) {

@@ -9,6 +9,7 @@ import type { Infer, Message, Shape } from '../../../protocol/schema/fields.ts'
 import { logKey } from './layout.ts'
 import type { ObjectNames } from './layout.ts'
 import { decodeObject, encodeObject, FORMAT } from './object-format.ts'
+import type { Expiry } from '../../../base/expiry.ts'
 
 export const PAGE_SEGMENTS = 256
 const CACHE_BYTES = 2 ** 23
@@ -101,19 +102,26 @@ export class Manifests {
   async findExpiredEnd(
     directory: string,
     manifest: Manifest,
-    beforeMs: number,
+    { nowMs, retentionMs }: Expiry,
     excessBytes: number,
   ): Promise<number> {
     let endOffset = 0
     let excess = excessBytes
     const expires = (part: Part): boolean => {
-      if (part.retentionTimestampMs >= beforeMs && excess < part.sizeBytes) return false
+      // The largest timestamp may have been in the future only by the uploader's clock.
+      const timestampMs = Math.max(
+        part.retentionTimestampMs,
+        part.maxTimestampMs <= nowMs ? part.maxTimestampMs : -1,
+      )
+      if (timestampMs >= nowMs - retentionMs && excess < part.sizeBytes) return false
       excess -= part.sizeBytes
       endOffset = part.endOffset
       return true
     }
-    for (const page of manifest.pages)
-      if (!expires(page) && !(await this.#page(directory, page)).every(expires)) return endOffset
+    for (const page of manifest.pages) {
+      if (page.maxTimestampMs <= nowMs && expires(page)) continue
+      if (!(await this.#page(directory, page)).every(expires)) return endOffset
+    }
     manifest.segments.every(expires)
     return endOffset
   }

@@ -40,6 +40,8 @@ import {
   nextIdentity,
 } from './transitions.ts'
 import type { Decision, DecisionInputs, EndRequest } from './transitions.ts'
+import type { ConfirmExpiry } from '../../../base/expiry.ts'
+import { scheduleExpiryCheck } from '../../../coordinator/expiry-check.ts'
 
 /** A loaded transaction that seems overdue by more than this may only show a wrong clock, and gets its whole timeout again. In ms. */
 const OVERDUE_MS_MAX = 600_000
@@ -384,17 +386,21 @@ export class TransactionShard {
   }
 
   #scheduleExpiry(): void {
-    const { clock, config } = this.#context
+    const { config } = this.#context
     this.#hasReportedFull = false
-    this.#cancelExpiry = clock.after(config.transactionalIdExpirationCheckMs, () =>
-      this.#expire(this.#table.entries()),
+    this.#cancelExpiry = scheduleExpiryCheck(
+      this.#context,
+      config.transactionalIdExpirationCheckMs,
+      (confirm) => this.#expire(this.#table.entries(), confirm),
     )
   }
 
-  #expire(entries: Iterator<[string, Transaction]>): void {
+  #expire(entries: Iterator<[string, Transaction]>, confirm: ConfirmExpiry): void {
     const { clock, config, write } = this.#context
-    const retentionMs = config.transactionalIdExpirationMs
-    const nowMs = this.#time.judgeMs()
+    const { nowMs, retentionMs } = confirm({
+      nowMs: this.#time.judgeMs(),
+      retentionMs: config.transactionalIdExpirationMs,
+    })
     for (let count = 0; count < EXPIRY_CHECKS_PER_TURN; count++) {
       const next = entries.next()
       if (next.done === true) {
@@ -407,7 +413,7 @@ export class TransactionShard {
       if (isIdle(transaction) && expiryMs <= nowMs && !this.#time.spares(expiryMs, retentionMs))
         this.#inBackground(write([{ transactionalId, value: null }]))
     }
-    this.#cancelExpiry = clock.after(0, () => this.#expire(entries))
+    this.#cancelExpiry = clock.after(0, () => this.#expire(entries, confirm))
   }
 
   #inBackground(step: Promise<void>, onFailure?: () => void): void {

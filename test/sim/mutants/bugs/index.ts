@@ -22,6 +22,7 @@ import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
 import { KEPT_DATA_BUGS } from './kept-data.ts'
 import { SCHEMA_BUGS } from './schemas.ts'
+import { RETENTION_BUGS } from './retention.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
 import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
@@ -37,6 +38,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_BUGS,
   ...LOG_CONTENT_BUGS,
   ...LOG_TRANSACTION_BUGS,
+  ...RETENTION_BUGS,
   ...SCRUB_BUGS,
   ...CUT_BUGS,
   ...TIERED_BUGS,

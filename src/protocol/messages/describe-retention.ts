@@ -1,0 +1,15 @@
+/**
+ * DescribeRetention (API key 1120, Millrace's own): a node asks another for its clock and for the settings of its file that decide
+ * what is deleted. Between nodes only, from feature level 5.
+ */
+import { array, int64, message, string, struct } from '../schema/fields.ts'
+
+const FIRST = { versions: '0', flexible: '0+' } as const
+
+export const DescribeRetentionRequest = message('DescribeRetentionRequest', FIRST, {})
+
+export const DescribeRetentionResponse = message('DescribeRetentionResponse', FIRST, {
+  wallTimeMs: int64(),
+  metadataEndOffset: int64(), // of the metadata that the node has applied
+  settings: array(struct({ name: string(), value: string() })), // with the built-in defaults filled in
+})

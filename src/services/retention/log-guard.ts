@@ -1,0 +1,90 @@
+/** Applies the witnesses' opinions to the retention and compaction of this broker's logs (docs/development/faults.md W1). */
+import type { TopicOpinion } from '../../broker/retention-port.ts'
+import type { NodeParts } from '../../broker/service.ts'
+import { UNRESTRICTED } from '../../log/cleanup/cleanup-guard.ts'
+import type {
+  CleanupGuard,
+  RetentionConsent,
+  RetentionRule,
+  TombstoneConsent,
+} from '../../log/cleanup/cleanup-guard.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { NodeReports } from './node-reports.ts'
+import type { Witnesses } from './witnesses.ts'
+
+export class LogGuard implements CleanupGuard<PartitionLog> {
+  readonly #partitions: NodeParts['partitions']
+  readonly #reports: NodeReports
+  readonly #witnesses: Witnesses
+  /** The logs whose last retention check, or last compaction, lacked a confirmation. */
+  readonly #unexpired = new WeakSet<PartitionLog>()
+  readonly #uncompacted = new WeakSet<PartitionLog>()
+
+  constructor(partitions: NodeParts['partitions'], reports: NodeReports, witnesses: Witnesses) {
+    this.#partitions = partitions
+    this.#reports = reports
+    this.#witnesses = witnesses
+  }
+
+  isHeldBack({ log, isLeader }: Partition): boolean {
+    return (isLeader && this.#unexpired.has(log)) || (log.config.isCompacted && this.#uncompacted.has(log))
+  }
+
+  async retain(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
+    if (!this.#witnesses.areNeeded) return apply()
+    const { deletesOldSegments, keepsUncopied } = log.config
+    if (deletesOldSegments && keepsUncopied !== true && this.#partitionOf(log)?.isLeader === true)
+      await this.#reports.refresh()
+    const startOffset = log.logStartOffset
+    const check = { isHeldBack: false }
+    const count = await apply({
+      rules: () => this.#opinionsOn(log).map(ruleOf),
+      onHeldBack: () => (check.isHeldBack = this.#partitionOf(log)?.isLeader === true),
+    })
+    if (check.isHeldBack) this.#unexpired.add(log)
+    else this.#unexpired.delete(log)
+    // The review announces the new log start offset to the followers.
+    if (log.logStartOffset > startOffset && keepsUncopied !== true) this.#partitionOf(log)?.reviewIsr()
+    return count
+  }
+
+  async allowCompaction(log: PartitionLog): Promise<TombstoneConsent | null> {
+    if (!this.#witnesses.areNeeded) return UNRESTRICTED
+    await this.#reports.refresh()
+    const agreeing = this.#witnesses
+      .opinionsOn(log.topic)
+      .filter(({ config }) => config.cleanupPolicy.includes('compact'))
+    if (agreeing.length === 0) {
+      this.#uncompacted.add(log)
+      return null
+    }
+    this.#uncompacted.delete(log)
+    const timed = agreeing.filter(({ nowMs }) => nowMs > -Infinity)
+    return {
+      confirmedNowMs: Math.max(...timed.map(({ nowMs }) => nowMs)),
+      horizonMsMin: Math.min(...timed.map(({ nowMs, config }) => nowMs + config.deleteRetentionMs)),
+    }
+  }
+
+  #opinionsOn(log: PartitionLog): readonly TopicOpinion[] {
+    const partition = this.#partitionOf(log)
+    if (partition?.isLeader === true) return this.#witnesses.opinionsOn(log.topic)
+    // Without a leader to follow, a committed size limit must still free the disk.
+    return partition?.leaderId === null ? this.#witnesses.committedOpinionOn(log.topic) : []
+  }
+
+  #partitionOf(log: PartitionLog): Partition | null {
+    const found = this.#partitions.lookupReplica(log.topic, log.partition)
+    return typeof found !== 'string' && found.log === log ? found : null
+  }
+}
+
+function ruleOf({ nowMs, config }: TopicOpinion): RetentionRule {
+  return {
+    nowMs,
+    deletesOldSegments: config.cleanupPolicy.includes('delete'),
+    retentionMs: nowMs === -Infinity ? -1 : config.retentionMs,
+    retentionBytes: config.retentionBytes,
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * Collects the clocks and settings of the other nodes. A round sends one request to each, whatever the number of partitions.
+ * Control plane.
+ *
+ * A report's time advances with this node's monotonic clock from its arrival, so it is never ahead of the clock that it came from.
+ */
+import type { NodeParts } from '../../broker/service.ts'
+import type { Cancel, Clock } from '../../env/index.ts'
+import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+
+/** As for the other requests on the connection. A response that misses its round still counts. */
+const CALL = { timeoutMs: 10_000 }
+/** How long a round waits for responses. */
+const ROUND_MS = 2000
+/** The same, for a node that has missed the previous round. */
+const RETRY_ROUND_MS = 200
+/** A round serves all decisions for this long after its end. */
+const REUSE_MS = 1000
+/** A report confirms the time for this long, which covers its round and the reuse. */
+const CURRENT_MS = ROUND_MS + 2 * REUSE_MS
+
+export interface NodeReport {
+  readonly settings: ConfigEntries
+  /** The node's wall time minus this node's monotonic time. */
+  readonly clockOffsetMs: number
+  readonly metadataEndOffset: number
+  /** Monotonic. */
+  readonly receivedMs: number
+}
+
+type Parts = Pick<NodeParts, 'config' | 'image' | 'peers' | 'onDefect'>
+
+export class NodeReports {
+  /** The last report of each other node of the cluster. */
+  readonly latest = new Map<number, NodeReport>()
+  onChanged: () => void = () => undefined
+  readonly #clock: Clock
+  readonly #parts: Parts
+  readonly #inFlight = new Set<number>()
+  #missedIds: readonly number[] = []
+  #round: Promise<void> | null = null
+  #reusedUntilMs = -Infinity
+  /** Ends the running round if it waits for nothing more. */
+  #review: () => void = () => undefined
+  #isClosed = false
+
+  constructor(clock: Clock, parts: Parts) {
+    this.#clock = clock
+    this.#parts = parts
+  }
+
+  get isEnabled(): boolean {
+    const { peers, image } = this.#parts
+    return peers !== null && isVersionFinalized(image(), VersionLevel.RETENTION_WITNESS)
+  }
+
+  /** Resolves when the reports are as recent as they can be. */
+  async refresh(): Promise<void> {
+    if (!this.isEnabled || this.#isClosed || this.#clock.monotonicMs() < this.#reusedUntilMs) return
+    await (this.#round ??= this.#runRound().finally(() => (this.#round = null)))
+  }
+
+  /** The node's wall time, or -Infinity if it has not just reported, or knows metadata that could keep more than this node's. */
+  timeOf(nodeId: number): number {
+    const report = this.latest.get(nodeId)
+    const nowMs = this.#clock.monotonicMs()
+    if (report === undefined || nowMs - report.receivedMs > CURRENT_MS) return -Infinity
+    return this.#isAhead(nodeId) ? -Infinity : nowMs + report.clockOffsetMs
+  }
+
+  /** Call when new metadata is in effect. */
+  metadataChanged(haveNodesChanged: boolean): void {
+    if (haveNodesChanged) {
+      const { brokers, dedicatedControllers } = this.#parts.image()
+      for (const id of this.latest.keys())
+        if (!brokers.has(id) && !dedicatedControllers.includes(id)) this.latest.delete(id)
+      this.onChanged()
+      this.#askAll()
+    }
+    this.#review()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#review()
+  }
+
+  async #runRound(): Promise<void> {
+    const ids = this.#askAll()
+    const isAwaited = (id: number): boolean => this.#inFlight.has(id) || this.#isAhead(id)
+    const timers: Cancel[] = []
+    await new Promise<void>((resolve) => {
+      let awaitedIds = ids
+      this.#review = () => {
+        if (this.#isClosed || !awaitedIds.some(isAwaited)) resolve()
+      }
+      timers.push(
+        this.#clock.after(ROUND_MS, resolve),
+        this.#clock.after(RETRY_ROUND_MS, () => {
+          // On a slow network every node can be late, and the round would never get a response.
+          if (ids.some((id) => this.timeOf(id) > -Infinity))
+            awaitedIds = ids.filter((id) => !this.#missedIds.includes(id))
+          this.#review()
+        }),
+      )
+      this.#review()
+    })
+    for (const cancel of timers) cancel()
+    this.#review = () => undefined
+    this.#missedIds = ids.filter(isAwaited)
+    this.#reusedUntilMs = this.#clock.monotonicMs() + REUSE_MS
+  }
+
+  #isAhead(nodeId: number): boolean {
+    return (this.latest.get(nodeId)?.metadataEndOffset ?? 0) > this.#parts.image().endOffset
+  }
+
+  #askAll(): number[] {
+    if (!this.isEnabled || this.#isClosed) return []
+    const { config, image, onDefect } = this.#parts
+    const { brokers, dedicatedControllers } = image()
+    const brokerIds = [...brokers.values()].filter(({ isFenced }) => !isFenced).map(({ id }) => id)
+    const ids = [...brokerIds, ...dedicatedControllers].filter((id) => id !== config.nodeId)
+    for (const id of ids) if (!this.#inFlight.has(id)) this.#ask(id).catch(onDefect)
+    return ids
+  }
+
+  async #ask(nodeId: number): Promise<void> {
+    this.#inFlight.add(nodeId)
+    try {
+      const response = await this.#parts.peers!.channel(nodeId, 'repair').call('DescribeRetention', {}, CALL)
+      const receivedMs = this.#clock.monotonicMs()
+      this.latest.set(nodeId, {
+        settings: new Map(response.settings.map(({ name, value }) => [name, value])),
+        clockOffsetMs: response.wallTimeMs - receivedMs,
+        metadataEndOffset: response.metadataEndOffset,
+        receivedMs,
+      })
+      this.#missedIds = this.#missedIds.filter((id) => id !== nodeId)
+      this.onChanged()
+    } catch (error) {
+      // A node that cannot be reached confirms nothing.
+      if (!(error instanceof ChannelError)) throw error
+    } finally {
+      this.#inFlight.delete(nodeId)
+      this.#review()
+    }
+  }
+}

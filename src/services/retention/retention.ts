@@ -1,0 +1,156 @@
+/** The node's `RetentionPort`: refreshes the other nodes' reports before each decision, and tracks what is held back. Control plane. */
+import type { ConfirmExpiry } from '../../base/expiry.ts'
+import type {
+  ExpiringState,
+  RetentionNote,
+  RetentionPort,
+  TopicOpinion,
+} from '../../broker/retention-port.ts'
+import type { NodeParts } from '../../broker/service.ts'
+import type { Cancel, Clock } from '../../env/index.ts'
+import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
+import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { finalizedVersion } from '../../metadata/features.ts'
+import type { ImageDelta } from '../../metadata/image-delta.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { LogGuard } from './log-guard.ts'
+import { NodeReports } from './node-reports.ts'
+import { EXPIRY_SETTINGS, settingsOf } from './node-settings.ts'
+import { clockNotes, heldBackNotes, settingNotes } from './retention-notes.ts'
+import { Witnesses } from './witnesses.ts'
+
+/** Keeps `clock` up to date while nothing is deleted. */
+const REFRESH_MS = 30_000
+/** DescribeLogDirs must not seem unresponsive because another node is. */
+const DESCRIBE_WAIT_MS = 200
+
+export class Retention implements RetentionPort {
+  readonly clock: Clock
+  readonly logGuard: LogGuard
+  readonly #ownClock: Clock
+  readonly #node: NodeParts
+  readonly #settings: ConfigEntries
+  readonly #reports: NodeReports
+  readonly #witnesses: Witnesses
+  readonly #heldInBucket = new WeakSet<object>()
+  /** The kinds of state whose expiry this node has checked. */
+  readonly #checked = new Set<ExpiringState>()
+  #slowestClockOffsetMs = -Infinity
+  #cancelRefresh: Cancel = () => undefined
+  #isClosed = false
+
+  constructor(clock: Clock, node: NodeParts) {
+    this.#ownClock = clock
+    this.#node = node
+    this.#settings = settingsOf(node.config)
+    this.#reports = new NodeReports(clock, node)
+    this.#witnesses = new Witnesses(node, this.#reports)
+    this.#reports.onChanged = () => (this.#slowestClockOffsetMs = this.#witnesses.slowestClockOffsetMs())
+    this.logGuard = new LogGuard(node.partitions, this.#reports, this.#witnesses)
+    this.clock = {
+      wallTimeMs: () => this.#stampMs(),
+      monotonicMs: () => clock.monotonicMs(),
+      after: (delayMs, task) => clock.after(delayMs, task),
+      endOfTurn: (task) => clock.endOfTurn(task),
+      ...(clock.nextTurn === undefined ? {} : { nextTurn: clock.nextTurn.bind(clock) }),
+    }
+  }
+
+  start(): void {
+    if (this.#node.peers === null || this.#isClosed) return
+    this.#cancelRefresh = this.#ownClock.after(REFRESH_MS, () => {
+      this.#reports.refresh().catch(this.#node.onDefect)
+      this.start()
+    })
+  }
+
+  apply({ before, after, changedBrokers }: ImageDelta): void {
+    this.#reports.metadataChanged(
+      changedBrokers.length > 0 ||
+        before.dedicatedControllers.length !== after.dedicatedControllers.length ||
+        finalizedVersion(before) !== finalizedVersion(after),
+    )
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancelRefresh()
+    this.#reports.close()
+  }
+
+  /** It has the uncorrected clock: a node must not confirm a time that it has from the caller. */
+  report(): ResponseOf<'DescribeRetention'> {
+    return {
+      wallTimeMs: Math.floor(this.#ownClock.wallTimeMs()),
+      metadataEndOffset: this.#node.image().endOffset,
+      settings: Array.from(this.#settings, ([name, value]) => ({ name, value })),
+    }
+  }
+
+  async opinionsOn(topic: string): Promise<readonly TopicOpinion[] | null> {
+    if (!this.#witnesses.areNeeded) return null
+    await this.#reports.refresh()
+    return this.#witnesses.opinionsOn(topic)
+  }
+
+  isPolicyLocal(topic: string): boolean {
+    return this.#witnesses.isPolicyLocal(topic)
+  }
+
+  async confirmExpiry(state: ExpiringState): Promise<ConfirmExpiry> {
+    if (!this.#witnesses.areNeeded) return (own) => own
+    this.#checked.add(state)
+    await this.#reports.refresh()
+    return this.#witnesses.confirmExpiry(state)
+  }
+
+  noteBucketCheck(log: object, isHeldBack: boolean): void {
+    if (isHeldBack) this.#heldInBucket.add(log)
+    else this.#heldInBucket.delete(log)
+  }
+
+  async describe(): Promise<readonly RetentionNote[]> {
+    if (!this.#reports.isEnabled) return []
+    await new Promise<void>((resolve) => {
+      const cancel = this.#ownClock.after(DESCRIBE_WAIT_MS, resolve)
+      this.#reports.refresh().finally(cancel).then(resolve, this.#node.onDefect)
+    })
+    const { config, image } = this.#node
+    const monotonicMs = this.#ownClock.monotonicMs()
+    const others = [...this.#reports.latest]
+      .filter(([id]) => image().brokers.get(id)?.isFenced !== true)
+      .filter(([, { receivedMs }]) => monotonicMs - receivedMs < 2 * REFRESH_MS)
+      .map(([id, { settings, clockOffsetMs }]) => ({ id, settings, nowMs: monotonicMs + clockOffsetMs }))
+    const nodes = [
+      { id: config.nodeId, nowMs: this.#ownClock.wallTimeMs(), settings: this.#settings },
+      ...others,
+    ]
+    return [...clockNotes(image(), nodes), ...settingNotes(image(), nodes), ...this.#describeHeldBack()]
+  }
+
+  #describeHeldBack(): RetentionNote[] {
+    if (!this.#witnesses.areNeeded) return []
+    const { config, partitions } = this.#node
+    const held = [...partitions.partitions()]
+      .filter(
+        (each) =>
+          this.logGuard.isHeldBack(each) ||
+          (each.isLeader && each.remoteLog !== null && this.#heldInBucket.has(each.log)),
+      )
+      .map(({ topic, index }) => `${topic}-${index}`)
+    const states = [...this.#checked].filter((state) => {
+      const { field, unitMs } = EXPIRY_SETTINGS[state]
+      const own = { nowMs: this.#ownClock.wallTimeMs(), retentionMs: config[field] * unitMs }
+      const agreed = this.#witnesses.confirmExpiry(state)(own)
+      return agreed.retentionMs > own.retentionMs || agreed.nowMs < own.nowMs - CLOCK_TOLERANCE_MS
+    })
+    return heldBackNotes(config.nodeId, held, states)
+  }
+
+  /** State with the stamp of a clock that is behind would look old to two correct brokers. */
+  #stampMs(): number {
+    const ownMs = this.#ownClock.wallTimeMs()
+    const othersMs = this.#ownClock.monotonicMs() + this.#slowestClockOffsetMs
+    return othersMs - ownMs > CLOCK_TOLERANCE_MS ? Math.floor(othersMs) : ownMs
+  }
+}

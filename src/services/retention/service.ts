@@ -1,0 +1,24 @@
+/** The second opinion that a node needs before it deletes by its clock or its settings file. See docs/development/retention-design.md. */
+import type { ServiceDefinition } from '../../broker/service.ts'
+import { Retention } from './retention.ts'
+
+export const retentionService: ServiceDefinition<{ readonly retention: Retention }, unknown, never> = {
+  apis: {},
+  peerApis: { repair: { DescribeRetention: ({ retention }) => retention.report() } },
+  topic: null,
+  http: null,
+  recovery: 'issues no numbers',
+  create(env, node) {
+    const retention = new Retention(env.clock, node)
+    node.logs.maintenance.guard = retention.logGuard
+    return {
+      parts: { retention },
+      coordinator: null,
+      stateKinds: [],
+      metrics: () => [],
+      start: () => retention.start(),
+      apply: (delta) => retention.apply(delta),
+      close: () => retention.close(),
+    }
+  },
+}

@@ -1,0 +1,150 @@
+/**
+ * Decides whose reports count, and what they allow to be deleted. It does no I/O.
+ *
+ * Invariant (docs/development/faults.md W1): no opinion depends on this node's wall clock or settings file.
+ *
+ * @see docs/development/retention-design.md
+ */
+import { agreedExpiry } from '../../base/expiry.ts'
+import type { Expiry } from '../../base/expiry.ts'
+import type { ExpiringState, TopicOpinion } from '../../broker/retention-port.ts'
+import type { NodeParts } from '../../broker/service.ts'
+import { machineOf } from '../../controller/failure-domains.ts'
+import { explainConfig, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
+import type { ConfigLayer } from '../../metadata/config-resolution.ts'
+import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { topicConfigs } from '../../metadata/topic-config.ts'
+import type { NodeReports } from './node-reports.ts'
+import { EXPIRY_SETTINGS } from './node-settings.ts'
+
+/** Has no configs of its own, so only those of the topic and of the whole cluster apply. */
+const NO_NODE = -1
+const KEEPING_DEFAULTS: ConfigEntries = new Map([
+  ['log.retention.ms', '-1'],
+  ['log.cleaner.delete.retention.ms', String(Number.MAX_SAFE_INTEGER)],
+])
+
+interface Witness {
+  readonly id: number
+  readonly settings: ConfigEntries
+  readonly nowMs: number
+}
+
+type Parts = Pick<NodeParts, 'config' | 'image'>
+type Reports = Pick<NodeReports, 'isEnabled' | 'latest' | 'timeOf'>
+
+export class Witnesses {
+  readonly #parts: Parts
+  readonly #reports: Reports
+
+  constructor(parts: Parts, reports: Reports) {
+    this.#parts = parts
+    this.#reports = reports
+  }
+
+  /** A broker that is down counts until it is removed. Otherwise a wrong broker would only have to be alone for a while. */
+  get areNeeded(): boolean {
+    const { brokers } = this.#parts.image()
+    return this.#reports.isEnabled && brokers.size > Number(brokers.has(this.#parts.config.nodeId))
+  }
+
+  isPolicyLocal(topic: string): boolean {
+    if (!this.areNeeded) return false
+    return explainConfig(topicConfigs.shape.cleanupPolicy, this.#committedLayers(topic)).source === 'default'
+  }
+
+  /** The opinion of each witness, and that of the committed configs alone. */
+  opinionsOn(topic: string): TopicOpinion[] {
+    const { brokers, controllerMs } = this.#select()
+    const opinions = brokers.map(({ id, settings, nowMs }): TopicOpinion => ({
+      nowMs,
+      isOfBroker: true,
+      config: resolveTopicConfig(topicLayers(topic, this.#parts.image(), id, settings)),
+    }))
+    const committed = this.committedOpinionOn(topic).map(({ config }) => ({ config, nowMs: controllerMs }))
+    return [...opinions.filter(({ nowMs }) => nowMs > -Infinity), ...committed]
+  }
+
+  /** What needs no response: a committed size limit, unless every known witness has a policy without `delete`. */
+  committedOpinionOn(topic: string): TopicOpinion[] {
+    const { brokers } = this.#select()
+    const keeps = ({ id, settings }: Witness): boolean =>
+      !resolveTopicConfig(topicLayers(topic, this.#parts.image(), id, settings)).cleanupPolicy.includes(
+        'delete',
+      )
+    if (this.isPolicyLocal(topic) && brokers.length > 0 && brokers.every(keeps)) return []
+    return [{ nowMs: -Infinity, config: resolveTopicConfig(this.#committedLayers(topic)) }]
+  }
+
+  /** The result uses the reports as they are now, however late it is called. */
+  confirmExpiry(state: ExpiringState): (own: Expiry) => Expiry {
+    const { name, unitMs } = EXPIRY_SETTINGS[state]
+    const retentionMsIn = (settings: ConfigEntries): number => Number(settings.get(name) ?? Infinity) * unitMs
+    // Where only dedicated controllers use a setting, the brokers' files may all lack it.
+    const ofControllers = (state === 'restore points' ? this.#parts.image().dedicatedControllers : [])
+      .flatMap((id) => this.#reports.latest.get(id) ?? [])
+      .map(({ settings }) => retentionMsIn(settings))
+    const floorMs = ofControllers.length > 1 || this.#isDedicated ? minOrZero(ofControllers) : 0
+    const others = this.#select().brokers.map(({ nowMs, settings }) => ({
+      nowMs,
+      retentionMs: Math.max(floorMs, retentionMsIn(settings)),
+    }))
+    return (own) => agreedExpiry(own, others)
+  }
+
+  /** The clock offset of the slowest other machine; -Infinity with fewer than two, which cannot outvote this one. */
+  slowestClockOffsetMs(): number {
+    const { latest } = this.#reports
+    const ids = this.#preferOtherHosts([...latest.keys()])
+    const hosts = new Set(ids.map((id) => (this.#isOnOtherHost(id) ? (this.#hostOf(id) ?? id) : id)))
+    return hosts.size < 2 ? -Infinity : Math.min(...ids.map((id) => latest.get(id)!.clockOffsetMs))
+  }
+
+  get #isDedicated(): boolean {
+    return this.#parts.config.isDedicatedController === true
+  }
+
+  /**
+   * A broker that is down still vouches for the settings that it last reported, if a dedicated controller confirms the time.
+   * A node of this host vouches for the time only if the cluster has no other host.
+   */
+  #select(): { readonly brokers: readonly Witness[]; readonly controllerMs: number } {
+    const { config, image } = this.#parts
+    const isOther = (id: number): boolean => id !== config.nodeId
+    const brokerIds = [...image().brokers.keys()].filter(isOther)
+    const controllerIds = image().dedicatedControllers.filter(isOther)
+    const clockIds = this.#preferOtherHosts([...brokerIds, ...controllerIds])
+    const timeOf = (id: number): number => (clockIds.includes(id) ? this.#reports.timeOf(id) : -Infinity)
+    const controllerMs = Math.max(...controllerIds.map(timeOf))
+    const brokers = this.#preferOtherHosts(brokerIds).flatMap((id) => {
+      const settings = this.#reports.latest.get(id)?.settings
+      return settings === undefined ? [] : [{ id, settings, nowMs: Math.max(timeOf(id), controllerMs) }]
+    })
+    return { brokers, controllerMs }
+  }
+
+  #preferOtherHosts(ids: readonly number[]): readonly number[] {
+    const elsewhere = ids.filter((id) => this.#isOnOtherHost(id))
+    return elsewhere.length > 0 ? elsewhere : ids
+  }
+
+  #isOnOtherHost(id: number): boolean {
+    const host = this.#hostOf(id)
+    return host === undefined || host !== this.#hostOf(this.#parts.config.nodeId)
+  }
+
+  /** Undefined for a dedicated controller that `controller.quorum.voters` does not list. */
+  #hostOf(id: number): string | undefined {
+    const { config, image } = this.#parts
+    const broker = image().brokers.get(id)
+    return broker ? machineOf(broker) : config.quorumVoters.find(({ nodeId }) => nodeId === id)?.host
+  }
+
+  #committedLayers(topic: string): readonly ConfigLayer[] {
+    return topicLayers(topic, this.#parts.image(), NO_NODE, KEEPING_DEFAULTS)
+  }
+}
+
+function minOrZero(values: readonly number[]): number {
+  return values.length === 0 ? 0 : Math.min(...values)
+}
