@@ -24,6 +24,7 @@ export async function startCluster(settings = {}, seed = 'transactions') {
       ...settings,
     },
   })
+  await cluster.untilWhole()
   for (const keyType of [0, 1])
     await cluster.call(cluster.host(1), 'FindCoordinator', 3, { key: 'id', keyType })
   const [a, b, c] = cluster.partition(STATE_TOPIC).replicas
