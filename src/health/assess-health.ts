@@ -27,6 +27,7 @@ import { describeWait, findLostLogs } from './loss-findings.ts'
 import { findMirrorProblems } from './mirror-findings.ts'
 import type { MirrorFacts } from './mirror-findings.ts'
 import { refusingNode } from './refusing-nodes.ts'
+import { findRetentionNotes } from './retention-notes.ts'
 import { findSingleFailures } from './single-failures.ts'
 import { findUnreachableBrokers } from './unreachable-brokers.ts'
 import { statusOf } from './finding.ts'
@@ -51,6 +52,7 @@ export interface HealthFacts {
         | 'setAside'
         | 'keptLogs'
         | 'unreachableBrokers'
+        | 'retentionNotes'
         | 'bucket'
         | 'fullBudgets'
       >
@@ -157,6 +159,7 @@ export function assessHealth(facts: HealthFacts): Health {
       ...lowMinIsr(partitions),
       ...findSingleFailures(cluster.brokers, exposed, quorum),
       ...findKeptData(facts.logDirs),
+      ...findRetentionNotes(facts.logDirs),
       ...findBucketNotes(facts.logDirs),
       ...findFullBudgets(facts.logDirs),
     ],

@@ -106,6 +106,7 @@ export async function logDirsOf(
         ...(spaceState === 'low' || spaceState === 'full' ? { spaceState } : {}),
         ...(answer.fullBudgets.length === 0 ? {} : { fullBudgets: answer.fullBudgets }),
         ...(files.length === 0 ? {} : { setAside: files }),
+        ...(answer.retentionNotes.length === 0 ? {} : { retentionNotes: answer.retentionNotes }),
         ...(answer.unreachableBrokers.length === 0 ? {} : { unreachableBrokers: answer.unreachableBrokers }),
         ...(keptLogs.length === 0 ? {} : { keptLogs }),
         ...(answer.bucket === null
