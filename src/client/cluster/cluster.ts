@@ -376,8 +376,20 @@ export class Cluster {
   async #askAnybody(): Promise<void> {
     const bootstrap = this.#bootstrap.map((one) => this.#link(one, 'requests'))
     const links = [...new Set([...this.#candidates(), ...bootstrap])]
-    const attempts = links.map((link) => () => this.#ask(link))
-    const outcome = await hedged(this.ports.clock, attempts, HEDGE_PATIENCE_MS)
+    const { clock } = this.ports
+    const endedAtMs = new Map<BrokerLink, number>()
+    const attemptOf = (link: BrokerLink) => () =>
+      this.#ask(link).finally(() => endedAtMs.set(link, clock.monotonicMs()))
+    let outcome = await hedged(clock, links.map(attemptOf), HEDGE_PATIENCE_MS)
+    if (outcome.kind === 'failed' && !this.#hasConnected && !outcome.errors.some(isDenial)) {
+      // A lost machine can use up the whole bootstrap timeout, and a broker that refused before that may have started since.
+      const early = links.filter(
+        (link) => clock.monotonicMs() - endedAtMs.get(link)! > this.config.connectTimeoutMs / 2,
+      )
+      const second =
+        early.length === 0 ? outcome : await hedged(clock, early.map(attemptOf), HEDGE_PATIENCE_MS)
+      if (second.kind === 'answered') outcome = second
+    }
     if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
     this.#denial = outcome.kind === 'failed' ? (outcome.errors.find(isDenial) ?? null) : null
     if (this.#denial !== null) throw this.#denial

@@ -1,4 +1,4 @@
-/** Where new partitions go while brokers are down or being removed. */
+/** Where new partitions and new clients go while a broker is down or being removed. */
 import { expect, it } from 'vitest'
 import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
@@ -43,4 +43,13 @@ it('S3: a client that starts at a cut-off broker creates and finds topics at the
   const adminOf = (name) => cluster.client(name, { bootstrap: 'b1:9092' }).admin()
   await cluster.run(adminOf('writer').createTopics([{ name: 't' }]))
   expect(await cluster.run(adminOf('reader').listTopics())).toMatchObject([{ name: 't' }])
+})
+
+it('S3: a new client finds brokers that start while it waits for a lost machine', async () => {
+  const cluster = await SimCluster.start()
+  for (const host of cluster.hosts) cluster.kill(host, host.id === 3 ? 'power cut' : 'crash')
+  const connecting = cluster.client('app', { connectTimeoutMs: 10_000 }).connect()
+  await cluster.pass(2000)
+  for (const id of [1, 2]) void cluster.revive(cluster.host(id))
+  await expect(cluster.run(connecting)).resolves.toBeUndefined()
 })
