@@ -2,7 +2,7 @@
 # on two cores. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
 JOBS=(compat chaos mutants sweeps package long)
-declare -A SHARD_COUNTS=([compat]=3 [chaos]=2 [mutants]=6 [sweeps]=12 [package]=2 [long]=4)
+declare -A SHARD_COUNTS=([compat]=3 [chaos]=2 [mutants]=6 [sweeps]=13 [package]=2 [long]=4)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
@@ -52,6 +52,10 @@ job_sweeps() {
     [1-6]) SHARD="$1/6" vitest_step "sweeps-$1" 5400 "damage to a stopped cluster: $1 of 6" --project long "$STOPPED_SWEEP" ;;
     7) CRASH_STRIDE=1 vitest_step sweeps-7 5400 'every crash point of a log' "${SLOW[@]}" test/log ;;
     8) SIM_STRIDE=1 vitest_step sweeps-8 5400 'every crash point of a broker' "${SLOW[@]}" test/sim/scenarios/broker-crash.slow.test.ts ;;
+    13)
+      SEEDS=300 vitest_step sweeps-13 5400 'one machine down, replaced or wrong' --project sharing "${SLOW[@]}" \
+        test/sim/scenarios/{liveness.slow,wrong-machine.slow,volume-faults}.test.ts
+      ;;
     *)
       local from=$((SEED + ($1 - 9) * 500))
       step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500

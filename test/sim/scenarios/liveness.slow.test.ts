@@ -89,7 +89,7 @@ async function loseOneMachine(cluster, history) {
   return { lost, acknowledged }
 }
 
-/** The topics with a partition that rightly waits: no commit point and no second candidate can prove a surviving log complete. */
+/** The topics with a partition that rightly waits: no commit point, verified shutdown or second candidate can prove a surviving log complete. */
 function findWaitingTopics(cluster, lostId) {
   const waiting = new Set()
   for (const { name, partitions } of cluster.image.topicsByName.values())
@@ -100,7 +100,10 @@ function findWaitingTopics(cluster, lostId) {
         ...partition.lastKnownEligibleLeaders,
       ]
       const isUnprovable =
-        candidates.includes(lostId) && new Set(candidates).size < 3 && partition.commitPoint === undefined
+        candidates.includes(lostId) &&
+        new Set(candidates).size < 3 &&
+        partition.commitPoint === undefined &&
+        (partition.verifiedReplicas ?? []).every((id) => id === lostId)
       expect(isUnprovable, `${name} has no leader: ${JSON.stringify(partition)}`).toBe(true)
       waiting.add(name)
     }
