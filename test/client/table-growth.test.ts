@@ -117,3 +117,34 @@ it('orders the records of a key in two partitions by their timestamps', async ()
   await run(producer.sendAll(records))
   expect(await balances()).toEqual({ '0 2': 2, '1 2': 2 })
 })
+
+it.each([0, 60_000])(
+  'K8: keeps a deleted key that is created again with a clock %i ms behind',
+  async (lagMs) => {
+    const { run, open, grow, balances } = await start()
+    const writeAll = async (value, timestamp) => {
+      const { table, producer } = await open()
+      return Promise.all(
+        KEYS.map((key) =>
+          producer.send(
+            { topic: 't', key, value, timestamp },
+            { keyUnchangedSince: table.row(key).nextOffset },
+          ),
+        ),
+      )
+    }
+    await run(writeAll(1, 100_000))
+    const deleted = await run(writeAll(null, 100_000))
+    await grow(3)
+    // Compaction may leave only the second value beside the tombstone.
+    for (const value of [2, 3]) {
+      const sent = await run(writeAll(value, 100_000 - lagMs))
+      expect(await balances()).toEqual(each(value))
+      expect(sent.map(({ timestamp }) => timestamp)).toEqual(
+        sent.map(({ partition }, index) =>
+          partition === deleted[index].partition ? 100_000 - lagMs : 100_001,
+        ),
+      )
+    }
+  },
+)

@@ -12,6 +12,8 @@ export interface KeyRoute {
   readonly isNew: boolean
   /** For a new key, the number of partitions among which it chose. Otherwise 0, as before the table is ready. */
   readonly partitionCount: number
+  /** With an earlier timestamp, tables would prefer a record that the key has in another partition. */
+  readonly timestampMin: number
 }
 
 export interface KeyRouter {

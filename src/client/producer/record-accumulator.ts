@@ -363,8 +363,10 @@ export class RecordAccumulator<K, V> {
     try {
       if (conditions?.failure) throw conditions.failure
       const encoder = free ?? new RecordEncoder(this.#config)
-      const input = encoder.encode(record, nowMs)
+      let input = encoder.encode(record, nowMs)
       const route = conditions && findRoute(this.#cluster, this.#config, record, input.key, conditions)
+      if (route !== null && input.timestamp < route.timestampMin)
+        input = { ...input, timestamp: route.timestampMin }
       queue = this.#chooseQueue(slot, route?.partition ?? record.partition, input.key, conditions)
       if (this.#isClosed) throw closedError() // by one of these functions
       const { sizeMax } = encoder

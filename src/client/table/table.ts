@@ -48,6 +48,8 @@ const encoder = new TextEncoder()
 interface Version {
   readonly partition: number
   readonly timestamp: number
+  /** The latest timestamp of the key's records in other partitions. */
+  rivalTimestamp: number | null
 }
 
 interface Row<K, V> extends Version {
@@ -124,7 +126,7 @@ export class Table<K = string, V = ConsumedBytes> {
     this.#removeRouter = addKeyRouter(cluster, {
       topic,
       findIssued: (bytes, nextOffset) => this.#issued.get(`${nextOffset} ${idOf(bytes)}`) ?? null,
-      findCurrent: (bytes) => this.#findRoute(bytes, this.#rows.get(idOf(bytes))),
+      findCurrent: (bytes) => this.#findRoute(bytes, idOf(bytes)),
       onPartitionsAdded: () => this.#catchUp(),
     })
     this.#follow().catch((error: unknown) => this.#fail(toError(error)))
@@ -154,7 +156,7 @@ export class Table<K = string, V = ConsumedBytes> {
     const bytes = this.#bytesOf(key)
     const id = idOf(bytes)
     const row = this.#live.get(id)
-    const route = this.#findRoute(bytes, row)
+    const route = this.#findRoute(bytes, id)
     if (route === null)
       throw badArgument(`Cannot find the partition of a key of '${this.topic}': await ready() first`)
     const nextOffset = this.#offsets.get(route.partition)
@@ -230,17 +232,19 @@ export class Table<K = string, V = ConsumedBytes> {
     return this.#rows
   }
 
-  #findRoute(bytes: Uint8Array, row: Row<K, V> | undefined): KeyRoute | null {
-    if (row !== undefined) return { partition: row.partition, isNew: false, partitionCount: 0 }
+  #findRoute(bytes: Uint8Array, id: string): KeyRoute | null {
+    const row = this.#rows.get(id)
+    if (row !== undefined) {
+      const { partition } = row
+      return { partition, isNew: false, partitionCount: 0, timestampMin: timestampMinOf(row, partition) }
+    }
     const knownCount = this.#cluster.countPartitions(this.topic)
     if (knownCount > this.#partitionCount) this.#catchUp()
     const count = this.#partitionCount || knownCount
     if (count === 0) return null
-    return {
-      partition: keyPartitioner(this.topic, bytes, count)!,
-      isNew: true,
-      partitionCount: this.#partitionCount,
-    }
+    const partition = keyPartitioner(this.topic, bytes, count)!
+    const timestampMin = timestampMinOf(this.#tombstones.get(id), partition)
+    return { partition, isNew: true, partitionCount: this.#partitionCount, timestampMin }
   }
 
   #catchUp(): void {
@@ -293,14 +297,19 @@ export class Table<K = string, V = ConsumedBytes> {
     const row = this.#rows.get(id)
     const latest = row ?? this.#tombstones.get(id)
     // Offsets do not order the records of two partitions, and each table reads them in another order.
-    if (latest !== undefined && latest.partition !== partition && recordTimestamp < latest.timestamp) return
+    if (latest !== undefined && latest.partition !== partition && recordTimestamp < latest.timestamp) {
+      latest.rivalTimestamp = Math.max(recordTimestamp, latest.rivalTimestamp ?? -Infinity)
+      return
+    }
+    const rivalTimestamp = findRivalTimestamp(latest, partition)
     const timestamp = Math.max(recordTimestamp, latest?.timestamp ?? -Infinity)
     const bytes = value === null ? 0 : ROW_BYTES + id.length + value.size
     this.#bytes += bytes - (row?.bytes ?? 0)
-    if (value !== null) this.#rows.set(id, { key, value: value.value, partition, timestamp, bytes })
+    if (value !== null)
+      this.#rows.set(id, { key, value: value.value, partition, timestamp, rivalTimestamp, bytes })
     else {
       this.#rows.delete(id)
-      this.#tombstones.set(id, { partition, timestamp })
+      this.#tombstones.set(id, { partition, timestamp, rivalTimestamp })
     }
   }
 
@@ -370,6 +379,16 @@ export class Table<K = string, V = ConsumedBytes> {
     this.#offsets.fail(error)
     this.#onClosed()
   }
+}
+
+/** The latest timestamp of a key's records outside this partition. */
+function findRivalTimestamp(latest: Version | undefined, partition: number): number | null {
+  if (latest === undefined) return null
+  return latest.partition === partition ? latest.rivalTimestamp : latest.timestamp
+}
+
+function timestampMinOf(latest: Version | undefined, partition: number): number {
+  return (findRivalTimestamp(latest, partition) ?? -Infinity) + 1
 }
 
 /** One character for each byte: decoding as text would merge keys that are not UTF-8. */
