@@ -148,3 +148,19 @@ it.each([0, 60_000])(
     }
   },
 )
+
+it('K8: creates a key once if its rows before and after the growth have the same offset', async () => {
+  const { run, open, grow } = await start(1)
+  const key = KEYS.find((one) => keyPartitioner('t', Buffer.from(one), 2) === 1)
+  const { table, producer } = await run(open())
+  const before = table.row(key)
+  await grow(2)
+  await run(table.ready())
+  const sends = [before, table.row(key)].map(({ partition, nextOffset }) =>
+    producer.send({ topic: 't', partition, key, value: 1 }, { keyUnchangedSince: nextOffset }),
+  )
+  expect(await run(Promise.allSettled(sends))).toMatchObject([
+    { reason: { isUncertain: true } },
+    { value: { partition: 1 } },
+  ])
+})

@@ -18,8 +18,8 @@ export interface KeyRoute {
 
 export interface KeyRouter {
   readonly topic: string
-  /** The route of the row that was returned with this offset, if it is still known. */
-  findIssued(key: Uint8Array, nextOffset: number): KeyRoute | null
+  /** The routes of the rows that were returned with this offset and are still known, the latest first. */
+  listIssued(key: Uint8Array, nextOffset: number): readonly KeyRoute[]
   findCurrent(key: Uint8Array): KeyRoute | null
   /** A leader knows more partitions than a route did. */
   onPartitionsAdded(): void
@@ -34,21 +34,23 @@ export function addKeyRouter(cluster: Cluster, router: KeyRouter): () => void {
   return () => void own.delete(router)
 }
 
-/** @returns Null if the client has no table of the topic. */
+/** @returns Null if the client has no table of the topic, or none chose the given partition. */
 export function findKeyRoute(
   cluster: Cluster,
   topic: string,
   key: Uint8Array,
   offset: number,
+  partition: number | null,
 ): KeyRoute | null {
+  const fits = (route: KeyRoute): boolean => partition === null || route.partition === partition
   let current: KeyRoute | null = null
   for (const router of routers.get(cluster) ?? []) {
     if (router.topic !== topic) continue
-    const issued = router.findIssued(key, offset)
-    if (issued !== null) return issued
+    const issued = router.listIssued(key, offset).find(fits)
+    if (issued !== undefined) return issued
     current ??= router.findCurrent(key)
   }
-  return current
+  return current !== null && fits(current) ? current : null
 }
 
 export function reportAddedPartitions(cluster: Cluster, topic: string): void {

@@ -80,9 +80,8 @@ export function findRoute(
   { keyUnchangedSince }: SendConditions,
 ): KeyRoute | null {
   if (keyUnchangedSince === NO_CONDITION || key === null) return null
-  const route = findKeyRoute(cluster, topic, key, keyUnchangedSince)
-  if (route === null) return null
-  if (typeof partition === 'number') return partition === route.partition ? route : null
+  const route = findKeyRoute(cluster, topic, key, keyUnchangedSince, partition ?? null)
+  if (route === null || typeof partition === 'number') return route
   return route.isNew && partitioner !== keyPartitioner ? null : route
 }
 

@@ -75,8 +75,8 @@ export class Table<K = string, V = ConsumedBytes> {
   readonly #rows = new Map<string, Row<K, V>>()
   /** Its reason is what every call throws from then on. */
   readonly #ending = new AbortController()
-  /** What `row` returned, by offset and key. */
-  readonly #issued = new RecentMap<KeyRoute>(ISSUED_BYTES_MAX)
+  /** What `row` returned, by offset and key. Two partitions can be at the same offset. */
+  readonly #issued = new RecentMap<readonly KeyRoute[]>(ISSUED_BYTES_MAX)
   /** Another partition may still deliver an older value of these keys. */
   readonly #tombstones = new RecentMap<Version>(TOMBSTONE_BYTES_MAX)
   readonly #removeRouter: () => void
@@ -125,7 +125,7 @@ export class Table<K = string, V = ConsumedBytes> {
     this.#consumer.onPassed = ({ partition }, nextOffset) => this.#offsets.advance(partition, nextOffset)
     this.#removeRouter = addKeyRouter(cluster, {
       topic,
-      findIssued: (bytes, nextOffset) => this.#issued.get(`${nextOffset} ${idOf(bytes)}`) ?? null,
+      listIssued: (bytes, nextOffset) => this.#issued.get(`${nextOffset} ${idOf(bytes)}`) ?? [],
       findCurrent: (bytes) => this.#findRoute(bytes, idOf(bytes)),
       onPartitionsAdded: () => this.#catchUp(),
     })
@@ -160,7 +160,9 @@ export class Table<K = string, V = ConsumedBytes> {
     if (route === null)
       throw badArgument(`Cannot find the partition of a key of '${this.topic}': await ready() first`)
     const nextOffset = this.#offsets.get(route.partition)
-    this.#issued.set(`${nextOffset} ${id}`, route)
+    const name = `${nextOffset} ${id}`
+    const others = this.#issued.get(name)?.filter(({ partition }) => partition !== route.partition) ?? []
+    this.#issued.set(name, [route].concat(others))
     return { value: row?.value, partition: route.partition, nextOffset }
   }
 
