@@ -37,8 +37,8 @@ export const text: Serde<string | null> = {
 }
 
 /**
- * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is refused. A value that
- * would become `{}` as a whole has its getters read, or is refused if it is a `Map` or the like.
+ * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is refused. An object that
+ * would become `{}` has its getters read, or is refused if it is a `Map` or the like.
  */
 export function json<T>(): Serde<T | null> {
   return {
@@ -54,12 +54,18 @@ function stringify(value: unknown): string | undefined {
   const refuse = (cause: string): never => {
     throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
   }
+  // One copy of each instance, so that `JSON.stringify` detects a cycle.
+  const copies = new Map<object, object>()
   return JSON.stringify(value, (_key, item: unknown) => {
     if (typeof item !== 'object' || item === null || Array.isArray(item)) return item
-    if (isThenable(item) && hidesContents(item)) refuse('it holds a promise. Await it first')
-    // Within a larger value, such an object is often a cache or a handle that is not meant to be stored.
-    if (written !== '{}' || !hidesContents(item)) return item
-    if (!isOpaque(item)) return Object.fromEntries(inheritedEntries(item))
+    if (!hidesContents(item)) return item
+    if (isThenable(item)) refuse('it holds a promise. Await it first')
+    if (!isOpaque(item)) {
+      if (!copies.has(item)) copies.set(item, Object.fromEntries(inheritedEntries(item)))
+      return copies.get(item)
+    }
+    // Within a larger value, another built-in object is often a handle that is not meant to be stored.
+    if (written !== '{}' && !['Map', 'Set'].includes(tagOf(item))) return item
     const isEmpty = 'size' in item && item.size === 0
     return isEmpty
       ? item

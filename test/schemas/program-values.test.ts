@@ -139,3 +139,20 @@ it('a method with the name of a field does not make a promise a message', () => 
     'await it first',
   )
 })
+
+it.each(['json', 'JSON Schema'])('%s reads getters and refuses a Map or Set within a value', (name) => {
+  const store = SERDES[name]
+  expect(store({ orders: [new Order()], none: new Map() })).toEqual({ orders: [{ total: 12 }], none: {} })
+  for (const items of [new Map([['a', 1]]), new Set([1]), runInNewContext('new Set([1])')])
+    expect(() => store({ total: 12, items })).toThrow('an instance of')
+})
+
+it('json leaves a handle within a value empty, and reports a cycle of getters', () => {
+  class Loop {
+    get self() {
+      return this
+    }
+  }
+  expect(SERDES.json({ a: new Error('a'), b: new WeakMap() })).toEqual({ a: {}, b: {} })
+  expect(() => SERDES.json([new Loop()])).toThrow('circular')
+})

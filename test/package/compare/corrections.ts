@@ -15,8 +15,9 @@ const JSON_SCHEMA = 'JSON \\w+'
 
 // prettier-ignore
 export const SERDE_CORRECTIONS: readonly Correction[] = [
-  serde([1, 2, 3, 4], ANY, 'promise|nested promise|built-in', 'refused', 'Serdes refuse a promise'),
-  serde([1, 2, 3, 4], `json|${JSON_SCHEMA}|PROTOBUF N`, 'getters', WRITTEN, 'Serdes read getters'),
+  serde([1, 2, 3, 4], ANY, 'promise|nested promise|collection|built-in', 'refused', 'Serdes refuse a promise'),
+  serde([1, 2, 3, 4], 'json', 'nested collection', 'refused', 'a `Map` or `Set` with entries, anywhere'),
+  serde([1, 2, 3, 4], `json|${JSON_SCHEMA}|PROTOBUF N`, '(nested )?getters', WRITTEN, 'Serdes read getters'),
   serde([3, 4], 'AVRO map|PROTOBUF (map\\S+|[A-Z]\\w+)', 'getters', 'refused', 'whose getters match no field'),
   serde([3, 4], 'PROTOBUF map\\S+', 'null member', 'refused', 'A Protobuf map refuses `null`'),
   serde([3, 4], 'PROTOBUF map\\S+', 'undefined member', WRITTEN, 'leaves out a key with `undefined`'),

@@ -150,7 +150,8 @@ export function inputsOf(seed) {
     instance: [new Fields(), Object.assign(Object.create(null), { n: 1 })],
     getters: [new Getters(), Object.create({ n: 12 })],
     promise: [Promise.resolve({ n: 12 })],
-    'built-in': [new Map([['n', 1]]), new Set([1]), /a/, new ArrayBuffer(1), new Error('a'), [1].values()],
+    collection: [new Map([['n', 1]]), new Set([1])],
+    'built-in': [/a/, new ArrayBuffer(1), new Error('a'), [1].values()],
   }
   const texts = {
     ...Object.fromEntries(
