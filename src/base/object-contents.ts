@@ -15,6 +15,11 @@ export function isThenable(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function'
 }
 
+/** Also that of a library, or an unawaited query, whose properties are its internal state. Data may have a method `then` alone. */
+export function isPromise(value: unknown): boolean {
+  return isThenable(value) && typeof (value as Properties)['catch'] === 'function'
+}
+
 export function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return (prototype === Object.prototype || prototype === null) && !isThenable(value)

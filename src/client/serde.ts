@@ -2,7 +2,14 @@
  * From application values to bytes and back. A serializer may return text, which the producer writes as UTF-8 straight
  * into the batch; a deserializer gets a view of the fetched bytes, which it must copy if it keeps it.
  */
-import { hidesContents, inheritedEntries, isOpaque, isThenable, tagOf } from '../base/object-contents.ts'
+import {
+  hidesContents,
+  inheritedEntries,
+  isOpaque,
+  isPromise,
+  isThenable,
+  tagOf,
+} from '../base/object-contents.ts'
 import { ClientError } from './client-error.ts'
 import type { RecordBytes } from './consumed-bytes.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
@@ -50,7 +57,7 @@ export function json<T>(): Serde<T | null> {
 
 function stringify(value: unknown): string | undefined {
   const written = JSON.stringify(value) as string | undefined
-  if (!written?.includes('{}')) return written
+  if (!written?.includes('{}') && !isPromise(value)) return written
   const refuse = (cause: string): never => {
     throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
   }
@@ -58,7 +65,7 @@ function stringify(value: unknown): string | undefined {
   const copies = new Map<object, object>()
   return JSON.stringify(value, (_key, item: unknown) => {
     if (typeof item !== 'object' || item === null || Array.isArray(item)) return item
-    if (!hidesContents(item)) return item
+    if (!isPromise(item) && !hidesContents(item)) return item
     if (isThenable(item)) refuse('it holds a promise. Await it first')
     if (!isOpaque(item)) {
       if (!copies.has(item)) copies.set(item, Object.fromEntries(inheritedEntries(item)))

@@ -156,3 +156,13 @@ it('json leaves a handle within a value empty, and reports a cycle of getters', 
   expect(SERDES.json({ a: new Error('a'), b: new WeakMap() })).toEqual({ a: {}, b: {} })
   expect(() => SERDES.json([new Loop()])).toThrow('circular')
 })
+
+it.each(Object.keys(SERDES))('%s refuses a promise that has properties', (name) => {
+  class Query {
+    state = 0
+    then = () => this
+    catch = () => this
+  }
+  for (const value of [new Query(), Object.assign(Promise.resolve({ total: 12 }), { id: 1 })])
+    expect(() => SERDES[name](value)).toThrow(/await it first/i)
+})

@@ -5,6 +5,7 @@ import {
   inheritedEntries,
   isOpaque,
   isPlain,
+  isPromise,
   readField,
   tagOf,
 } from '../../base/object-contents.ts'
@@ -48,6 +49,7 @@ export function toJsonValue(schema: JsonSchema, given: unknown, path: Path = [])
 
 /** A getter counts if the schema declares it, or if the object shows nothing else. Others are usually derived values. */
 function entriesOfInstance(value: object, nodes: readonly Schema[]): [string, unknown][] {
+  if (isPromise(value)) throw mismatch('a plain object or an array', value)
   const entries = new Map<string, unknown>(Object.entries(value))
   if (value instanceof Map || value instanceof Set) {
     if (value.size === 0) return [...entries]
