@@ -65,7 +65,7 @@ export async function runSweepCase(sweepCase: SweepCase, seed: number): Promise<
 
 async function startAndCheck(
   cluster: SimCluster,
-  { stopped, damagedId }: SweepCase,
+  { stopped, damagedId, damage, path }: SweepCase,
   order: readonly number[] | null,
 ): Promise<void> {
   const damaged = cluster.host(damagedId)
@@ -85,6 +85,13 @@ async function startAndCheck(
     if (order[2] === damagedId || isServed()) await check('before the last start')
   }
   for (const host of cluster.hosts) if (!host.node.isUp) void cluster.revive(host)
+  if (
+    damage === 'old copy' &&
+    (path === '' || /^__cluster_metadata-0\/?$/.test(path)) &&
+    order !== null &&
+    order[2] !== damagedId
+  )
+    await rejoinIfNewer(cluster, order[2]!)
   await cluster.run(() => cluster.isWhole || damaged.failure !== null)
   await check('after the last start')
   if (damaged.failure !== null) {
@@ -95,6 +102,22 @@ async function startAndCheck(
   }
   await lead(cluster, damagedId)
   await check('with the damaged broker leading')
+}
+
+/**
+ * A voter that was rolled back without a trace and one that had stopped early are a majority, and nothing tells them of later
+ * metadata. The last broker then keeps that metadata and stays out. The remedy that health names must bring back every record.
+ */
+async function rejoinIfNewer(cluster: SimCluster, id: number): Promise<void> {
+  const host = cluster.host(id)
+  await cluster.pass(3 * SESSION_MS)
+  if (host.broker !== null) return
+  assert(
+    cluster.said.some(({ node, fields }) => node === host.name && fields['event'] === 'raft.node_refused'),
+  )
+  cluster.kill(host, 'crash')
+  setEntry(findEntry(host.node.disk.image.root, '') as DirectoryInode, '__cluster_metadata-0', undefined)
+  void cluster.revive(host)
 }
 
 /** Damage that startup does not read shows only when the broker serves its own copy. */
