@@ -100,7 +100,10 @@ export class FieldChecker {
   }
 
   checkOptions(options: WriteOptions): void {
-    if (typeof (options as unknown) !== 'object') return this.#reportOptions(options)
+    if (typeof (options as unknown) !== 'object') {
+      this.#reportOptions(options)
+      return
+    }
     for (const option in options) {
       if (Object.hasOwn(WRITE_OPTIONS, option) || !this.#isFirstReport(`option ${option}`)) continue
       this.#logger.warn(

@@ -82,7 +82,7 @@ function subschemasAt(schema: JsonSchema, path: Path): Schema[] {
 }
 
 function childAt(node: Schema, step: string | number): JsonNode | undefined {
-  if (typeof step === 'number') return (node.prefixItems?.[step] ?? node.items) as JsonNode | undefined
+  if (typeof step === 'number') return node.prefixItems?.[step] ?? node.items
   return (
     node.properties?.[step] ??
     Object.entries(node.patternProperties ?? {}).find(([pattern]) =>

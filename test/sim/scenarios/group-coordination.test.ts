@@ -189,13 +189,14 @@ describe('The coordinators of a cluster', () => {
     await cluster.run(cluster.end(third, 'crash'))
     await cluster.run(() => cluster.image.brokers.get(3)!.isFenced)
 
-    expect(await find(cluster, cluster.host(1), 'g')).toBe('COORDINATOR_NOT_AVAILABLE')
-    expect(cluster.image.topicsByName.has(OFFSETS_TOPIC)).toBe(false)
-    await cluster.run(cluster.revive(third))
-    // The one that is asked may hear of it a little later.
-    await cluster.run(() => !cluster.host(1).broker!.image.brokers.get(3)!.isFenced)
     expect(await find(cluster, cluster.host(1), 'g')).toBeInstanceOf(Object)
-    expect(cluster.partition(OFFSETS_TOPIC).replicas).toHaveLength(3)
+    const { replicas, isr } = cluster.partition(OFFSETS_TOPIC)
+    expect([replicas.toSorted(), isr.toSorted()]).toEqual([
+      [1, 2, 3],
+      [1, 2],
+    ])
+    await cluster.run(cluster.revive(third))
+    await cluster.untilWhole()
   })
 })
 

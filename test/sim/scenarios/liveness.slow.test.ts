@@ -128,7 +128,7 @@ async function runOperations(cluster, lostId, waiting = new Set()) {
     lostId,
     mirrors,
     source: await mirrors.startNorth(),
-    sleep: mirrors.sleep,
+    pass: mirrors.sleep,
     until,
   }
   const operations = OPERATIONS.filter(([, ...topics]) => !topics.some((topic) => waiting.has(topic)))

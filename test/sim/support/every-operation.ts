@@ -70,12 +70,12 @@ async function useTopics(scene) {
 }
 
 async function useGroups(scene) {
-  const { admin, client, sleep } = scene
+  const { admin, client, pass } = scene
   const partition = await filled(scene, 'grouped')
   for (const protocol of ['consumer', 'classic']) {
     const consumer = client.consumer({ group: protocol, protocol, topics: ['grouped'], from: 'beginning' })
     await consumer.batches().next()
-    if (protocol === 'classic') await sleep(3500)
+    if (protocol === 'classic') await pass(3500)
     expect((await admin.describeGroups([protocol]))[0].members).toHaveLength(1)
     await consumer.close()
     await admin.alterGroupOffsets(protocol, [{ ...partition, offset: 1 }])
@@ -122,7 +122,7 @@ async function useQueues(scene) {
   await admin.deleteQueueOffsets('workers', ['jobs'])
 }
 
-async function useKeys({ admin, client, sleep }) {
+async function useKeys({ admin, client, pass }) {
   const keys = client.keys({ value: text })
   const watch = keys.watch('k')
   await keys.put('k', 'v')
@@ -132,7 +132,7 @@ async function useKeys({ admin, client, sleep }) {
   await admin.createTopics([{ name: 'fenced', partitions: 1, configs: { 'fencing.lock': 'job' } }])
   await client.lock('job', async ({ token }) => {
     await client.producer().send({ topic: 'fenced', value: 'a' }, { token })
-    await sleep(3500)
+    await pass(3500)
     expect(await keys.listLeases()).toHaveLength(1)
   })
   await keys.raiseRevision(1000)

@@ -104,7 +104,7 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/client/cluster/stale-metadata.test.ts',
-        name: 'S3: deleteRecords outlasts the crash of its leader',
+        name: 'S3: deleteRecords outlasts the',
       },
     },
   },
