@@ -12,6 +12,7 @@
  * - Time never replaces a report.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
+import type { CommitPoint } from '../metadata/commit-point.ts'
 
 /** The leader epochs in one report. A log is presumed to match another before the oldest of them. */
 export const REPORTED_EPOCHS_MAX = 16
@@ -86,7 +87,7 @@ export function findProvenReplica(
   const holders = usable.filter((report) => {
     const { brokerId, startOffset = 0 } = report
     if (verifiedReplicas.includes(brokerId)) return true
-    if (point === undefined || !provablyContains(report, point.epoch, point.endOffset)) return false
+    if (point === undefined || !holdsPoint(report, point)) return false
     // Its tail was dropped on purpose, by an unclean election or a mirror's truncation.
     if (report.endOffset > point.endOffset && report.lastEpoch < lossEpoch) return false
     if (candidates.includes(brokerId)) return true
@@ -180,8 +181,15 @@ function provablyContains(report: LogReport, epoch: number, endOffset: number): 
   return report.endOffset >= endOffset && known?.epoch === epoch
 }
 
-/** For a log that is proven complete. That proof also covers a claim which precedes all the log's reported epochs. */
+/** A log that was fetched after the deletion of all records has no epoch, and needs none if the leader had deleted them too. */
+function holdsPoint(report: LogReport, { startOffset, endOffset, epoch }: CommitPoint): boolean {
+  if (Math.min(startOffset, report.startOffset ?? 0) >= endOffset) return true
+  return provablyContains(report, epoch, endOffset)
+}
+
+/** For a log that is proven complete. That proof also covers a claim which precedes the log's start or all its reported epochs. */
 function holdsClaim(report: LogReport, { committedEpoch = -1, committedEndOffset = 0 }: LogReport): boolean {
+  if (committedEndOffset <= (report.startOffset ?? 0)) return true
   if (provablyContains(report, committedEpoch, committedEndOffset)) return true
   const oldest = report.epochs?.[0]
   return oldest !== undefined && committedEpoch < oldest.epoch && committedEndOffset <= oldest.startOffset

@@ -51,6 +51,14 @@ describe('findProvenReplica', () => {
     expect([claiming(3, 10), claiming(2, 5)]).toEqual([1, 1])
   })
 
+  it('R25: needs no epoch only if the leader and the log have both deleted all committed records', () => {
+    const starting = (ofLeader, ofLog) =>
+      winnerOf([report(2, { lastEpoch: -1, epochs: [], startOffset: ofLog })], {
+        commitPoint: { ...POINT, startOffset: ofLeader },
+      })
+    expect([starting(10, 10), starting(9, 10), starting(10, 9)]).toEqual([2, null, null])
+  })
+
   it('R26: elects a verified log, or a candidate that extends it', () => {
     const verified = { commitPoint: undefined, verifiedReplicas: [2] }
     expect(winnerOf([report(3)], verified)).toBeNull()

@@ -27,6 +27,12 @@ async function revive(cluster, ...ids) {
   await cluster.pass(3 * SESSION_MS)
 }
 
+async function renew(cluster, id) {
+  await stop(cluster, id)
+  cluster.wipe(cluster.host(id))
+  await revive(cluster, id)
+}
+
 async function operate(cluster, task) {
   const client = cluster.client('operator')
   const result = await cluster.run(task(client.admin(), client))
@@ -62,6 +68,39 @@ describe('A commit point', () => {
       remove(cluster.host(2), '.kafka_cleanshutdown')
       await revive(cluster, 1, 2)
       await expectServed(cluster)
+    },
+  )
+
+  it.each([[[1, 2]], [[3]]])(
+    'R25: is found in a log without records, after new volumes for %j',
+    async (ids) => {
+      const { cluster } = await start('expired')
+      await operate(cluster, (admin) => admin.deleteRecords([{ ...ORDERS, before: SENT.length }]))
+      for (const id of ids) await renew(cluster, id)
+      if (cluster.partition('orders').leader !== 3)
+        await operate(cluster, (admin) => admin.electLeaders([ORDERS]))
+      await stop(cluster, 1, 2, 3)
+      remove(cluster.host(2), '.kafka_cleanshutdown')
+      await revive(cluster, 1, 2)
+      expect(cluster.partition('orders').leader).not.toBeNull()
+      await expectServed(cluster, [])
+    },
+  )
+
+  it.each([[[]], [['c']]])(
+    'R25: covers a claim that was deleted before the log was fetched: %j',
+    async (kept) => {
+      const { cluster } = await start('old claim', { brokers: 5 })
+      await cluster.pass(1000)
+      await stop(cluster, 1)
+      await sendEach(cluster, 'orders', ['b', ...kept])
+      await operate(cluster, (admin) => admin.deleteRecords([{ ...ORDERS, before: SENT.length + 1 }]))
+      await renew(cluster, 2)
+      await stop(cluster, 2, 3)
+      await revive(cluster, 1)
+      await revive(cluster, 2)
+      expect(cluster.partition('orders').leader).toBe(2)
+      await expectServed(cluster, kept)
     },
   )
 
