@@ -224,10 +224,8 @@ export class AcceptorHandshake implements Handshake {
       return reject('PEER_UNKNOWN_PURPOSE', `unknown connection purpose ${message.purpose}`)
     }
     if (message.fromNodeId < 0) return reject('PEER_BROKEN_HANDSHAKE', 'the node id must not be negative')
-    if (message.fromNodeId === nodeId) {
-      if (message.fromIncarnationId === incarnationId) return reject('PEER_WRONG_NODE', DIALLED_ITSELF)
-      return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
-    }
+    if (message.fromNodeId === nodeId && message.fromIncarnationId === incarnationId)
+      return reject('PEER_WRONG_NODE', DIALLED_ITSELF)
     if (this.#self.key === null && !this.#context.isLoopback) return secretNeeded
     const peer = {
       nodeId: message.fromNodeId,
@@ -262,6 +260,10 @@ export class AcceptorHandshake implements Handshake {
       this.#self
     const fault = findProofFault(proof, proofOf(prover, 'dialler', frame, this.#challenge))
     if (fault !== null) return reject('PEER_WRONG_PROOF', fault)
+    // Only after the proof: this refusal stops a copy, and one with another secret can do no harm here.
+    const { nodeId } = this.#self
+    if (peer.nodeId === nodeId)
+      return reject('PEER_DUPLICATE_NODE', `node id ${nodeId} is taken by this node, each node needs its own`)
     const conflict = this.#context.admits(peer)
     if (conflict !== null) return reject('PEER_DUPLICATE_NODE', conflict)
     const own = proofOf(prover, 'acceptor', frame, this.#challenge)

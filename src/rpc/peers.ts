@@ -201,7 +201,7 @@ export class Peers {
     return this.#identities.get(nodeId)?.addressHash ?? null
   }
 
-  /** Whether another process with this node's cluster ID and node ID responds at `url`. It changes no state there. */
+  /** Whether another process with this node's cluster ID, node ID and secret responds at `url`. It changes no state there. */
   isRunningAt(url: string): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (isRunning: boolean): void => {

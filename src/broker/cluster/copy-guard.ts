@@ -83,6 +83,9 @@ export class CopyGuard {
   /** Call before the quorum sends anything. @throws {BrokerError} `BROKER_REFUSED` for the copy of a running node. */
   async check(stored: readonly StoredNode[]): Promise<void> {
     const { config, ownAddresses } = this.#options
+    // A single node has no cluster that its copy could join.
+    const ids = [...stored.map(({ id }) => id), ...config.quorumVoters.map(({ nodeId }) => nodeId)]
+    if (ids.every((id) => id === config.nodeId)) return
     if ((await this.#read(COPY_MARKER)) === this.#settingsText()) throw this.#copyError()
     this.#former = parseFormer(await this.#read(FORMER_ADDRESSES))
     this.#storedOwn = stored.find(({ id }) => id === config.nodeId)?.endpoints ?? []
@@ -161,7 +164,7 @@ export class CopyGuard {
     const { nodeId } = this.#options.config
     return new BrokerError(
       'BROKER_REFUSED',
-      `Cannot join the cluster as node ${nodeId}: this data directory is a copy, and the original node ${nodeId} was found running. For a separate cluster, give this node its own address and list only the copies in controller.quorum.voters. To replace the original, stop it permanently and delete ${this.#directory}/${COPY_MARKER}`,
+      `Cannot join the cluster as node ${nodeId}: this data directory is a copy, and the original node ${nodeId} was found running. For a separate cluster, give this node its own address and list only the copies in controller.quorum.voters. Otherwise give the copies their own cluster.secret, or stop the original permanently; then delete ${this.#directory}/${COPY_MARKER}`,
     )
   }
 

@@ -149,3 +149,32 @@ it('S3: nodes that move at once still replicate from a broker that stays', async
   await cluster.untilWhole()
   expect(cluster.partition('orders').leader).toBe(5)
 })
+
+it("S3: a copy with its own secret starts although it keeps a voter's address", async () => {
+  const { cluster, copy } = await start()
+  const settings = {
+    [VOTERS]: '1@s1:9092,2@s2:9092,3@b3:9092',
+    'cluster.secret': 'another-secret-than-in-production',
+  }
+  for (const id of [1, 2]) void copy.revive(copy.host(id), settings)
+  await cluster.pass(15_000)
+  expect([copy.ended, cluster.ended]).toEqual([[], []])
+  expect(await readIds(copy, 'orders')).toEqual(SENT)
+})
+
+it('S3: a copy of a single node whose voter is on localhost starts', async () => {
+  const settingsOf = (name) => ({
+    [VOTERS]: '1@localhost:9093',
+    listeners: `PLAINTEXT://${name}:9092,INTERNAL://${name}:9093`,
+    'advertised.listeners': `PLAINTEXT://${name}:9092,INTERNAL://localhost:9093`,
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT',
+  })
+  const { cluster } = await start({ voters: 1 })
+  await cluster.restart(cluster.host(1), 'close', settingsOf('b1'))
+  await cluster.pass(1500)
+  const copy = copyCluster(cluster, 1)
+  void copy.revive(copy.host(1), settingsOf('s1'))
+  await cluster.pass(5000)
+  expect([copy.ended, callsHome(cluster)]).toEqual([[], []])
+  expect(await readIds(copy, 'orders')).toEqual(SENT)
+})
