@@ -131,6 +131,8 @@ export class CopyGuard {
   allowed<E extends Address>(nodeId: number, endpoints: readonly E[]): readonly E[] {
     const barred = this.#barred()
     if (barred.length === 0 || this.#isLiveHere(nodeId)) return endpoints
+    // The node has announced exactly these to this process, so it has kept some of its former addresses.
+    if (this.#options.peers.addressHashOf(nodeId) === addressHash(endpoints)) return endpoints
     return endpoints.filter((endpoint) => !includes(barred, nodeId, endpoint))
   }
 

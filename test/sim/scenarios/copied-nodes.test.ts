@@ -178,3 +178,24 @@ it('S3: a copy of a single node whose voter is on localhost starts', async () =>
   expect([copy.ended, callsHome(cluster)]).toEqual([[], []])
   expect(await readIds(copy, 'orders')).toEqual(SENT)
 })
+
+it('S3: a broker without a vote is dialled at once after all nodes have changed a second listener', async () => {
+  // The voter is configured by another address than it advertises, so the change looks like a move.
+  const settingsOf = ({ name }, port) => ({
+    [VOTERS]: '1@b1:9094',
+    listeners: `IN://${name}:9092,OUT://${name}:9094`,
+    'advertised.listeners': `IN://${name}:9092,OUT://outside-${name}:${port}`,
+    'listener.security.protocol.map': 'IN:PLAINTEXT,OUT:PLAINTEXT',
+    'broker.session.timeout.ms': '9000',
+  })
+  const cluster = new SimCluster({ seed: 'listener', brokers: 1 })
+  cluster.addHost()
+  for (const host of cluster.hosts) host.settings = settingsOf(host, 7000)
+  await cluster.begun()
+  await cluster.createTopic('orders', { assignments: [[2, 1]] })
+  for (const [step, id] of [1, 2, 1].entries()) {
+    await cluster.restart(cluster.host(id), 'close', settingsOf(cluster.host(id), 7001))
+    await cluster.pass(5000)
+    expect(cluster.isWhole, `step ${step}`).toBe(true)
+  }
+})
