@@ -2,7 +2,7 @@
  * DescribeRetention (API key 1120, Millrace's own): a node asks another for its clock and for the settings of its file that decide
  * what is deleted. Between nodes only, from feature level 5.
  */
-import { array, int64, message, string, struct } from '../schema/fields.ts'
+import { array, int32, int64, message, string, struct } from '../schema/fields.ts'
 
 const FIRST = { versions: '0', flexible: '0+' } as const
 
@@ -12,4 +12,5 @@ export const DescribeRetentionResponse = message('DescribeRetentionResponse', FI
   wallTimeMs: int64(),
   metadataEndOffset: int64(), // of the metadata that the node has applied
   settings: array(struct({ name: string(), value: string() })), // with the built-in defaults filled in
+  configsChecksum: int32(), // of the configs in that metadata
 })

@@ -9,6 +9,7 @@ import type { Cancel, Clock } from '../../env/index.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
+import { configsChecksum } from './configs-checksum.ts'
 
 /** As for the other requests on the connection. A response that misses its round still counts. */
 const CALL = { timeoutMs: 10_000 }
@@ -26,6 +27,7 @@ export interface NodeReport {
   /** The node's wall time minus this node's monotonic time. */
   readonly clockOffsetMs: number
   readonly metadataEndOffset: number
+  readonly configsChecksum: number
   /** Monotonic. */
   readonly receivedMs: number
 }
@@ -113,8 +115,12 @@ export class NodeReports {
     this.#reusedUntilMs = this.#clock.monotonicMs() + REUSE_MS
   }
 
+  /** Only configs count: a node with a full disk applies no metadata until retention has freed some space. */
   #isAhead(nodeId: number): boolean {
-    return (this.latest.get(nodeId)?.metadataEndOffset ?? 0) > this.#parts.image().endOffset
+    const report = this.latest.get(nodeId)
+    const image = this.#parts.image()
+    if (report === undefined || report.metadataEndOffset <= image.endOffset) return false
+    return report.configsChecksum !== configsChecksum(image)
   }
 
   #askAll(): number[] {
@@ -136,6 +142,7 @@ export class NodeReports {
         settings: new Map(response.settings.map(({ name, value }) => [name, value])),
         clockOffsetMs: response.wallTimeMs - receivedMs,
         metadataEndOffset: response.metadataEndOffset,
+        configsChecksum: response.configsChecksum,
         receivedMs,
       })
       this.#missedIds = this.#missedIds.filter((id) => id !== nodeId)

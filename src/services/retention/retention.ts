@@ -13,6 +13,7 @@ import type { ConfigEntries } from '../../metadata/config-table.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
+import { configsChecksum } from './configs-checksum.ts'
 import { LogGuard } from './log-guard.ts'
 import { NodeReports } from './node-reports.ts'
 import { EXPIRY_SETTINGS, settingsOf } from './node-settings.ts'
@@ -83,6 +84,7 @@ export class Retention implements RetentionPort {
     return {
       wallTimeMs: Math.floor(this.#ownClock.wallTimeMs()),
       metadataEndOffset: this.#node.image().endOffset,
+      configsChecksum: configsChecksum(this.#node.image()),
       settings: Array.from(this.#settings, ([name, value]) => ({ name, value })),
     }
   }

@@ -117,6 +117,21 @@ describe('logs', () => {
     expect(Math.max(...sizes())).toBe(0)
   })
 
+  it.each([4, 5])('frees a disk that is too full for new metadata, at level %i', async (max) => {
+    const prepare = (cluster) => {
+      cluster.addHost().features = new Map([[MILLRACE_VERSION, { min: 1, max }]])
+      cluster.host(2).settings = { 'log.disk.reserve.bytes': 0 }
+    }
+    const configs = { 'retention.ms': 8000 }
+    const { cluster, sizes } = await start({ brokers: 1, replicas: [2], configs, prepare })
+    const { node, broker } = cluster.host(2)
+    node.disk.freeBytes = 0
+    await cluster.run(cluster.begin(cluster.addHost()))
+    expect([broker.image.brokers.has(3), sizes()[0] > 0]).toEqual([false, true])
+    await cluster.pass(10_000)
+    expect([broker.image.brokers.has(3), sizes()]).toEqual([true, [0]])
+  })
+
   it('W1: one witness that keeps more does not stop retention', async () => {
     const { cluster, spoil, alter, starts } = await start()
     await spoil(2, BEHIND)
