@@ -4,6 +4,8 @@ import type { Finding } from './finding.ts'
 
 /** Partitions that a message names. */
 const NAMED_MAX = 4
+/** Topics in an advised command. With the longest names, it still fits a command line of 32 KiB. */
+const ARGUMENTS_MAX = 100
 
 /** Partitions whose only replica started again without its log. */
 export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
@@ -16,13 +18,19 @@ export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
   const partitions = lost.map(({ topic, partition }) => `${topic}-${partition}`)
   const more = partitions.length > NAMED_MAX ? ` and ${partitions.length - NAMED_MAX} more` : ''
   // `--all-topics` would also elect leaders uncleanly in other topics.
-  const names = [...new Set(lost.map(({ topic }) => topic))].slice(0, NAMED_MAX).join(' ')
+  const names = [...new Set(lost.map(({ topic }) => topic))]
+  const listed = names.slice(0, ARGUMENTS_MAX).join(' ')
+  const words = names.some((name) => name.startsWith('-')) ? `--unclean -- ${listed}` : `${listed} --unclean`
+  const rest =
+    names.length > ARGUMENTS_MAX
+      ? `, and check the health again for ${names.length - ARGUMENTS_MAX} more`
+      : ''
   return [
     {
       status: 'degraded',
       name: 'lost-log',
       message: `The only replica of ${partitions.slice(0, NAMED_MAX).join(', ')}${more} started without its log: acknowledged records may be lost, and their offsets issued again`,
-      advice: `If the volume was not mounted, stop the broker, keep a copy of its new data directory and start it with the volume. Check the consumers' offsets, then accept the loss with \`millrace topic elect ${names} --unclean\``,
+      advice: `If the volume was not mounted, stop the broker, keep a copy of its new data directory and start it with the volume. Check the consumers' offsets, then accept the loss with \`millrace topic elect ${words}\`${rest}`,
       partitions,
     },
   ]
