@@ -38,6 +38,7 @@ export class BrokerSessions {
   readonly #sessionMs: number
   readonly #sessions = new Map<number, Session>()
   readonly #startedMs: number
+  #newSinceMs: number
   #pausedMs = 0
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, nodeId: number, sessionMs: number) {
@@ -45,11 +46,17 @@ export class BrokerSessions {
     this.#nodeId = nodeId
     this.#sessionMs = sessionMs
     this.#startedMs = this.#nowMs
+    this.#newSinceMs = this.#startedMs
   }
 
-  /** Whether less than a session timeout has passed since the controller became active. */
+  /** Whether less than a session timeout has passed since the controller became active, or since the brokers began to start. */
   get isNew(): boolean {
-    return this.#nowMs - this.#startedMs < this.#sessionMs
+    return this.#nowMs - this.#newSinceMs < this.#sessionMs
+  }
+
+  /** A broker has registered while no other was running. */
+  recordFirstBroker(): void {
+    this.#newSinceMs = this.#nowMs
   }
 
   /** Renews the session. */

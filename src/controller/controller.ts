@@ -78,7 +78,7 @@ export class Controller {
   #grownImage: ClusterImage | null = null
   #sessions: BrokerSessions
   #reports = new LogReports()
-  /** True from activation until the first round after a session timeout. */
+  /** True from activation, or from the start of the first broker, until the first round after a session timeout. */
   #isNew = true
   /**
    * When this node saw each broker become fenced. It is tracked on inactive controllers too, so that a failover does
@@ -228,6 +228,11 @@ export class Controller {
     // A retry after a lost response must not reset the session.
     if (result.error === 'NONE' && this.#sessions.appliedEndOffset(request.brokerId) <= result.brokerEpoch)
       this.#sessions.begin(request.brokerId)
+    // A dedicated controller can be active long before the brokers start.
+    if (result.error === 'NONE' && [...this.image.brokers.values()].every(({ isFenced }) => isFenced)) {
+      this.#sessions.recordFirstBroker()
+      this.#isNew = true
+    }
     return result
   }
 

@@ -1,6 +1,7 @@
 /** One log can lead when a commit point or a verified shutdown proves it complete (docs/development/faults.md R25, R26). */
 import { describe, expect, it } from 'vitest'
 import { assessHealth } from '../../../src/health/assess-health.ts'
+import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
 import { remove, restoreOldLogs } from '../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
 import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
@@ -101,6 +102,35 @@ describe('A commit point', () => {
       await revive(cluster, 2)
       expect(cluster.partition('orders').leader).toBe(2)
       await expectServed(cluster, kept)
+    },
+  )
+
+  it.each([
+    [4, [2, 3, 4]],
+    [5, [2, 3, 4]],
+    [5, [2, 3]],
+  ])(
+    'waits a session for acks=1 records under a controller that kept running: level %i, brokers %j',
+    async (max, ids) => {
+      const cluster = new SimCluster({ seed: 'dedicated', brokers: 1 })
+      cluster.host(1).settings = { 'process.roles': 'controller' }
+      cluster.host(1).features = new Map([[MILLRACE_VERSION, { min: 1, max }]])
+      while (cluster.hosts.length < 4) cluster.addHost()
+      await cluster.begun()
+      await cluster.createTopic('orders', {
+        assignments: [[4, 3, 2]],
+        configs: { 'min.insync.replicas': '2' },
+      })
+      await sendEach(cluster, 'orders', SENT)
+      await stop(cluster, 2, 3)
+      await operate(cluster, (_, client) =>
+        client.producer({ acks: 1 }).send({ topic: 'orders', value: 'late' }),
+      )
+      await stop(cluster, 4)
+      await cluster.pass(2 * SESSION_MS)
+      for (const id of ids) await cluster.run(cluster.revive(cluster.host(id)))
+      await cluster.pass(2 * SESSION_MS)
+      expect(await readIds(cluster, 'orders')).toHaveLength(SENT.length + Number(ids.includes(4)))
     },
   )
 
