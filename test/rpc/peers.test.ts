@@ -209,16 +209,8 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
         : await cluster.start(1, one)
       const to = await cluster.start(2, two)
       if (isOwnId) {
-        // A node does not ask itself; this one is made to believe that it asks node 3, which is what node 2 was.
-        const stranger = await Stranger.to(world, to)
-        const hello = new DiallerHandshake(
-          { clusterId: CLUSTER, nodeId: 2, key: proofKey(SECRET), directoryId: 'otherdiskxxxxxxxxxxxxA', incarnationId: 'otherlifexxxxxxxxxxxxA' }, // prettier-ignore
-          { isLoopback: true, nonce: 'nonceoncexxxxxxxxxxxxA', admits: () => null },
-          2,
-          'control',
-        ).start()
-        if (hello.kind === 'send') stranger.say(hello.frame)
-        expect(await stranger.refusal()).toMatch(reason)
+        // A node dials its own ID only to look for its original.
+        expect(await from.peers.isRunningAt(to.url)).toBe(true)
       } else {
         const error = await failure(from.ask(2, 1))
         expect(error).toMatchObject({ code: 'CHANNEL_CLOSED', wasSent: false })
