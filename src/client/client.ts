@@ -187,9 +187,9 @@ export class Client {
    */
   async close(): Promise<void> {
     const works = this.#keySession?.works
-    const otherWork = works?.excuseCaller(this.#cluster.ports.clock) ?? null
     const closing = this.#close()
-    if (works === undefined || otherWork === null) return closing
+    if (works?.mayBeCaller !== true) return closing
+    const { otherWork } = await works.excuseCaller(this.#cluster.ports.clock)
     await Promise.race([closing, otherWork.then(() => this.#flushAll())])
     if (works.count === 0) await closing
     else works.deferredClose = closing

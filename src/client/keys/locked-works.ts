@@ -5,6 +5,8 @@ import type { KeptLease } from './lease-keeper.ts'
 
 /** How long `close()` waits for work in a runtime that cannot tell whether that work is its caller. */
 const UNKNOWN_CALLER_WAIT_MS = 1000
+/** How long it waits in a callback that the work has registered, such as a signal handler. The work may be waiting for that callback. */
+const CALLBACK_WAIT_MS = 3000
 /** Work can start the next lock's work without end, as a timer does that sets itself again. */
 const NESTED_LOCKS_MAX = 256
 
@@ -49,17 +51,27 @@ export class LockedWorks {
     return Promise.all(Array.from(this.#works.values(), ({ settled }) => settled))
   }
 
-  /** @returns Null if the caller is outside all work. Otherwise it resolves when only work that has called `close()` still runs. */
-  excuseCaller(clock: Clock): Promise<unknown> | null {
-    if (this.count === 0) return null
-    if (runtime.heldLocks === null)
-      return new Promise<void>(
-        (resolve) => void this.whenSettled().then(clock.after(UNKNOWN_CALLER_WAIT_MS, resolve)),
-      )
-    const held = runtime.heldLocks.get() ?? []
-    const callers = [...this.#works].filter(([lease]) => held.includes(lease))
-    if (callers.length === 0) return null
-    for (const [, { excuse }] of callers) excuse()
-    return Promise.all(Array.from(this.#works.values(), ({ excused }) => excused))
+  /** False if the caller is known to be outside all work. */
+  get mayBeCaller(): boolean {
+    return runtime.heldLocks === null ? this.count > 0 : this.#callers().length > 0
+  }
+
+  /** Await it directly: see `CallContext.isAwaited`. `otherWork` resolves when only work that may await `close()` still runs. */
+  async excuseCaller(clock: Clock): Promise<{ otherWork: Promise<unknown> }> {
+    const waitAtMost = (ms: number): Promise<void> =>
+      new Promise((resolve) => void this.whenSettled().then(clock.after(ms, resolve)))
+    if (runtime.heldLocks === null) return { otherWork: waitAtMost(UNKNOWN_CALLER_WAIT_MS) }
+    const callers = this.#callers()
+    const excuseAll = (): Promise<unknown> => {
+      for (const { excuse } of callers) excuse()
+      return Promise.all(Array.from(this.#works.values(), ({ excused }) => excused))
+    }
+    const isAwaited = await runtime.heldLocks.isAwaited()
+    return { otherWork: isAwaited ? excuseAll() : waitAtMost(CALLBACK_WAIT_MS).then(excuseAll) }
+  }
+
+  #callers(): Work[] {
+    const held = runtime.heldLocks?.get() ?? []
+    return [...this.#works].flatMap(([lease, work]) => (held.includes(lease) ? [work] : []))
   }
 }

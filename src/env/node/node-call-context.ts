@@ -2,6 +2,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { CallContext } from '../call-context.ts'
 
+/** A function that returns a promise passes it on within this many microtasks, also through several layers. */
+const LINK_TURNS = 8
+const FRAMES_MAX = 100
+
 export class NodeCallContext<T> implements CallContext<T> {
   readonly #storage = new AsyncLocalStorage<T>()
   #runningCount = 0
@@ -9,7 +13,7 @@ export class NodeCallContext<T> implements CallContext<T> {
   async run<R>(value: T, work: () => R | Promise<R>): Promise<R> {
     this.#runningCount++
     try {
-      return await this.#storage.run(value, work)
+      return await this.#storage.run(value, () => this.awaitContextWork(work))
     } finally {
       // Before Node 24, an enabled storage adds a hook to every promise of the process. Other runtimes may lack `disable`.
       if (--this.#runningCount === 0) (this.#storage as { disable?: () => void }).disable?.()
@@ -18,5 +22,21 @@ export class NodeCallContext<T> implements CallContext<T> {
 
   get(): T | undefined {
     return this.#storage.getStore()
+  }
+
+  /** V8's stack trace of a resumed function lists the functions that await it. */
+  async isAwaited(): Promise<boolean> {
+    for (let turn = 0; turn < LINK_TURNS; turn++) await Promise.resolve()
+    const { stackTraceLimit } = Error
+    // `Reflect` does not throw if the built-in objects are frozen.
+    Reflect.set(Error, 'stackTraceLimit', FRAMES_MAX)
+    const error = new Error()
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
+    return String(error.stack).includes(this.awaitContextWork.name)
+  }
+
+  /** Marks the work in stack traces. It is public so that minifiers keep its name. */
+  async awaitContextWork<R>(work: () => R | Promise<R>): Promise<R> {
+    return await work()
   }
 }

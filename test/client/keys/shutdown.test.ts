@@ -106,6 +106,32 @@ describe.each(['Node', 'a browser'])('close() inside the work of a lock, in %s',
   })
 })
 
+it.each([
+  ['ends after its cleanup', 2000, true],
+  ['goes on', 20_000, false],
+])(
+  'close() in a callback that the work has registered waits a while if the work %s',
+  async (_, endMs, hasEnded) => {
+    const { cluster, run, client } = await start()
+    const [app, trigger, cleanup] = [client('a', { closeTimeoutMs: 30_000 }), gate(), gate()]
+    let isEnded = false
+    let closed
+    void codeOf(
+      app.lock('job', async (lock) => {
+        // As a handler of SIGTERM, which exits next.
+        closed = trigger.enter(lock).then(async () => (await app.close(), isEnded))
+        await cleanup.enter(lock)
+        isEnded = true
+      }),
+    )
+    await run(() => cleanup.lock !== null)
+    trigger.leave()
+    await cluster.pass(endMs)
+    cleanup.leave()
+    expect(await run(closed)).toBe(hasEnded)
+  },
+)
+
 it('close() ends the loops that the work under a lock is in', async () => {
   const { cluster, client } = await start()
   await cluster.createTopic('in', { partitions: 1 })
