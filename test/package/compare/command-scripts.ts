@@ -122,6 +122,13 @@ export const DAMAGED = {
   `),
 }
 
+/** One of three brokers runs, but clients cannot reach it. */
+export const UNREACHABLE = {
+  2: lines(`
+    cluster health $B
+  `),
+}
+
 /** Of three brokers, one has stopped, which had the only replica of `single`. */
 export const DEGRADED = {
   1: lines(`
@@ -133,5 +140,8 @@ export const DEGRADED = {
   `),
   2: lines(`
     cluster health $B
+  `),
+  3: lines(`
+    topic elect --all-topics --unclean --yes $J
   `),
 }

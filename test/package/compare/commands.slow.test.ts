@@ -16,7 +16,7 @@ import {
   RELEASE_LEVELS,
 } from '../../support/previous-release.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { DAMAGED, DEGRADED, FILES, RUNNING, STOPPED } from './command-scripts.ts'
+import { DAMAGED, DEGRADED, FILES, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
 import { COMMAND_CORRECTIONS } from './corrections.ts'
 import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
 
@@ -75,11 +75,16 @@ async function record(dist, main, level) {
   const cluster = await ClusterProcesses.forTest({
     directory: temporaryDirectory('degraded'),
     main,
+    links: true,
     settings: SETTINGS,
   })
   await using client = new Client({ bootstrap: cluster.bootstrap[0], logger: silentLogger })
   await client.admin().createTopics([{ name: 'single', assignments: [[3]] }])
   await inSync(cluster.bootstrap, 'single')
+  const { controllerId } = await client.admin().describeCluster()
+  cluster.isolate(controllerId === 3 ? 2 : 3, { peers: false, clients: true })
+  await play('unreachable', UNREACHABLE, cluster.bootstrap[0])
+  cluster.heal()
   await cluster.broker(3).stop()
   await knowEachOther(cluster.bootstrap.slice(0, 2))
   await play('degraded', DEGRADED, cluster.bootstrap[0])

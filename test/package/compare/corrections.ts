@@ -80,4 +80,15 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
   },
 ]
 
-export const COMMAND_CORRECTIONS: readonly Correction[] = []
+export const COMMAND_CORRECTIONS: readonly Correction[] = [
+  {
+    levels: [2, 3],
+    covers: /^unreachable \d+: cluster health \.code: 0 became 1$/,
+    note: 'exits with 1 for an unreachable broker',
+  },
+  {
+    levels: [3],
+    covers: /^degraded \d+: topic elect --all-topics .*\.code: 0 became 1$/,
+    note: '`topic elect` if a partition stays leaderless',
+  },
+]
