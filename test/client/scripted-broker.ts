@@ -15,9 +15,9 @@ import type { ErrorName } from '../../src/protocol/errors.ts'
 import { decodeRequest, encodeResponse } from '../../src/protocol/frame.ts'
 import { readBatchHeader } from '../../src/records/batch-header.ts'
 import type { BatchHeader } from '../../src/records/batch-header.ts'
-import { seedFromEnv } from '../support/seed.ts'
 
-const SEED = seedFromEnv('client')
+/** Fixed: a script expects one order of events. */
+const SEED = 20260407
 export const TOPIC_ID = 'Q2hhdHRhbm9vZ2FDaG9vQQ'
 
 /** What becomes of a request: an answer, none yet, or a broken connection. */

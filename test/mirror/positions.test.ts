@@ -132,7 +132,8 @@ it('reads a thousand groups in a few requests, and those of the other brokers wh
   world.partition(['mirror'], ['b2'])
   const some = await world.run(readPositions(client, TOPICS, { timeoutMs: 5000 }))
   expect([codesOf(some.findings), some.isComplete]).toEqual([['error position-unreadable broker 2'], false])
-  expect(some.groups.length).toBeGreaterThan(500)
+  // Broker 2 leads one or two of the four partitions.
+  expect([500, 750]).toContain(some.groups.length)
 })
 
 it('keeps copied positions from expiring, also while the source is unreachable', async () => {

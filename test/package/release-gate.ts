@@ -16,7 +16,13 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
 const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that must fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = []
+const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = [
+  {
+    file: 'test/client/admin/admin.test.ts',
+    title: /deleteRecords.* S3: knows of/,
+    reason: 'deleteRecords retries through a change of leader instead of failing.',
+  },
+]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {
@@ -56,6 +62,8 @@ export async function expectReleasedTestsToPass(coverage) {
   const vitest = join(REPOSITORY, 'node_modules/vitest/vitest.mjs')
   const { err } = await run(process.execPath, [vitest, 'run', ...flags, ...chosen], {
     cwd: root,
+    // The release has passed with its default seeds, and its tests cannot be corrected.
+    env: { SEED: undefined },
   })
   expect(existsSync(report), err).toBe(true)
   const { testResults } = JSON.parse(readFileSync(report, 'utf8'))

@@ -408,7 +408,7 @@ describe('Admin.deleteRecords()', () => {
   const deleted = {
     topics: [{ name: 't', partitions: [{ partitionIndex: 0, lowWatermark: 5, errorCode: 0 }] }],
   }
-  /** Asks twice: what the first failure has set off is known to the second. */
+  /** The first attempt fails, and later metadata names broker 2. */
   async function again(first: NonNullable<Rules['Metadata']>, rule: NonNullable<Rules['DeleteRecords']>) {
     const next = ledBy(2, 1)
     const { broker, admin } = await start(
@@ -418,8 +418,6 @@ describe('Admin.deleteRecords()', () => {
       },
       ['one', 'two'],
     )
-    await expect(broker.settled(admin.deleteRecords([deletion]))).rejects.toMatchObject({ retriable: true })
-    await broker.pass(100)
     return broker.settled(admin.deleteRecords([deletion]))
   }
 
@@ -432,12 +430,12 @@ describe('Admin.deleteRecords()', () => {
     },
   )
 
-  it('S3: knows of a leader that is there again, after it has failed since there was none', async () => {
+  it('S3: waits for a leader', async () => {
     const [remaining] = await again(ledBy(-1, 0), () => deleted)
     expect(remaining!.logStartOffset).toBe(5)
   })
 
-  it('S3: knows of the next leader, after the connection to the last one has failed', async () => {
+  it('S3: retries at the next leader after a lost connection', async () => {
     const [remaining] = await again(ledBy(1, 0), (_request, { name }) => (name === 'one' ? 'close' : deleted))
     expect(remaining!.logStartOffset).toBe(5)
   })
