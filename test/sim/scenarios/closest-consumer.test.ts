@@ -106,21 +106,24 @@ describe('A consumer with a rack', () => {
     expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
   })
 
-  it('goes on at the leader at once when the replica dies, and returns to it some time after it has', async () => {
-    const bench = await start('dies')
-    const { cluster } = bench
-    await bench.reads('r2')
-    cluster.kill(cluster.host(2), 'crash')
-    await bench.write()
-    expect(await bench.hasAll(4 * SESSION_MS)).toBeLessThan(SOON_MS)
-    await cluster.run(() => !cluster.partition(TOPIC).isr.includes(2), 5 * SESSION_MS)
-    void cluster.revive(cluster.host(2), rackOf(2))
-    await cluster.untilWhole()
-    await cluster.pass(LEADER_STAY_MS + SOON_MS)
-    bench.reachesOnly(2)
-    await bench.write()
-    expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
-  })
+  it.each([1, 2, 3, 4, 5])(
+    'goes on at the leader at once when the replica dies, and returns to it some time after it has (%i)',
+    async (seed) => {
+      const bench = await start(`dies${seed}`)
+      const { cluster } = bench
+      await bench.reads('r2')
+      cluster.kill(cluster.host(2), 'crash')
+      await bench.write()
+      expect(await bench.hasAll(4 * SESSION_MS)).toBeLessThan(SOON_MS)
+      await cluster.run(() => !cluster.partition(TOPIC).isr.includes(2), 5 * SESSION_MS)
+      void cluster.revive(cluster.host(2), rackOf(2))
+      await cluster.untilWhole()
+      await cluster.pass(LEADER_STAY_MS + SOON_MS)
+      bench.reachesOnly(2)
+      await bench.write()
+      expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
+    },
+  )
 
   it('goes on at the leader when the replica is silent, as soon as that is noticed', async () => {
     const bench = await start('silent')
