@@ -269,11 +269,11 @@ describe('a topic is refused', () => {
     run(process.execPath, [MAIN, 'topic', 'create', 'refused', '-b', cluster.bootstrap.join(), ...args])
 
   it('with more replicas than there are brokers', async () => {
-    const { code, err } = await create('--replication-factor', '5')
+    const { code, err } = await create('--replication-factor', '7')
 
     expect(code).toBe(2)
     expect(err).toMatch(
-      /^error: Cannot create topic 'refused': Replication factor is 5, but only [3-6] brokers are registered \(INVALID_REPLICATION_FACTOR\)\n {2}The replication factor cannot exceed the number of brokers\n$/,
+      /^error: Cannot create topic 'refused': Replication factor is 7, but only [3-6] brokers are registered \(INVALID_REPLICATION_FACTOR\)\n {2}The replication factor cannot exceed the number of brokers\n$/,
     )
   })
 

@@ -96,7 +96,10 @@ describe('one machine', () => {
 
     const again = await startMachine(3, directory)
     expect(await read(connect(again.bootstrap), 'events')).toEqual(['a', 'a', 'a'])
-    expect(complaintsOf(again.supervisor)).toEqual([])
+    // It has other ports now.
+    expect(complaintsOf(again.supervisor).filter((line) => !line.includes('broker.copied_or_moved'))).toEqual(
+      [],
+    )
   })
 
   it('restarts a crashed process, also the voter, and waits longer after each crash', async () => {

@@ -66,6 +66,10 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'A renewed voter can be removed by its old directory',
   'BrokerHeartbeatRequest.unreachableBrokers': 'The controller replaces a leader that followers cannot reach',
   'BrokerHeartbeatResponse.shouldProbe': 'Brokers probe each other only while one is unreachable',
+  'BrokerRegistrationRequest.areLogsVerified': 'The logs are unchanged since a clean shutdown',
+  'BrokerRegistrationRequest.missingLogs': 'The controller flags the loss of an only replica',
+  'DescribeTopicPartitionsResponse.topics.partitions.hasUnacceptedLoss': 'Health reports that loss',
+  'DescribeLogDirsResponse.retentionNotes': 'Health names odd clocks and settings',
   'DescribeLogDirsResponse.unreachableBrokers': 'Health reports the brokers that others cannot reach',
   'FetchRequest.topics.partitions.durableOffset':
     'What a follower has made durable; between our brokers only',
