@@ -115,10 +115,7 @@ export class FetchResponses {
       const isSound = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
       if (isSound && this.#cluster.nodes.has(preferredReadReplica))
         source.sentOn(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
-      else if (isSound) {
-        source.sentToUnknown(nowMs)
-        this.#cluster.refreshSoon()
-      } else source.stayWithLeader(nowMs) // sent in a circle
+      else source.stayWithLeader(nowMs) // sent in a circle, or to a broker of which nobody knows where it is
       return true
     }
     if (name === 'NONE') source.served(one.records?.length ?? 0, nowMs)

@@ -26,8 +26,6 @@ export const REPLICA_IDLE_MS = 10_000
 /** So many refusals by replicas in a row, and the leader is asked without a rack: it and they do not agree. */
 const REFUSALS_MAX = 2
 
-const REFRESH_MS = 250
-
 export class ReadSource {
   #replicaId: number | null = null
   /** End of the lease, on the monotonic clock: then the leader is asked anew who is closest. */
@@ -68,12 +66,6 @@ export class ReadSource {
   refused(nowMs: number): void {
     this.#replicaId = null
     if (++this.#refusalCount >= REFUSALS_MAX) this.stayWithLeader(nowMs)
-  }
-
-  /** The leader has named a broker that the metadata lacks, as after its restart. The caller refreshes the metadata. */
-  sentToUnknown(nowMs: number): void {
-    this.#leaderOnlyUntilMs = nowMs + REFRESH_MS
-    this.refused(nowMs)
   }
 
   /** A replica is gone, or what it says has to be heard from the leader. */

@@ -118,8 +118,8 @@ describe('A consumer with a rack', () => {
       await cluster.run(() => !cluster.partition(TOPIC).isr.includes(2), 5 * SESSION_MS)
       void cluster.revive(cluster.host(2), rackOf(2))
       await cluster.untilWhole()
-      // One waiting fetch ends the stay, and one follows the refresh of the metadata.
-      await cluster.pass(LEADER_STAY_MS + 2 * 2000 + SOON_MS)
+      // The stay ends with a fetch, which may be waiting for records.
+      await cluster.pass(LEADER_STAY_MS + 4000 + SOON_MS)
       bench.reachesOnly(2)
       await bench.write()
       expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
