@@ -186,6 +186,18 @@ describe('State', () => {
     expect(await notes()).toEqual([])
   })
 
+  it('allows as many partitions while a broker is down', async () => {
+    const { cluster, alice } = await start({ 'memory.state.max.bytes': '3000000' }, 3)
+    const create = async (topic) =>
+      errorsOf(await alice('CreateTopics', { topics: [topic], validateOnly: true, timeoutMs: 5000 }))
+    const wide = { name: 'alice-wide', numPartitions: 100, replicationFactor: 3 }
+    expect(await create(wide)).toEqual([])
+    cluster.kill(cluster.host(3), 'crash')
+    await cluster.pass(15_000)
+    expect(await create({ ...wide, numPartitions: 130 })).toEqual(['POLICY_VIOLATION'])
+    expect(await create(wide)).toEqual([])
+  })
+
   it('has a note when the budgets together near the heap limit', () => {
     const use = (budget) => ({ budget, setting: '', usedBytes: 200, limitBytes: 300, largest: null })
     const uses = ['state', 'producers', 'partitions', 'memory-topics', 'responses'].map(use)

@@ -2,6 +2,7 @@
 import { GROUP_RESOURCE, liveBrokers, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../metadata/config-codes.ts'
+import { isExcluded } from '../../metadata/config-runtime.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../metadata/limits.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { addReplicas, configBytes, noMetadata } from './metadata-quota.ts'
@@ -51,7 +52,11 @@ class PartitionGrowth {
   readonly #image: ClusterImage
   /** Broker IDs. Unless every broker has a rack, each is a rack of its own. */
   readonly #racks: readonly (readonly number[])[]
+  readonly #liveCount: number
+  /** These get the replicas for which there are too few live brokers. */
+  readonly #offlineIds: readonly number[]
   #replicasPerRack = 0
+  #offlineReplicaCount = 0
 
   constructor(image: ClusterImage) {
     const brokers = liveBrokers(image)
@@ -63,6 +68,9 @@ class PartitionGrowth {
     }
     this.#image = image
     this.#racks = [...racks.values()]
+    this.#liveCount = brokers.length
+    const liveIds = new Set(brokers.map(({ id }) => id))
+    this.#offlineIds = [...image.brokers.keys()].filter((id) => !liveIds.has(id) && !isExcluded(image, id))
   }
 
   add(
@@ -73,8 +81,12 @@ class PartitionGrowth {
     if (count <= 0) return
     this.size.partitionCount += count
     const { brokers } = this.#image
-    if (assignments.length === 0)
-      this.#replicasPerRack += (count * Math.max(0, Math.min(factor, brokers.size))) / this.#racks.length
+    if (assignments.length === 0) {
+      const replicaCount = Math.max(0, Math.min(factor, this.#liveCount + this.#offlineIds.length))
+      const liveCount = Math.min(replicaCount, this.#liveCount)
+      this.#replicasPerRack += (count * liveCount) / this.#racks.length
+      this.#offlineReplicaCount += count * (replicaCount - liveCount)
+    }
     for (const { brokerIds } of assignments)
       for (const id of brokerIds) if (brokers.has(id)) addReplicas(this.size, id, 1)
   }
@@ -82,6 +94,8 @@ class PartitionGrowth {
   finish(): MetadataSize {
     for (const ids of this.#racks)
       for (const id of ids) addReplicas(this.size, id, Math.ceil(this.#replicasPerRack / ids.length))
+    for (const id of this.#offlineIds)
+      addReplicas(this.size, id, Math.ceil(this.#offlineReplicaCount / this.#offlineIds.length))
     return this.size
   }
 }
