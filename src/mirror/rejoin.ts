@@ -7,6 +7,7 @@
  * Invariant (docs/development/faults.md MR7): nothing is truncated before the tail is committed elsewhere. Each step can be repeated.
  */
 import { BackupClient } from '../client/backup/backup-client.ts'
+import { ClientError } from '../client/client-error.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { TOPIC_NAME_LENGTH_MAX } from '../metadata/topic-name.ts'
@@ -148,6 +149,27 @@ async function countKept(sides: Sides, range: OffsetRange): Promise<number> {
   return copyTail(sides, { ...range, endOffset: endOffset! }, null, 0)
 }
 
+async function createTailTopic(
+  { target: { admin }, signal }: Pick<Sides, 'target' | 'signal'>,
+  name: string,
+  partitions: number,
+  replicaCount: number,
+): Promise<void> {
+  const create = (replicationFactor: number): Promise<unknown> =>
+    admin.createTopics([{ name, partitions, replicationFactor, configs: TAIL_CONFIGS }], {
+      signal,
+      ifNotExists: true,
+    })
+  try {
+    await create(replicaCount)
+  } catch (error) {
+    if (!(error instanceof ClientError) || error.code !== 'INVALID_REPLICATION_FACTOR') throw error
+    // A broker that is down gets no replica if it is being removed, or if the controller runs 0.3.0.
+    const { brokers } = await admin.describeCluster({ signal })
+    await create(Math.min(replicaCount, brokers.filter(({ isFenced }) => !isFenced).length))
+  }
+}
+
 /** @param topic - Null only counts. @returns The number of records. */
 async function copyTail(
   { target, signal }: Sides,
@@ -163,19 +185,8 @@ async function copyTail(
     recordCount += chunk.recordCount
     if (topic === null || chunk.batches.length === 0) continue
     if (keptEnd === null) {
-      // A site that has just come back may lack a broker.
       const { replicas } = target.cluster.findPartition(tail.topic, partition)!
-      const replicationFactor = Math.min(
-        replicas.length,
-        (await target.admin.describeCluster({ signal })).brokers.filter(({ isFenced }) => !isFenced).length,
-      )
-      await target.admin.createTopics(
-        [{ name: topic, partitions, replicationFactor, configs: TAIL_CONFIGS }],
-        {
-          signal,
-          ifNotExists: true,
-        },
-      )
+      await createTailTopic({ target, signal }, topic, partitions, replicas.length)
       keptEnd = (await target.getOffsets([{ topic, partition }], 'end', signal))[0]!
     }
     const startOffset: number = keptEnd

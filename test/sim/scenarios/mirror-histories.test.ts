@@ -146,6 +146,28 @@ it('MR7: sets the whole tail aside when it has grown since a resync that was dec
   expect(await world.values(west, tails[0].keptIn)).toEqual(['0:a', '1:b', '2:c', '3:d'])
 })
 
+it.each([
+  [3, 'down'],
+  [2, 'down and being removed'],
+])('MR7: gives the tail topic %i replicas while one of three brokers is %s', async (count, state) => {
+  const world = await start({ brokers: 3 })
+  const { east, west } = world
+  await world.send(east, 't', ['a'])
+  const mirror = world.follow(east, west, { replicationFactor: 3 })
+  await world.pass(4000)
+  await mirror.stop()
+  await recreate(world, east, 't')
+  const admin = world.admin(west)
+  if (state !== 'down')
+    await world.run(admin.alterConfigs([{ type: 'broker', name: '3', set: { 'balancer.exclude': 'true' } }]))
+  west.kill(west.host(3), 'crash')
+  await world.pass(ROUND_MS)
+  const [{ keptIn }] = (await world.command('resync')).tails
+  const [{ partitions }] = await world.run(admin.describeTopics([keptIn]))
+  expect(partitions[0].replicas).toHaveLength(count)
+  expect(await world.values(west, keptIn)).toEqual(['0:a'])
+})
+
 it('MR7: reports the hidden records that a resync of a consistent copy cannot put in the tail topic', async () => {
   const world = await start()
   const { east, west } = world
