@@ -137,7 +137,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...refusing.map((node) => refusingNode(node, cluster.brokers, heldBy(node.nodeId))),
     ...down
       .filter(({ id }) => !refusing.some(({ nodeId }) => nodeId === id))
-      .map((broker) => brokerDown(broker, partitions)),
+      .map((broker) => brokerDown(broker, partitions, cluster.brokers.length)),
     ...findUnreachableBrokers(cluster.brokers, topics, facts.logDirs, facts.unresponsiveIds ?? []),
     ...(quorum ? unresponsiveVoters(quorum) : []),
     ...stuckTransactions(facts, partitions),
@@ -350,14 +350,22 @@ function adviceToStart(found: readonly Placed[], ids: readonly number[], word: '
   return stoppedIds.length === 0 ? `Fix ${fault}` : `Start ${brokers(stoppedIds, word)} ${word} fix ${fault}`
 }
 
-function brokerDown({ id, host, port }: BrokerDescription, partitions: readonly Placed[]): Finding {
+function brokerDown(
+  { id, host, port }: BrokerDescription,
+  partitions: readonly Placed[],
+  brokerCount: number,
+): Finding {
   const held = partitions.filter(({ replicas }) => replicas.includes(id))
   const holds = held.length === 0 ? 'it holds no replicas' : `it holds replicas of ${partitionCount(held)}`
+  const command = `\`millrace broker decommission ${id}\``
+  const remedy = held.some(({ replicas }) => replicas.length >= brokerCount)
+    ? `start a replacement with the same node.id and address, or add a broker and run ${command}`
+    : `${command} recreates its replicas on other brokers`
   return {
     status: 'degraded',
     name: 'broker-down',
     message: `Broker ${id} (${host}:${port}) is down: ${holds}`,
-    advice: `Start it, or see its /readyz if it runs; if it is permanently lost, \`millrace broker decommission ${id}\` recreates its replicas on other brokers`,
+    advice: `Start it, or see its /readyz if it runs; if it is permanently lost, ${remedy}`,
     partitions: held.map(({ name }) => name),
   }
 }

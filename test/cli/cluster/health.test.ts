@@ -45,6 +45,15 @@ const found = (given: HealthFacts) => {
 }
 
 describe('assessHealth()', () => {
+  it('advises a decommission only if other brokers can take the replicas', () => {
+    const adviceFor = (replicas) =>
+      assessHealth(facts({ replicas, isr: [1], offlineReplicas: [3] }, { down: [3] })).findings.find(
+        ({ name }) => name === 'broker-down',
+      ).advice
+    expect(adviceFor([1, 3])).toContain('lost, `millrace broker decommission 3`')
+    expect(adviceFor([1, 2, 3])).toContain('lost, start a replacement with the same node.id and address')
+  })
+
   it('finds nothing where everything is in sync', () => {
     expect(found(facts())).toEqual(['healthy'])
   })
