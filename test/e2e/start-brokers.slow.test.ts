@@ -227,7 +227,10 @@ it('a broker of it ends cleanly when the process that started it is killed', asy
   await until('no broker runs', () => !pids.some(isRunning), STOP_MS_MAX)
 
   const again = await StartedCluster.start(directory)
-  expect(withoutWaiting(again.process.errLines)).toEqual([])
+  // It has other ports now.
+  expect(
+    withoutWaiting(again.process.errLines).filter((line) => !line.includes('broker.copied_or_moved')),
+  ).toEqual([])
 })
 
 it('stops the others, and says why, when one of them cannot start', async () => {

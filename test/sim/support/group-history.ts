@@ -177,7 +177,9 @@ export class GroupHistory {
   #wasRemoved({ member, sinceMs }: Ownership): boolean {
     return this.#cluster.said.some(
       ({ atMs, fields }) =>
-        atMs >= sinceMs && fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId,
+        atMs >= sinceMs &&
+        ((fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId) ||
+          (fields['event'] === 'group.session_expired' && fields['memberId'] === member.memberId)),
     )
   }
 
