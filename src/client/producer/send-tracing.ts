@@ -44,6 +44,6 @@ function withHeaders<K, V>(
     const missing = added.filter(([name]) => !own.some(([ownName]) => ownName === name))
     return { topic, partition, key, value, timestamp, headers: [...own, ...missing] }
   } catch {
-    return record as ProducerRecord<K, V> // The encoder rejects its headers, as it does without tracing.
+    return record // The encoder rejects its headers, as it does without tracing.
   }
 }
