@@ -73,7 +73,10 @@ export function findCompleteReplica(electorate: Electorate, reports: readonly Lo
   return null
 }
 
-/** @returns The longest available log that is verified or provably contains the commit point, and has every claim; else null. */
+/**
+ * @returns The longest available log that is verified or provably contains the commit point, and has every claim; else null.
+ * @internal
+ */
 export function findProvenReplica(
   { candidates, mayLead }: Electorate,
   { commitPoint: point, verifiedReplicas = [], replicas, partitionEpoch, lossEpoch = 0 }: PartitionImage,

@@ -45,7 +45,7 @@ export interface DecisionContext {
   readonly isMetadataStalled: (brokerId: number) => boolean
   /** Whether this controller has had a recent heartbeat from the registered process of the broker. */
   readonly isResponsive: (brokerId: number) => boolean
-  /** Whether this controller has been active, or has had a running broker, for less than a session timeout. @internal */
+  /** Whether this controller has been active, or has had a running broker, for less than a session timeout. */
   readonly isNewController?: () => boolean
   /** What the responsive brokers report of their disks, by broker id. */
   readonly diskConditions: () => ReadonlyMap<number, DiskCondition>

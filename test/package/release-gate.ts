@@ -22,6 +22,11 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = [
     title: /deleteRecords.* S3: knows of/,
     reason: 'deleteRecords retries through a change of leader instead of failing.',
   },
+  {
+    file: 'test/cli/cluster/health.test.ts',
+    title: /knows a voter that runs with a new disk/,
+    reason: 'The advice also says that the controller renews the vote.',
+  },
 ]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
