@@ -130,10 +130,15 @@ export class CopyGuard {
   /** The stored endpoints of another node that may be dialled. */
   allowed<E extends Address>(nodeId: number, endpoints: readonly E[]): readonly E[] {
     const barred = this.#barred()
-    if (barred.length === 0 || this.#isLiveHere(nodeId)) return endpoints
+    if (barred.length === 0) return endpoints
+    // Only the addresses of its registration: the voters record may still have the original's.
+    const live = this.#isLiveHere(nodeId) ? this.#options.currentImage()?.brokers.get(nodeId) : undefined
+    const registered = live?.listeners.map(addressText) ?? []
     // The node has announced exactly these to this process, so it has kept some of its former addresses.
     if (this.#options.peers.addressHashOf(nodeId) === addressHash(endpoints)) return endpoints
-    return endpoints.filter((endpoint) => !includes(barred, nodeId, endpoint))
+    return endpoints.filter(
+      (endpoint) => registered.includes(addressText(endpoint)) || !includes(barred, nodeId, endpoint),
+    )
   }
 
   /** Nothing is barred once a node that has not moved has connected: this is then the original cluster. */

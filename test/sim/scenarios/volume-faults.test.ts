@@ -72,37 +72,43 @@ it.each(SEEDS)('M15: volumes are replaced in turn, gated only by the probes, see
   expect([cluster.hosts.every(hasVote), cluster.ended], 'M15').toEqual([true, []])
 })
 
-it.each(SEEDS)('M16: a running copy takes nothing from the original cluster, seed %i', async (seed) => {
-  const { cluster, load, random } = await start(seed)
-  const copy = copyCluster(cluster, cluster.hosts.length)
-  copy.restartMs = 1000
-  await cluster.pass(random.between(0, 1000))
-  const kind = anyOf(random, ['staging', 'staging', 'own address', 'same address'])
-  const original = anyOf(random, cluster.hosts)
-  const copies = copy.hosts.filter(
-    ({ id }) => id === original.id || (kind === 'staging' && random.chance(0.6)),
-  )
-  for (const host of copies) {
-    if (kind !== 'staging') host.settings = { [VOTERS]: cluster.settings[VOTERS] }
-    if (kind === 'same address') host.settings['advertised.listeners'] = `any://${original.name}:9092`
-    void copy.revive(host)
-  }
-  for (let round = 0; round < 5; round++) {
-    // A copy that names the voters and has never met its original cannot be told from a move.
-    const isSpared = kind !== 'staging' && copy.ended.length === 0
-    await disturb(
-      cluster,
-      random,
-      cluster.hosts.filter((host) => !isSpared || host !== original),
+/** A staging node is cut off while its voters record still has an original's address. */
+const STALE_VOTER_SEED = 700_104
+
+it.each([...SEEDS, STALE_VOTER_SEED])(
+  'M16: a running copy takes nothing from the original cluster, seed %i',
+  async (seed) => {
+    const { cluster, load, random } = await start(seed)
+    const copy = copyCluster(cluster, cluster.hosts.length)
+    copy.restartMs = 1000
+    await cluster.pass(random.between(0, 1000))
+    const kind = anyOf(random, ['staging', 'staging', 'own address', 'same address'])
+    const original = anyOf(random, cluster.hosts)
+    const copies = copy.hosts.filter(
+      ({ id }) => id === original.id || (kind === 'staging' && random.chance(0.6)),
     )
-    if (kind === 'staging') await disturb(copy, random, copies)
-    await cluster.pass(random.between(0, 1500))
-    expect(cluster.ended, `M16: ${kind}`).toEqual([])
-    if (kind === 'staging') expect(callsHome(cluster), 'M16').toEqual([])
-    else expect(copies[0].broker === null, `M16: ${kind}`).toBe(true)
-  }
-  for (const host of copies) copy.kill(host, 'crash')
-  await cluster.untilWhole()
-  await load.progress(2)
-  await load.finish()
-})
+    for (const host of copies) {
+      if (kind !== 'staging') host.settings = { [VOTERS]: cluster.settings[VOTERS] }
+      if (kind === 'same address') host.settings['advertised.listeners'] = `any://${original.name}:9092`
+      void copy.revive(host)
+    }
+    for (let round = 0; round < 5; round++) {
+      // A copy that names the voters and has never met its original cannot be told from a move.
+      const isSpared = kind !== 'staging' && copy.ended.length === 0
+      await disturb(
+        cluster,
+        random,
+        cluster.hosts.filter((host) => !isSpared || host !== original),
+      )
+      if (kind === 'staging') await disturb(copy, random, copies)
+      await cluster.pass(random.between(0, 1500))
+      expect(cluster.ended, `M16: ${kind}`).toEqual([])
+      if (kind === 'staging') expect(callsHome(cluster), 'M16').toEqual([])
+      else expect(copies[0].broker === null, `M16: ${kind}`).toBe(true)
+    }
+    for (const host of copies) copy.kill(host, 'crash')
+    await cluster.untilWhole()
+    await load.progress(2)
+    await load.finish()
+  },
+)

@@ -172,8 +172,8 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'copy-calls-home',
     file: 'src/broker/cluster/copy-guard.ts',
-    find: 'barred.length === 0 || this.#isLiveHere(nodeId)',
-    replace: 'true',
+    find: 'if (barred.length === 0) return endpoints',
+    replace: 'return endpoints',
     what: 'a copy dials the stored addresses',
     breaks: ['M16'],
     ...by('copied-nodes', 'M16: a copy of'),
