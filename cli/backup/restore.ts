@@ -11,16 +11,16 @@ import { nearestName } from '../nearest.ts'
 import { counted, isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { OutputFormat } from '../terminal/output.ts'
-import { BackupReader } from './backup-reader.ts'
+import { BackupReader } from '../../src/transfer/backup/backup-reader.ts'
 import { restoreFromBucket } from './bucket-restore.ts'
 import type { BucketRestoreOptions } from './bucket-restore.ts'
-import { readClusterConfigs } from './cluster-snapshot.ts'
-import { checkKeptOffsets } from './kept-offsets.ts'
-import type { Manifest, SavedTopic } from './manifest.ts'
-import { planRestore } from './restore-plan.ts'
-import type { PlanOptions } from './restore-plan.ts'
-import { noteRetention, runRestore } from './restore-steps.ts'
-import type { StepOptions } from './restore-steps.ts'
+import { readClusterConfigs } from '../../src/transfer/backup/cluster-snapshot.ts'
+import { checkKeptOffsets } from '../../src/transfer/backup/kept-offsets.ts'
+import type { Manifest, SavedTopic } from '../../src/transfer/backup/manifest.ts'
+import { planRestore } from '../../src/transfer/backup/restore-plan.ts'
+import type { PlanOptions } from '../../src/transfer/backup/restore-plan.ts'
+import { noteRetention, runRestore } from '../../src/transfer/backup/restore-steps.ts'
+import type { StepOptions } from '../../src/transfer/backup/restore-steps.ts'
 import {
   describeSections,
   includeOption,
@@ -28,11 +28,11 @@ import {
   readSections,
   restoreSections,
   skipOption,
-} from './section-steps.ts'
-import type { SavedSection, SectionOptions } from './section-steps.ts'
+} from '../../src/transfer/backup/section-steps.ts'
+import type { SavedSection, SectionOptions } from '../../src/transfer/backup/section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
 import { interruptible } from './transfer.ts'
-import { verifyBackup } from './verification.ts'
+import { verifyBackup } from '../../src/transfer/backup/verification.ts'
 
 const BUCKET_ONLY = ['force', 'point', 'at', 'rehearse', 'allowPartial'] as const
 const BACKUP_ONLY = [

@@ -3,8 +3,8 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { StateCopier } from '../../src/mirror/state-copier.ts'
 import type { Context } from '../context.ts'
-import { addSourceRegistryOption, sourceRegistryOf, STATE_NAMES, stateCopiers } from './state/copiers.ts'
-import type { SourceRegistryFlags } from './state/copiers.ts'
+import { addSourceRegistryOption, sourceRegistryOf, STATE_NAMES, stateCopiers } from '../../src/transfer/state/copiers.ts'
+import type { SourceRegistryFlags } from '../../src/transfer/state/copiers.ts'
 
 export interface StateFlags extends SourceRegistryFlags {
   readonly skip?: readonly string[]

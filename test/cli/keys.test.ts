@@ -1,7 +1,7 @@
 /** `millrace kv`, and keys and conditional topics in a backup. test/e2e/coordination.slow.test.ts runs `millrace lock`. */
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { keySection } from '../../cli/backup/key-section.ts'
+import { keySection } from '../../src/transfer/state/key-section.ts'
 import { silentLogger } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
 import { gate } from '../client/keys/support.ts'

@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
-import { encodeRecords } from '../../../cli/backup/record-codec.ts'
+import { encodeRecords } from '../../../src/transfer/backup/record-codec.ts'
 import { BackupClient, Producer } from '../../../src/index.ts'
 import { sealCrc } from '../../../src/records/batch-builder.ts'
 import { startBroker } from '../../../src/testing.ts'

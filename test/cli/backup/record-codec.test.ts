@@ -1,7 +1,7 @@
 /** The record encoding of a backup. */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { decodeRecords, encodeRecords, MalformedRecords } from '../../../cli/backup/record-codec.ts'
+import { decodeRecords, encodeRecords, MalformedRecords } from '../../../src/transfer/backup/record-codec.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 
 const seed = seedFromEnv('backup records')

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { checksumList } from '../../../cli/backup/checksums.ts'
+import { checksumList } from '../../../src/transfer/backup/checksums.ts'
 
 export const sha256 = (bytes) => createHash('sha256').update(bytes).digest('hex')
 export const manifestOf = (directory) => JSON.parse(readFileSync(join(directory, 'manifest.json'), 'utf8'))

@@ -1,6 +1,6 @@
 /** A mirror's positions and state, read from Kafka. */
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { stateCopiers } from '../../../cli/mirror/state/copiers.ts'
+import { stateCopiers } from '../../../src/transfer/state/copiers.ts'
 import { Client } from '../../../src/index.ts'
 import { findActiveGroups, readPositions, writePositions } from '../../../src/mirror/positions.ts'
 import { startBroker } from '../../../src/testing.ts'

@@ -1,0 +1,190 @@
+/** Fixes the offset range of each partition and the position of each group, and reads the configs that go with them. */
+import { BackupClient } from '../../index.ts'
+import type {
+  AdminOptions,
+  Client,
+  ConfigDescription,
+  Cut,
+  CutRange,
+  TopicDescription,
+} from '../../index.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { withTopic } from '../../../cli/connect.ts'
+import { codeOf, CommandError, describeError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import { withConfigs } from './group-snapshot.ts'
+import type { GroupPositions } from './group-snapshot.ts'
+import { configsFrom, isInternalTopic } from './manifest.ts'
+import type { Configs, Manifest, SavedTopic } from './manifest.ts'
+import { listStableRanges } from './stable-ranges.ts'
+
+export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
+  readonly ranges: readonly CutRange[]
+}
+
+export interface ClusterSnapshot extends Omit<Manifest, 'format' | 'version' | 'topics' | 'sections'> {
+  readonly topics: readonly TopicSnapshot[]
+}
+
+export interface SnapshotOptions {
+  /** Default: all user topics. */
+  readonly topic?: readonly string[]
+  readonly groups: boolean
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+}
+
+export interface SnapshotPoint {
+  /** Null if the cluster cannot take one. */
+  readonly cut: Cut<unknown> | null
+  readonly timestampMs: number
+  readonly ranges: readonly CutRange[]
+  readonly positions: readonly GroupPositions[]
+}
+
+export async function choosePoint(
+  err: Terminal,
+  client: Client,
+  options: SnapshotOptions,
+): Promise<SnapshotPoint> {
+  const call = { timeoutMs: options.timeoutMs, signal: options.signal }
+  const backups = new BackupClient(client)
+  const sources = {
+    topics: async (limits: AdminOptions) =>
+      (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
+    positions: async (limits: AdminOptions) =>
+      options.groups ? backups.readPositions('consumer', limits) : [],
+  }
+  // Queues take no part in transactions, so their positions need not be read while commits are held.
+  const queues = options.groups ? await backups.readPositions('share', call) : []
+  const cut = await backups.takeCut(sources, call).catch((error: unknown) => {
+    if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
+    const advice = 'Check `millrace cluster health`, or raise --timeout'
+    throw new CommandError(describeError(error).exitCode, (error as Error).message, advice, { cause: error })
+  })
+  if (cut !== null) {
+    if (cut.arePositionsEarly)
+      await err.note(
+        'Group positions took too long to read, so they are older than the records. A restored job may repeat input',
+      )
+    return { ...cut, cut, positions: [...cut.positions, ...queues] }
+  }
+  await err.note(
+    'Cannot take a consistent cut below feature level 3. A transaction that commits now may be saved in part, and compaction may remove a key. ' +
+      'Stop the producers, or upgrade the cluster',
+  )
+  const positions = [...(await sources.positions(call)), ...queues]
+  const timestampMs = Date.now()
+  const ranges = await listStableRanges(client, await selectTopics(client, options.topic, call), call)
+  return { cut, timestampMs, ranges, positions }
+}
+
+export async function snapshotCluster(
+  err: Terminal,
+  client: Client,
+  point: SnapshotPoint,
+  options: SnapshotOptions,
+): Promise<ClusterSnapshot> {
+  const admin = client.admin()
+  const call = { timeoutMs: options.timeoutMs, signal: options.signal }
+  const rangesByTopic = groupBy(point.ranges, ({ topic }) => topic)
+  const names = options.topic === undefined ? [...rangesByTopic.keys()].sort() : [...new Set(options.topic)]
+  const { clusterId } = await admin.describeCluster(call)
+  const described = names.length === 0 ? [] : await admin.describeTopics(names, call)
+  const configs = await describeTopicConfigs(client, names, call)
+  const clusterConfigs = await readClusterConfigs(client, call)
+  if (clusterConfigs === null)
+    await err.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
+  const topics = described.map(({ name, partitions }, index) => ({
+    name,
+    // A reassignment in progress lists both old and new replicas.
+    replicationFactor: partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
+    configs: configsFrom(configs[index]!, 'topic'),
+    ranges: rangesByTopic.get(name)!.sort((a, b) => a.partition - b.partition),
+  }))
+  const partitionCounts = new Map(topics.map(({ name, ranges }) => [name, ranges.length]))
+  return {
+    clusterId,
+    createdAtMs: point.timestampMs,
+    isExact: point.cut !== null,
+    clusterConfigs: clusterConfigs ?? {},
+    topics,
+    groups: options.groups ? await withConfigs(err, client, point.positions, partitionCounts, call) : [],
+  }
+}
+
+/** A topic that was recreated during the backup may have supplied records of its successor. */
+export async function checkSameTopics(
+  client: Client,
+  { topics }: ClusterSnapshot,
+  options: AdminOptions,
+): Promise<void> {
+  const listed = await client.admin().listTopics(options)
+  const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId ?? '']))
+  const changed = topics.find(({ name, ranges }) => topicIds.get(name) !== ranges[0]!.topicId)
+  if (changed === undefined) return
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot back up ${changed.name}: it was deleted during the backup`,
+    'Run the backup again',
+  )
+}
+
+/** A topic that is compacted now, and was not at the cut; or null. */
+export async function findNewlyCompacted(
+  client: Client,
+  { topics }: ClusterSnapshot,
+  options: AdminOptions,
+): Promise<string | null> {
+  const names = topics
+    .filter(({ ranges }) => ranges.some(({ isPinned }) => !isPinned))
+    .map(({ name }) => name)
+  const described = await describeTopicConfigs(client, names, options)
+  const isCompacted = ({ configs }: ConfigDescription): boolean =>
+    configs.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true)
+  return names[described.findIndex(isCompacted)] ?? null
+}
+
+async function describeTopicConfigs(
+  client: Client,
+  names: readonly string[],
+  options: AdminOptions,
+): Promise<ConfigDescription[]> {
+  return client.admin().describeConfigs(
+    names.map((name) => ({ type: 'topic', name })),
+    options,
+  )
+}
+
+async function selectTopics(
+  client: Client,
+  selected: readonly string[] | undefined,
+  options: AdminOptions,
+): Promise<TopicDescription[]> {
+  const describe = (names: string[] | null): Promise<TopicDescription[]> =>
+    client.admin().describeTopics(names, options)
+  const isUserTopic = ({ name, isInternal }: TopicDescription): boolean =>
+    !isInternal && !isInternalTopic(name)
+  if (selected === undefined) return (await describe(null)).filter(isUserTopic)
+  const names = [...new Set(selected)]
+  const topics = await describe(names).catch(async (error: unknown) => {
+    // One at a time, for a message that names the topic and suggests another.
+    for (const name of names) await withTopic(client, name, () => describe([name]))
+    throw error
+  })
+  const internal = topics.find((topic) => !isUserTopic(topic))
+  if (internal === undefined) return topics
+  throw new CommandError(EXIT.usage, `Cannot back up ${internal.name}: it is an internal topic`)
+}
+
+/** The dynamic cluster-wide defaults; null if the user may not read them. */
+export async function readClusterConfigs(client: Client, options: AdminOptions): Promise<Configs | null> {
+  try {
+    const [described] = await client.admin().describeConfigs([{ type: 'broker', name: '' }], options)
+    return configsFrom(described!, 'cluster-default')
+  } catch (error) {
+    if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return null
+    throw error
+  }
+}

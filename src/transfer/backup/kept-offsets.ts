@@ -1,0 +1,96 @@
+/** `restore --keep-offsets`: writes the saved batches at their original offsets. */
+import { BackupClient } from '../../index.ts'
+import type { Client, CodecName } from '../../index.ts'
+import { codeOf, CommandError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import type { BackupReader } from './backup-reader.ts'
+import { endOffsetOf } from './batch-codec.ts'
+import type { Manifest, SavedTopic } from './manifest.ts'
+import { encodedSize } from './record-codec.ts'
+import type { TopicPlan } from './restore-plan.ts'
+import type { TransferProgress } from '../../../cli/backup/transfer.ts'
+import { isSendableTimestamp } from './verification.ts'
+
+const FEATURE_LEVEL = 3
+/** Longer than a broker restart usually takes. */
+const TIMEOUT_MS = 120_000
+/** Records of format 1 per request. Each may need a batch of its own. */
+const RECORDS_MAX = 10_000
+
+interface WriteOptions {
+  readonly progress: TransferProgress
+  /** For format 1, which has no batches. */
+  readonly compression: CodecName | 'none'
+  readonly signal: AbortSignal
+}
+
+/** Writes nothing. @throws {CommandError} */
+export async function checkKeptOffsets(
+  client: Client,
+  { version }: Manifest,
+  topics: readonly SavedTopic[],
+  { compression }: Pick<WriteOptions, 'compression'>,
+  signal: AbortSignal,
+): Promise<void> {
+  if (version > 1 && compression !== 'none')
+    throw new CommandError(
+      EXIT.usage,
+      'Cannot use --compression with --keep-offsets: the batches keep their own codec',
+    )
+  const failure = (cause: string): CommandError =>
+    new CommandError(
+      EXIT.failed,
+      `Cannot keep the offsets: ${cause}`,
+      'Nothing was written. Restore without --keep-offsets',
+    )
+  const large = topics.find(({ partitions }) =>
+    partitions.some(({ endOffset }) => endOffset > BackupClient.offsetMax),
+  )
+  if (large !== undefined) throw failure(`${large.name} has offsets above ${BackupClient.offsetMax}`)
+  const features = await client.admin().describeFeatures({ signal })
+  const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0
+  if (level < FEATURE_LEVEL)
+    throw failure(`that needs feature level ${FEATURE_LEVEL}, and the cluster is at level ${level}`)
+}
+
+export async function writeAtOffsets(
+  backups: BackupClient,
+  reader: BackupReader,
+  { name: topic, saved, restoredEnds }: TopicPlan,
+  partition: number,
+  { progress, compression, signal }: WriteOptions,
+): Promise<void> {
+  const original = saved.partitions[partition]!
+  let nextOffset = restoredEnds[partition]!
+  async function write(batches: readonly Uint8Array[], endOffset: number, logStartOffset = 0): Promise<void> {
+    const range = { topic, partition, startOffset: nextOffset, endOffset, logStartOffset, batches }
+    await backups.restoreBatches(range, { signal, timeoutMs: TIMEOUT_MS }).catch((error: unknown) => {
+      if (codeOf(error) !== 'OFFSET_OUT_OF_RANGE') throw error
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot restore ${topic}-${partition}: another producer is writing to it, or it lost records`,
+        'Stop that producer, delete the topic, and repeat the restore with --resume',
+        { cause: error },
+      )
+    })
+    nextOffset = endOffset
+  }
+
+  for await (const chunk of reader.chunks(saved, partition)) {
+    const records = chunk.records.filter(({ offset }) => offset >= nextOffset)
+    const batches = chunk.batches?.filter((batch) => endOffsetOf(batch) > nextOffset) ?? []
+    if (batches.length > 0) await write(batches, endOffsetOf(batches.at(-1)!))
+    for (let index = 0; chunk.batches === null && index < records.length; index += RECORDS_MAX) {
+      const some = records
+        .slice(index, index + RECORDS_MAX)
+        .map((record) => (isSendableTimestamp(record.timestamp) ? record : { ...record, timestamp: -1 }))
+      await write(await backups.buildBatches(some, compression), some.at(-1)!.offset + 1)
+    }
+    progress.advance(
+      chunk.records.length,
+      records.length,
+      records.reduce((sum, record) => sum + encodedSize(record), 0),
+    )
+  }
+  if (original.endOffset > 0) await write([], original.endOffset, original.startOffset)
+}

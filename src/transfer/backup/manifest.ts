@@ -1,0 +1,190 @@
+/**
+ * The manifest of a backup, and the validation of one that was read from disk. docs/operations/backup.md specifies the format.
+ *
+ * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
+ */
+import type { ConfigDescription, ConfigSource } from '../../index.ts'
+import { CommandError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
+
+export const FORMAT = 'millrace-backup'
+/** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
+export const FORMAT_VERSION = 3
+/** What a backup is written as unless a section needs more, so that release 0.2.0 can restore it. */
+export const BASE_FORMAT_VERSION = 2
+
+export type Configs = Readonly<Record<string, string>>
+
+export interface Manifest {
+  readonly format: typeof FORMAT
+  readonly version: number
+  readonly clusterId: string
+  /** When the end offsets were read, in ms since the Unix epoch. */
+  readonly createdAtMs: number
+  /** Whether every transaction is whole, and no compacted key was lost to a later value. */
+  readonly isExact: boolean
+  /** Dynamic cluster-wide defaults. */
+  readonly clusterConfigs: Configs
+  readonly topics: readonly SavedTopic[]
+  readonly groups: readonly SavedGroup[]
+  /** By name. Each section validates its own value. */
+  readonly sections: Readonly<Record<string, unknown>>
+}
+
+export interface SavedTopic {
+  readonly name: string
+  readonly replicationFactor: number
+  /** The topic's own overrides. */
+  readonly configs: Configs
+  readonly partitions: readonly SavedPartition[]
+}
+
+/** The committed records in `[startOffset, endOffset)`. An empty range has no file. */
+export interface SavedPartition {
+  readonly startOffset: number
+  readonly endOffset: number
+  readonly recordCount: number
+  /** Offsets of the range that the broker deleted before the backup reached them. */
+  readonly missedCount: number
+  readonly fileBytes: number
+  readonly sha256: string | null
+}
+
+export interface SavedGroup {
+  readonly groupId: string
+  /** The position of a share group is its start offset: the first unfinished record. */
+  readonly type: 'consumer' | 'share'
+  readonly configs: Configs
+  /** Empty for a group that only has configs. */
+  readonly offsets: readonly SavedOffset[]
+}
+
+export interface SavedOffset {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly metadata: string
+}
+
+const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
+const SHA_256 = /^[0-9a-f]{64}$/
+/** A restore that wrote to these would bypass the coordinators. */
+const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
+  '__cluster_metadata',
+  '__consumer_offsets',
+  '__transaction_state',
+  '__share_group_state',
+])
+
+export function isInternalTopic(name: string): boolean {
+  return INTERNAL_TOPICS.has(name)
+}
+
+/** The values that are set at one level. */
+export function configsFrom({ configs }: ConfigDescription, level: ConfigSource): Configs {
+  return Object.fromEntries(
+    configs.flatMap(({ name, value, source }) => (source === level && value !== null ? [[name, value]] : [])),
+  )
+}
+
+export function recordFileName(topicIndex: number, partition: number): string {
+  return `${topicIndex}-${partition}.records.gz`
+}
+
+export function damagedBackup(directory: string, cause: string): CommandError {
+  return new CommandError(
+    EXIT.failed,
+    `Cannot use the backup in ${directory}: ${cause}`,
+    'Copy the backup again, or use another one',
+  )
+}
+
+/** @throws {CommandError} If the text is not a valid manifest of a supported version. */
+export function parseManifest(directory: string, text: string): Manifest {
+  try {
+    const root = object(JSON.parse(text), 'the document')
+    if (root['format'] !== FORMAT) throw new InvalidField('format', `"${FORMAT}"`)
+    const version = count(root['version'], 'version', 1)
+    if (version > FORMAT_VERSION) {
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot use the backup in ${directory}: its format version is ${version}, and this release reads up to ${FORMAT_VERSION}`,
+        'Use a newer release of Millrace',
+      )
+    }
+    const topics = list(root['topics'], 'topics', parseTopic)
+    const partitionCounts = new Map(topics.map(({ name, partitions }) => [name, partitions.length]))
+    if (partitionCounts.size < topics.length) throw new InvalidField('topics', 'distinct names')
+    const groups = list(root['groups'], 'groups', (group, at) => parseGroup(group, at, partitionCounts))
+    return {
+      format: FORMAT,
+      version,
+      clusterId: string(root['clusterId'], 'clusterId'),
+      createdAtMs: count(root['createdAtMs'], 'createdAtMs'),
+      isExact: root['isExact'] === true,
+      clusterConfigs: configs(root['clusterConfigs'], 'clusterConfigs'),
+      topics,
+      groups,
+      sections: object(root['sections'] ?? {}, 'sections'),
+    }
+  } catch (error) {
+    if (!(error instanceof InvalidField || error instanceof SyntaxError)) throw error
+    throw damagedBackup(directory, `its manifest is invalid: ${error.message}`)
+  }
+}
+
+function parseTopic(value: unknown, at: string): SavedTopic {
+  const topic = object(value, at)
+  const name = string(topic['name'], `${at}.name`)
+  if (!TOPIC_NAME.test(name) || isInternalTopic(name))
+    throw new InvalidField(`${at}.name`, 'the name of a user topic')
+  const partitions = list(topic['partitions'], `${at}.partitions`, parsePartition)
+  if (partitions.length === 0) throw new InvalidField(`${at}.partitions`, 'a partition')
+  return {
+    name,
+    replicationFactor: count(topic['replicationFactor'], `${at}.replicationFactor`, 1, 32_767),
+    configs: configs(topic['configs'], `${at}.configs`),
+    partitions,
+  }
+}
+
+function parsePartition(value: unknown, at: string): SavedPartition {
+  const partition = object(value, at)
+  const startOffset = count(partition['startOffset'], `${at}.startOffset`)
+  const endOffset = count(partition['endOffset'], `${at}.endOffset`, startOffset)
+  const sha256 = startOffset === endOffset ? null : string(partition['sha256'], `${at}.sha256`)
+  if (sha256 !== null && !SHA_256.test(sha256)) throw new InvalidField(`${at}.sha256`, 'a SHA-256 digest')
+  return {
+    startOffset,
+    endOffset,
+    recordCount: count(partition['recordCount'], `${at}.recordCount`, 0, endOffset - startOffset),
+    missedCount: count(partition['missedCount'], `${at}.missedCount`),
+    fileBytes: count(partition['fileBytes'], `${at}.fileBytes`),
+    sha256,
+  }
+}
+
+function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<string, number>): SavedGroup {
+  const group = object(value, at)
+  const offsets = list(group['offsets'], `${at}.offsets`, (item, path): SavedOffset => {
+    const position = object(item, path)
+    const topic = string(position['topic'], `${path}.topic`)
+    const partitionCount = partitionCounts.get(topic)
+    if (partitionCount === undefined) throw new InvalidField(`${path}.topic`, 'a topic of this backup')
+    return {
+      topic,
+      partition: count(position['partition'], `${path}.partition`, 0, partitionCount - 1),
+      offset: count(position['offset'], `${path}.offset`),
+      metadata: string(position['metadata'], `${path}.metadata`),
+    }
+  })
+  const type = group['type']
+  if (type !== 'consumer' && type !== 'share') throw new InvalidField(`${at}.type`, '"consumer" or "share"')
+  return {
+    groupId: string(group['groupId'], `${at}.groupId`),
+    type,
+    configs: configs(group['configs'], `${at}.configs`),
+    offsets,
+  }
+}

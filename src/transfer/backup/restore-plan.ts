@@ -1,0 +1,302 @@
+/**
+ * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
+ * if it holds a prefix of the backup.
+ */
+import { BackupClient, readBatchRecords } from '../../index.ts'
+import type { Client, ConfigChange, NewTopic, TopicListing } from '../../index.ts'
+import { codeOf, CommandError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import { listRanges } from '../../../cli/offsets.ts'
+import type { PartitionRange } from '../../../cli/offsets.ts'
+import { counted } from '../../../cli/terminal/format.ts'
+import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import type { BackupReader } from './backup-reader.ts'
+import { readGroupConfigs } from './group-snapshot.ts'
+import { isInternalTopic } from './manifest.ts'
+import type { Configs, SavedGroup, SavedTopic } from './manifest.ts'
+import { encodeRecords } from './record-codec.ts'
+import type { SavedRecord } from './record-codec.ts'
+import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs.ts'
+import { inParallel } from '../../../cli/backup/transfer.ts'
+import { isSendableTimestamp } from './verification.ts'
+import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
+import { LEVEL_3_TOPICS } from '../../internal.ts'
+
+const READ_TIMEOUT_MS = 120_000
+const TIERED = 'remote.storage.enable'
+
+export interface PlanOptions {
+  readonly prefix?: string
+  readonly replicationFactor?: number
+  readonly config?: ReadonlyMap<string, string>
+  readonly groups: boolean
+  readonly resume?: boolean
+  readonly keepOffsets?: boolean
+}
+
+export interface TopicPlan extends VerifiedTopic {
+  /** In the target cluster. */
+  readonly name: string
+  readonly replicationFactor: number
+  readonly configs: Configs
+  readonly exists: boolean
+  /** By partition: the end offset that an earlier attempt has reached. */
+  readonly restoredEnds: readonly number[]
+}
+
+export interface RestorePlan {
+  /** Omits topics that an earlier attempt has finished. */
+  readonly topics: readonly TopicPlan[]
+  readonly groups: readonly SavedGroup[]
+}
+
+export async function planRestore(
+  err: Terminal,
+  client: Client,
+  reader: BackupReader,
+  backup: VerifiedBackup,
+  options: PlanOptions,
+  signal: AbortSignal,
+): Promise<RestorePlan> {
+  const { prefix = '' } = options
+  const admin = client.admin()
+  const existing = new Map((await admin.listTopics({ signal })).map((topic) => [topic.name, topic]))
+  const brokerCount = (await admin.describeCluster({ signal })).brokers.length
+  const topics: TopicPlan[] = []
+  const untiered: string[] = []
+  for (const topic of backup.topics) {
+    const name = prefix + topic.saved.name
+    const found = existing.get(name)
+    const replicationFactor =
+      found?.replicationFactor ?? options.replicationFactor ?? topic.saved.replicationFactor
+    checkTarget(name, found === undefined ? replicationFactor : 0, brokerCount)
+    if (found !== undefined && options.resume !== true) {
+      throw new CommandError(
+        EXIT.failed,
+        `Cannot restore ${name}: the topic exists`,
+        'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
+      )
+    }
+    const wanted = savedConfigs(topic, replicationFactor, options.config ?? new Map())
+    const probe = { name, partitions: 1, replicationFactor, configs: wanted }
+    const isUntiered =
+      options.config?.has(TIERED) !== true && (await lacksBucket(client, probe, found !== undefined, signal))
+    if (isUntiered) untiered.push(name)
+    const configs = isUntiered ? withoutTiering(wanted) : wanted
+    const restoredEnds =
+      found === undefined
+        ? topic.saved.partitions.map(() => 0)
+        : await findRestoredEnds(
+            client,
+            reader,
+            { ...topic, configs },
+            found,
+            options.keepOffsets ?? false,
+            signal,
+          )
+    if (restoredEnds === null) continue
+    topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredEnds })
+  }
+  const missing = topics.filter(({ exists }) => !exists)
+  for (const configsOf of missing.length === 0 ? [] : [() => ({}), loadingConfigs]) {
+    const created = missing.map((topic) => newTopic(topic, { ...topic.configs, ...configsOf(topic) }))
+    await admin.createTopics(created, { validateOnly: true, signal })
+  }
+  for (const name of untiered)
+    await err.note(`${name} was tiered, but this cluster has no bucket. All its records stay on the disks`)
+
+  const names = new Set(topics.map(({ name }) => name))
+  const groups = (options.groups ? backup.groups : [])
+    .map(({ offsets, ...group }) => ({
+      ...group,
+      // A restore beside the original topics must not reconfigure the groups that read them.
+      configs: prefix === '' ? group.configs : {},
+      offsets: offsets
+        .map((position) => ({ ...position, topic: prefix + position.topic }))
+        .filter(({ topic }) => names.has(topic)),
+    }))
+    .filter(({ offsets }) => offsets.length > 0)
+  if (groups.length > 0) await checkGroups(client, groups, signal)
+  const unstarted =
+    options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
+  return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
+}
+
+/** Whether the topic is tiered, and the cluster refuses tiering. */
+async function lacksBucket(
+  client: Client,
+  topic: NewTopic & { readonly configs: Configs },
+  exists: boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (topic.configs[TIERED]?.trim().toLowerCase() !== 'true') return false
+  const admin = client.admin()
+  const options = { validateOnly: true, signal }
+  const set = { [TIERED]: 'true', 'cleanup.policy': 'delete' }
+  const check = exists
+    ? admin.alterConfigs([{ type: 'topic', name: topic.name, set }], options)
+    : admin.createTopics([{ ...topic, configs: set }], options)
+  return check.then(
+    () => false,
+    (error: unknown) => {
+      if (codeOf(error) === 'INVALID_CONFIG') return true
+      throw error
+    },
+  )
+}
+
+/** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
+async function planUnstartedGroups(
+  err: Terminal,
+  client: Client,
+  groups: readonly SavedGroup[],
+  signal: AbortSignal,
+): Promise<SavedGroup[]> {
+  const planned = await inParallel(groups, signal, async (group) => {
+    const skip = async (cause: string): Promise<SavedGroup[]> => {
+      await err.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
+      return []
+    }
+    const current = await readGroupConfigs(client, group.groupId, { signal })
+    if (current === null) return skip('this user lacks DESCRIBE_CONFIGS on it')
+    if (Object.entries(group.configs).every(([key, value]) => current[key] === value)) return []
+    if (Object.keys(current).length > 0) return skip('it has other configs in this cluster')
+    try {
+      await client.admin().alterConfigs(groupConfigChanges([group]), { validateOnly: true, signal })
+      return [group]
+    } catch (error) {
+      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return skip('this user lacks the permission')
+      throw error
+    }
+  })
+  return planned.flat()
+}
+
+export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs: Configs): NewTopic {
+  return { name, partitions: saved.partitions.length, replicationFactor, configs }
+}
+
+function checkTarget(name: string, replicationFactor: number, brokerCount: number): void {
+  if (isInternalTopic(name) || LEVEL_3_TOPICS.includes(name))
+    throw new CommandError(EXIT.usage, `Cannot restore ${name}: it is an internal topic`)
+  if (replicationFactor <= brokerCount) return
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot restore ${name}: it needs ${replicationFactor} replicas, and the cluster has ${counted(brokerCount, 'broker')}`,
+    'Nothing was written. Start more brokers, or set --replication-factor',
+  )
+}
+
+export function groupConfigChanges(groups: readonly SavedGroup[]): ConfigChange[] {
+  return groups
+    .filter(({ configs }) => Object.keys(configs).length > 0)
+    .map(({ groupId, configs }) => ({ type: 'group', name: groupId, set: configs }))
+}
+
+async function checkGroups(
+  client: Client,
+  groups: readonly SavedGroup[],
+  signal: AbortSignal,
+): Promise<void> {
+  const admin = client.admin()
+  const types = new Map(groups.map(({ groupId, type }) => [groupId, type]))
+  for (const { groupId, kind, state } of await admin.listGroups({ signal })) {
+    if (!types.has(groupId)) continue
+    const hasMembers = state !== 'Empty' && state !== 'Dead'
+    if (!hasMembers && (kind === 'share') === (types.get(groupId) === 'share')) continue
+    throw new CommandError(
+      EXIT.failed,
+      `Cannot restore the positions of group ${JSON.stringify(groupId)}: ${hasMembers ? 'it has members' : `it is a ${kind} group here`}`,
+      `Nothing was written. ${hasMembers ? 'Stop its consumers' : 'Delete the group'}, or use --no-groups`,
+    )
+  }
+  const changes = groupConfigChanges(groups)
+  if (changes.length > 0) await admin.alterConfigs(changes, { validateOnly: true, signal })
+}
+
+/** @returns Null if the topic is complete and has its final configs. */
+async function findRestoredEnds(
+  client: Client,
+  reader: BackupReader,
+  topic: VerifiedTopic & Pick<TopicPlan, 'configs'>,
+  { name, partitions: partitionCount }: TopicListing,
+  keepsOffsets: boolean,
+  signal: AbortSignal,
+): Promise<number[] | null> {
+  const { saved } = topic
+  const mismatch = (cause: string): CommandError =>
+    new CommandError(
+      EXIT.failed,
+      `Cannot resume the restore of ${name}: ${cause}`,
+      'Nothing was written. Delete the topic, or restore under another name with --prefix',
+    )
+  if (partitionCount !== saved.partitions.length)
+    throw mismatch(
+      `it has ${counted(partitionCount, 'partition')}, and the backup has ${saved.partitions.length}`,
+    )
+  const [described] = await client.admin().describeConfigs([{ type: 'topic', name }], { signal })
+  const current = new Map(described!.configs.map((entry) => [entry.name, entry.value]))
+  const isLoading = Object.entries(loadingConfigs(topic)).every(([key, value]) => current.get(key) === value)
+  const partitions = saved.partitions.map((_, partition) => ({ topic: name, partition }))
+  const ranges = await listRanges(client, partitions, { signal })
+  await inParallel(ranges, signal, async (range, aborted) => {
+    const { partition, startOffset, endOffset } = range
+    const original = saved.partitions[partition]!
+    const [finalStart, finalEnd] = keepsOffsets
+      ? [original.startOffset, original.endOffset]
+      : [0, original.recordCount]
+    const hasValidRange = isLoading
+      ? startOffset <= finalStart && endOffset <= finalEnd
+      : endOffset === finalEnd
+    const isPrefix =
+      hasValidRange && (await endsLikeBackup(client, range, reader, saved, keepsOffsets, aborted))
+    if (!isPrefix) throw mismatch(`partition ${partition} is not a partial restore of this backup`)
+  })
+  return isLoading ? ranges.map(({ endOffset }) => endOffset) : null
+}
+
+/** Whether the partition's last record is the one that a restore up to its end offset writes last. */
+async function endsLikeBackup(
+  client: Client,
+  range: PartitionRange,
+  reader: BackupReader,
+  saved: SavedTopic,
+  keepsOffsets: boolean,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { topic, partition, endOffset } = range
+  if (range.startOffset === endOffset) return true
+  let expected: SavedRecord | undefined
+  let count = 0
+  for await (const { records } of reader.chunks(saved, partition)) {
+    signal.throwIfAborted()
+    const placed = records.map((record) => (keepsOffsets ? record : { ...record, offset: count++ }))
+    expected = placed.findLast(({ offset }) => offset < endOffset) ?? expected
+    if (placed.at(-1)!.offset >= endOffset) break
+  }
+  const startOffset = Math.max(range.startOffset, expected?.offset ?? 0)
+  const options = { signal, timeoutMs: READ_TIMEOUT_MS }
+  const [end] = await client.admin().listOffsets([{ topic, partition, at: 'latest' }], options)
+  // Every record counts, committed or not.
+  const tail = {
+    ...range,
+    topicId: '',
+    leaderEpoch: end!.leaderEpoch ?? 0,
+    startOffset,
+    stableOffset: startOffset,
+    dropped: [],
+    isPinned: false,
+  }
+  const found: SavedRecord[] = []
+  for await (const { batches } of new BackupClient(client).readBatches(tail, options)) {
+    for (const batch of batches) for (const record of await readBatchRecords(batch)) found.push(record)
+    if (found.length > 1) return false
+  }
+  if (expected === undefined || expected.offset < startOffset) return found.length === 0
+  return found.length === 1 && comparable(found[0]!).equals(comparable(expected))
+}
+
+function comparable(record: SavedRecord): Buffer {
+  const timestamp = isSendableTimestamp(record.timestamp) ? record.timestamp : -1
+  return encodeRecords([{ ...record, timestamp }])
+}

@@ -1,0 +1,181 @@
+/**
+ * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
+ * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
+ */
+import { BackupClient } from '../../index.ts'
+import type { Client, CodecName, ConfigChange, Producer } from '../../index.ts'
+import type { Context } from '../../../cli/context.ts'
+import { codeOf, CommandError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import { counted } from '../../../cli/terminal/format.ts'
+import type { BackupReader } from './backup-reader.ts'
+import { writeAtOffsets } from './kept-offsets.ts'
+import { encodedSize } from './record-codec.ts'
+import { groupConfigChanges, newTopic } from './restore-plan.ts'
+import type { RestorePlan, TopicPlan } from './restore-plan.ts'
+import { exceededLimits, liftedLocalLimit, loadingConfigs } from './restored-configs.ts'
+import { total } from '../../../cli/backup/summary.ts'
+import { inParallel, TransferProgress } from '../../../cli/backup/transfer.ts'
+import { isSendableTimestamp } from './verification.ts'
+
+export interface StepOptions {
+  readonly compression: CodecName | 'none'
+  readonly applyRetention?: boolean
+  readonly keepOffsets?: boolean
+}
+
+export async function runRestore(
+  context: Context,
+  client: Client,
+  reader: BackupReader,
+  { topics, groups }: RestorePlan,
+  options: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const admin = client.admin()
+  const missing = topics
+    .filter(({ exists }) => !exists)
+    .map((topic) => newTopic(topic, { ...topic.configs, ...loadingConfigs(topic) }))
+  if (missing.length > 0) await admin.createTopics(missing, { signal })
+
+  const backups = new BackupClient(client)
+  const producer = client.producer({ compression: options.compression, mayCreateTopics: false })
+  const recordCount = total(
+    topics.map(({ saved }) => saved),
+    'recordCount',
+  )
+  const progress = new TransferProgress(context.err, 'Restoring', recordCount)
+  const partitions = topics.flatMap((topic) =>
+    topic.saved.partitions.map((_, partition) => ({ topic, partition })),
+  )
+  try {
+    await inParallel(partitions, signal, ({ topic, partition }, aborted) =>
+      options.keepOffsets === true
+        ? writeAtOffsets(backups, reader, topic, partition, {
+            progress,
+            compression: options.compression,
+            signal: aborted,
+          })
+        : writePartition(producer, reader, topic, partition, progress, aborted),
+    )
+  } finally {
+    // After a failure, closing would wait for records that no longer matter.
+    await producer.abort()
+  }
+  const groupConfigs = groupConfigChanges(groups)
+  if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
+  await inParallel(
+    groups.filter(({ offsets }) => offsets.length > 0),
+    signal,
+    ({ groupId, type, offsets }) =>
+      type === 'share'
+        ? admin.alterQueueOffsets(groupId, offsets, { signal })
+        : admin.alterGroupOffsets(groupId, offsets, { signal }),
+  )
+  if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
+}
+
+/** For a dry run. Any topic shows the cluster's defaults; without one, only the saved limits count. */
+export async function noteRetention(
+  { err }: Context,
+  client: Client,
+  { topics }: RestorePlan,
+  { applyRetention = false }: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  if (applyRetention) return
+  const admin = client.admin()
+  const samples = (await admin.listTopics({ signal }))
+    .slice(0, 1)
+    .map(({ name }) => ({ type: 'topic' as const, name }))
+  const [described] = await admin
+    .describeConfigs(samples, { includeSynonyms: true, signal })
+    .catch((error: unknown) => {
+      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return []
+      throw error
+    })
+  for (const topic of topics) {
+    const configs = described === undefined ? { 'cleanup.policy': 'delete', ...topic.configs } : topic.configs
+    for (const { key, limit } of exceededLimits({ ...topic, configs }, described?.configs ?? [], Date.now()))
+      await err.note(describeLifted(topic.name, 'would have', key, limit))
+  }
+}
+
+function describeLifted(name: string, verb: string, key: string, limit: string): string {
+  return `${name} ${verb} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`
+}
+
+async function writePartition(
+  producer: Producer,
+  reader: BackupReader,
+  { name: topic, saved, restoredEnds }: TopicPlan,
+  partition: number,
+  progress: TransferProgress,
+  signal: AbortSignal,
+): Promise<void> {
+  let nextOffset = restoredEnds[partition]!
+  let readCount = 0
+  for await (const { records: chunk } of reader.chunks(saved, partition)) {
+    const records = chunk.slice(nextOffset - readCount)
+    readCount += chunk.length
+    const ranges = await producer.sendAll(
+      records.map(({ key, value, headers, timestamp }) => ({
+        topic,
+        partition,
+        key,
+        value,
+        headers:
+          headers.length === 0 ? undefined : headers.map((header) => [header.key, header.value] as const),
+        timestamp: isSendableTimestamp(timestamp) ? timestamp : -1,
+      })),
+      { signal },
+    )
+    for (const { baseOffset, count } of ranges.toSorted((a, b) => a.baseOffset - b.baseOffset)) {
+      // Group positions were computed for a partition that holds nothing else.
+      if (baseOffset >= 0 && baseOffset !== nextOffset) {
+        throw new CommandError(
+          EXIT.failed,
+          `Cannot restore ${topic}-${partition}: another producer is writing to it`,
+          'Stop that producer, delete the topic, and repeat the restore with --resume',
+        )
+      }
+      nextOffset += count
+    }
+    progress.advance(
+      chunk.length,
+      records.length,
+      records.reduce((sum, record) => sum + encodedSize(record), 0),
+    )
+  }
+}
+
+async function applyConfigs(
+  { err }: Context,
+  client: Client,
+  topics: readonly TopicPlan[],
+  { applyRetention = false }: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const admin = client.admin()
+  const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }))
+  const described = await admin.describeConfigs(resources, { includeSynonyms: true, signal })
+  const notes: string[] = []
+  const changes = topics.map((topic, index): ConfigChange => {
+    const { name, configs, invalidTimestampCount } = topic
+    const set = new Map(Object.keys(loadingConfigs(topic)).map((key) => [key, configs[key] ?? null]))
+    for (const { key, limit } of applyRetention
+      ? []
+      : exceededLimits(topic, described[index]!.configs, Date.now())) {
+      set.set(key, '-1')
+      for (const [local, value] of Object.entries(liftedLocalLimit(configs, key))) set.set(local, value)
+      notes.push(describeLifted(name, 'has', key, limit))
+    }
+    if (invalidTimestampCount > 0)
+      notes.push(
+        `${name}: restored ${counted(invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
+      )
+    return { type: 'topic', name, set: Object.fromEntries(set) }
+  })
+  await admin.alterConfigs(changes, { signal })
+  for (const note of notes) await err.note(note)
+}

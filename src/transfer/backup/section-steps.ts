@@ -1,0 +1,134 @@
+/** Saves, checks and restores the sections of a backup. */
+import { Option } from 'commander'
+import type { AdminOptions, Client } from '../../index.ts'
+import { codeOf, CommandError, describeError } from '../../../cli/errors.ts'
+import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import { InvalidField } from '../state/fields.ts'
+import { damagedBackup } from './manifest.ts'
+import type { Manifest } from './manifest.ts'
+import { SECTIONS } from '../state/sections.ts'
+import type { BackupSection } from '../state/sections.ts'
+
+export interface SectionOptions {
+  readonly skip?: readonly string[]
+  readonly include?: readonly string[]
+  readonly security?: boolean
+  readonly resume?: boolean
+}
+
+export interface SavedSection {
+  readonly section: BackupSection
+  readonly saved: unknown
+}
+
+export function skipOption(): Option {
+  return new Option('--skip <section...>', 'leave out these sections').choices(
+    SECTIONS.map(({ name }) => name),
+  )
+}
+
+export function includeOption(): Option {
+  return new Option(
+    '--include <section...>',
+    'restore these sections even if the cluster has its own',
+  ).choices(SECTIONS.filter((section) => 'isUsed' in section).map(({ name }) => name))
+}
+
+/** A section that the user may not read is left out, with a note. */
+export async function saveSections(
+  err: Terminal,
+  client: Client,
+  { skip = [] }: SectionOptions,
+  options: AdminOptions,
+): Promise<SavedSection[]> {
+  const sections: SavedSection[] = []
+  for (const section of SECTIONS.filter(({ name }) => !skip.includes(name))) {
+    try {
+      const saved = await section.save(client, options)
+      if (saved !== null) sections.push({ section, saved })
+    } catch (error) {
+      const isDenied = codeOf(error).endsWith('_AUTHORIZATION_FAILED')
+      if (!isDenied && codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw withSection(error, section)
+      const cause = isDenied ? 'this user lacks the permission' : 'the brokers are too old'
+      await err.note(`Cannot save the ${section.name} section: ${cause}`)
+    }
+  }
+  return sections
+}
+
+/** The valid sections of a manifest that are not skipped. */
+export async function readSections(
+  err: Terminal,
+  { directory, manifest }: { readonly directory: string; readonly manifest: Manifest },
+  { skip = [] }: SectionOptions,
+): Promise<SavedSection[]> {
+  for (const name of Object.keys(manifest.sections))
+    if (!SECTIONS.some((section) => section.name === name))
+      await err.note(`Skipping the section ${JSON.stringify(name)}, which this release does not know`)
+  try {
+    return SECTIONS.filter(({ name }) => Object.hasOwn(manifest.sections, name) && !skip.includes(name)).map(
+      (section) => ({
+        section,
+        saved: section.parse(manifest.sections[section.name], `sections.${section.name}`),
+      }),
+    )
+  } catch (error) {
+    if (!(error instanceof InvalidField)) throw error
+    throw damagedBackup(directory, `its manifest is invalid: ${error.message}`)
+  }
+}
+
+/** Writes nothing. @returns The sections to restore. */
+export async function planSections(
+  err: Terminal,
+  client: Client,
+  sections: readonly SavedSection[],
+  { security = false, include = [], resume = false }: SectionOptions,
+  options: AdminOptions,
+): Promise<SavedSection[]> {
+  const skipped = sections.filter(({ section }) => section.isSecurity === true && !security)
+  if (skipped.length > 0) await err.note(`Skipping ${describeSections(skipped)}; --security restores them`)
+  const planned: SavedSection[] = []
+  for (const { section, saved } of sections.filter((one) => !skipped.includes(one))) {
+    try {
+      const { name } = section
+      if (!include.includes(name) && (await section.isUsed?.(client, saved, resume, options)) === true) {
+        await err.note(
+          `Skipping ${section.describe(saved)}, because the cluster has its own; --include ${name} restores them`,
+        )
+        continue
+      }
+      planned.push({ section, saved })
+      await section.check(client, saved, options)
+      for (const note of (await section.findConflicts?.(client, saved, options)) ?? []) await err.note(note)
+    } catch (error) {
+      throw withSection(error, section)
+    }
+  }
+  return planned
+}
+
+/** @param isSecurity - Which of them. */
+export async function restoreSections(
+  client: Client,
+  sections: readonly SavedSection[],
+  isSecurity: boolean,
+  options: AdminOptions,
+): Promise<void> {
+  for (const { section, saved } of sections) {
+    if ((section.isSecurity ?? false) !== isSecurity) continue
+    await section.restore(client, saved, options).catch((error: unknown) => {
+      throw withSection(error, section)
+    })
+  }
+}
+
+export function describeSections(sections: readonly SavedSection[]): string {
+  return sections.map(({ section, saved }) => section.describe(saved)).join(', ')
+}
+
+function withSection(error: unknown, { name }: BackupSection): unknown {
+  if (error instanceof CommandError || codeOf(error) === '') return error
+  const remedy = `--skip ${name} leaves this section out`
+  return new CommandError(describeError(error).exitCode, (error as Error).message, remedy, { cause: error })
+}

@@ -1,0 +1,83 @@
+/**
+ * The ranges of a backup from a cluster that cannot take a cut. Each ends at the high watermark, once every transaction below
+ * it has ended. So everything that was committed before the backup began is included.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Client, CutRange, TopicDescription, TopicPartition } from '../../index.ts'
+import { CommandError } from '../../../cli/errors.ts'
+import { EXIT } from '../../../cli/exit-codes.ts'
+import { listRanges } from '../../../cli/offsets.ts'
+import { humanDuration } from '../../../cli/terminal/format.ts'
+
+const POLL_MS = 250
+
+interface Limits {
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+}
+
+export async function listStableRanges(
+  client: Client,
+  topics: readonly TopicDescription[],
+  options: Limits,
+): Promise<CutRange[]> {
+  const admin = client.admin()
+  const partitions = topics.flatMap(({ name: topic, topicId, partitions: all }) =>
+    all.map(({ partition }) => ({ topic, partition, topicId: topicId ?? '' })),
+  )
+  const listEnds = (some: readonly TopicPartition[], isolation: 'read_committed' | 'read_uncommitted') =>
+    admin.listOffsets(
+      some.map(({ topic, partition }) => ({ topic, partition, at: 'latest' })),
+      { ...options, isolation },
+    )
+  const found = await listRanges(
+    client,
+    partitions.map(({ topic, partition }) => ({ topic, partition })),
+    options,
+  )
+  // Later than the end offsets, so no record below them has a later epoch.
+  const epochs = await listEnds(partitions, 'read_uncommitted')
+  const ranges = found.map((range, index) => {
+    // Retention can pass the end offset between the two lookups.
+    const endOffset = Math.max(range.startOffset, range.endOffset)
+    const leaderEpoch = epochs[index]!.leaderEpoch ?? 0
+    return {
+      ...partitions[index]!,
+      ...range,
+      leaderEpoch,
+      stableOffset: endOffset,
+      endOffset,
+      dropped: [],
+      isPinned: false,
+    }
+  })
+  const deadlineMs = performance.now() + options.timeoutMs
+  for (let waiting = ranges; ;) {
+    const stable = await listEnds(waiting, 'read_committed')
+    waiting = waiting.filter(({ endOffset }, index) => (stable[index]!.offset ?? 0) < endOffset)
+    if (waiting.length === 0) return ranges
+    if (performance.now() >= deadlineMs) throw await stillOpen(client, waiting[0]!, options)
+    await sleep(POLL_MS, undefined, { signal: options.signal })
+  }
+}
+
+async function stillOpen(
+  client: Client,
+  { topic, partition, endOffset }: CutRange,
+  options: Limits,
+): Promise<CommandError> {
+  const admin = client.admin()
+  // The lookups only improve the message, and a limited user may be denied them.
+  const producers = await admin.describeProducers([{ topic, partition }], options).catch(() => [])
+  const open = producers.find(
+    ({ transactionStartOffset }) => (transactionStartOffset ?? Infinity) < endOffset,
+  )
+  const listed = await admin.listTransactions(options).catch(() => [])
+  const id = listed.find(({ producerId }) => producerId === open?.producerId)?.transactionalId
+  const owner = id === undefined ? `producer ${open?.producerId ?? 'unknown'}` : JSON.stringify(id)
+  return new CommandError(
+    EXIT.failed,
+    `Cannot back up ${topic}-${partition}: a transaction of ${owner} is still open after ${humanDuration(options.timeoutMs)}`,
+    'End it with `millrace transaction abort`, raise --timeout, or upgrade the cluster to feature level 3',
+  )
+}

@@ -1,0 +1,135 @@
+/** Copies the configs of groups, which include the settings of queues. Each config of a group is an item of its own. */
+import { groupBy } from '../../base/group-by.ts'
+import { BackupClient } from '../../index.ts'
+import type { Client } from '../../index.ts'
+import { mapConcurrently } from '../../mirror/map-concurrently.ts'
+import { readGroupConfigs } from '../backup/group-snapshot.ts'
+import { configsFrom } from '../backup/manifest.ts'
+import type { Configs } from '../backup/manifest.ts'
+import { codeOf } from '../../../cli/errors.ts'
+import { applyEach, byId, isRefusal, someNames } from './follow.ts'
+import type { Change, Section } from './follow.ts'
+import { digestOf } from './ledger.ts'
+
+interface GroupConfig {
+  readonly groupId: string
+  readonly name: string
+  readonly value: string
+}
+
+interface Listing {
+  readonly configs: readonly GroupConfig[]
+  readonly denied: readonly string[]
+}
+
+const GROUPS_PER_REQUEST = 200
+const REQUESTS_AT_ONCE = 16
+
+export const groupConfigs: Section = {
+  name: 'group-configs',
+  permissions:
+    'DESCRIBE_CONFIGS on both clusters and their groups, and ALTER_CONFIGS on the groups of the target',
+  async run(round, reconcile) {
+    const { signal } = round
+    const source = await list(round.source, signal).catch((error: unknown) => {
+      // Older brokers have no group configs.
+      if (['UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return null
+      throw error
+    })
+    if (source === null) return []
+    const target = await list(round.target, signal)
+    const denied = new Set([...source.denied, ...target.denied])
+    const readable = ({ configs }: Listing): Map<string, GroupConfig> =>
+      byId(
+        configs.filter(({ groupId }) => !denied.has(groupId)),
+        idOf,
+      )
+    const copies = readable(target)
+    const alter = (changes: readonly Change<GroupConfig>[]): Promise<void> => {
+      const set = Object.fromEntries(changes.map(({ from, to }) => [(to ?? from)!.name, to?.value ?? null]))
+      return round.target
+        .admin()
+        .alterConfigs([{ type: 'group', name: groupOf(changes[0]!), set }], { signal })
+    }
+    const findings = await reconcile<GroupConfig>({
+      ...{ section: 'group-configs', source: readable(source), target: copies, subjectOf },
+      isPartial: denied.size > 0,
+      digestOf: ({ value }) => digestOf(value),
+      async confirmGone(ids) {
+        const again = await describe(
+          round.source,
+          [...new Set(ids.map((id) => copies.get(id)!.groupId))],
+          signal,
+        )
+        const present = new Set(again.configs.map(idOf))
+        return ids.filter((id) => !present.has(id) && !again.denied.includes(copies.get(id)!.groupId))
+      },
+      async apply(changes) {
+        // Together first, because some configs are valid only in combination.
+        const rest = await mapConcurrently(
+          [...groupBy(changes, groupOf).values()],
+          REQUESTS_AT_ONCE,
+          (some) =>
+            alter(some).then(
+              () => [],
+              (error: unknown) => {
+                if (isRefusal(error)) return some
+                throw error
+              },
+            ),
+        )
+        return applyEach({ subjectOf }, rest.flat(), (change) => alter([change]))
+      },
+    })
+    if (denied.size === 0) return findings
+    const message = `Cannot read the configs of these groups: ${someNames([...denied])}`
+    const remedy = "Grant the mirror's user DESCRIBE_CONFIGS on them in both clusters"
+    return [
+      { code: 'state-denied', severity: 'error', subject: 'group-configs', message, remedy },
+      ...findings,
+    ]
+  },
+}
+
+function idOf({ groupId, name }: GroupConfig): string {
+  return `${name} ${groupId}`
+}
+
+function groupOf({ from, to }: Change<GroupConfig>): string {
+  return (to ?? from)!.groupId
+}
+
+function subjectOf({ groupId, name }: GroupConfig): string {
+  return `${name} of group ${JSON.stringify(groupId)}`
+}
+
+async function list(client: Client, signal: AbortSignal): Promise<Listing> {
+  return describe(client, await new BackupClient(client).listConfiguredGroups({ signal }), signal)
+}
+
+async function describe(client: Client, groupIds: readonly string[], signal: AbortSignal): Promise<Listing> {
+  const found: (Configs | null)[] = []
+  while (found.length < groupIds.length) {
+    const some = groupIds.slice(found.length, found.length + GROUPS_PER_REQUEST)
+    try {
+      const described = await client.admin().describeConfigs(
+        some.map((name) => ({ type: 'group', name })),
+        { signal },
+      )
+      found.push(...described.map((one) => configsFrom(one, 'group')))
+    } catch (error) {
+      if (codeOf(error) !== 'GROUP_AUTHORIZATION_FAILED') throw error
+      found.push(
+        ...(await mapConcurrently(some, REQUESTS_AT_ONCE, (name) =>
+          readGroupConfigs(client, name, { signal }),
+        )),
+      )
+    }
+  }
+  return {
+    configs: groupIds.flatMap((groupId, index) =>
+      Object.entries(found[index] ?? {}).map(([name, value]) => ({ groupId, name, value })),
+    ),
+    denied: groupIds.filter((_, index) => found[index] === null),
+  }
+}

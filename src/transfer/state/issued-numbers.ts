@@ -1,0 +1,48 @@
+/**
+ * Where the target continues a series of numbers, such as lock tokens, that the source may still be issuing. Each copy stores that
+ * point under `__mirror/issued/MIRROR/SECTION`, in decimal, so that a failover has it without the source.
+ *
+ * The point is a multiple of the series' step, and more than a step beyond the source's number. It therefore seldom changes, and
+ * opening topics one by one skips one range, not one for each.
+ */
+import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
+import type { Round } from './round.ts'
+
+export interface Series {
+  readonly section: string
+  /** The most that the source may issue after the last copy. */
+  readonly step: number
+  readonly max: number
+}
+
+type Target = Pick<Round, 'mirror' | 'target' | 'signal'>
+
+/** @returns Null if no copy has stored one. */
+export async function findContinuation(round: Target, series: Series): Promise<number | null> {
+  const entry = await round.target.keys().get(keyOf(round, series), { signal: round.signal })
+  const stored = Number(entry?.value.toString())
+  return Number.isSafeInteger(stored) && stored > 0 && stored <= series.max ? stored : null
+}
+
+/** It never falls. @param issued - The source's highest number. */
+export async function storeContinuation(round: Target, series: Series, issued: number): Promise<number> {
+  const { step, max } = series
+  const stored = (await findContinuation(round, series)) ?? 0
+  // Near the end of the series, the two clusters share what is left.
+  const wanted = Math.min((Math.floor(issued / step) + 2) * step, Math.ceil((issued + max) / 2))
+  if (wanted > stored)
+    await round.target.keys().put(keyOf(round, series), String(wanted), { signal: round.signal })
+  return Math.max(wanted, stored)
+}
+
+/**
+ * For a failover before the first copy. If the source once took over from the target, it continued within two steps of the
+ * target's own number.
+ */
+export function guessContinuation(round: Target, series: Series, ownNumber: number): Promise<number> {
+  return storeContinuation(round, series, Math.min(series.max, ownNumber + 2 * series.step))
+}
+
+function keyOf({ mirror }: Target, { section }: Series): string {
+  return `${MIRROR_KEY_PREFIX}issued/${encodeURIComponent(mirror)}/${section}`
+}

@@ -1,0 +1,169 @@
+/**
+ * The versions of a registry as items to follow. A version that the source has deleted, even permanently, is only soft-deleted on
+ * the target, because mirrored records may still have its ID.
+ */
+import { SchemaRegistryError } from '../../index.ts'
+import type { SchemaExport, SchemaRegistry } from '../../index.ts'
+import { mapConcurrently } from '../../mirror/map-concurrently.ts'
+import { applyEach, byId, conflict, isRefusal, refused } from './follow.ts'
+import type { Change, Items, Refusals } from './follow.ts'
+import type { Round } from './round.ts'
+
+export interface RegistryPair {
+  readonly round: Round
+  /** The source's. */
+  readonly registry: SchemaRegistry
+  readonly contents: SchemaExport
+  /** The subjects that could not be read on the source. */
+  readonly unread: ReadonlySet<string>
+  /** The target's contents. */
+  readonly copy: SchemaExport
+  /** Ends the names of the ledgers. */
+  readonly suffix: string
+}
+
+type Version = SchemaExport['versions'][number] & {
+  /** On the target: the source has another schema with this ID. */
+  readonly isOther?: boolean
+}
+
+const REQUESTS_AT_ONCE = 4
+
+export async function versionItems(pair: RegistryPair): Promise<Items<Version>> {
+  const { round, registry, unread } = pair
+  const { signal } = round
+  const readable = ({ versions }: SchemaExport): Map<string, Version> =>
+    byId(
+      versions.filter(({ subject }) => !unread.has(subject)),
+      idOf,
+    )
+  const [source, target] = [readable(pair.contents), readable(pair.copy)]
+  for (const id of await findOtherTexts(pair, source, target))
+    target.set(id, { ...target.get(id)!, isOther: true })
+  return {
+    ...{ section: `schemas${pair.suffix}`, source, target, subjectOf },
+    isPartial: unread.size > 0,
+    digestOf: ({ id, isOther }) => (isOther === true ? 'other' : String(id)),
+    isCurrent: (from, to) => from.isDeleted === (to?.isDeleted ?? true),
+    async screen(changes) {
+      const refusals: Refusals = new Map()
+      for (const change of changes)
+        if (change.from !== null && change.to !== null && !(await mayOverwrite(pair, change.from, change.to)))
+          refusals.set(change.id, {
+            ...conflict({ subjectOf }, change),
+            remedy:
+              "Delete it permanently on the target if no record needs it, and the mirror copies the source's",
+          })
+      return refusals
+    },
+    async confirmGone(ids) {
+      // A listing leaves out what the user may not read; a request for the version says so.
+      const gone = await mapConcurrently(ids, REQUESTS_AT_ONCE, (id) => {
+        const { subject, version } = target.get(id)!
+        return findOrNull(registry.getVersion(subject, version, { deleted: true, signal })).then(
+          (found) => found === null,
+          (error: unknown) => {
+            if (isRefusal(error)) return false
+            throw error
+          },
+        )
+      })
+      return ids.filter((_, index) => gone[index])
+    },
+    apply: (changes) => apply(pair, changes),
+  }
+}
+
+export function findOrNull<T>(call: Promise<T>): Promise<T | null> {
+  return call.catch((error: unknown) => {
+    // A bare 404 may come from a proxy.
+    if (error instanceof SchemaRegistryError && error.status === 404 && error.errorCode !== 404) return null
+    throw error
+  })
+}
+
+function idOf({ subject, version }: Pick<Version, 'subject' | 'version'>): string {
+  return `${version} ${subject}`
+}
+
+function subjectOf({ subject, version }: Version): string {
+  return `version ${version} of subject ${JSON.stringify(subject)}`
+}
+
+function toImport({ contents }: RegistryPair, versions: readonly Version[]): SchemaExport {
+  return {
+    highestId: contents.highestId,
+    isForeign: contents.isForeign,
+    settings: {},
+    subjects: [],
+    versions,
+  }
+}
+
+/** Two registries may print one schema differently, so the target decides. */
+async function findOtherTexts(
+  pair: RegistryPair,
+  source: ReadonlyMap<string, Version>,
+  target: ReadonlyMap<string, Version>,
+): Promise<string[]> {
+  const textOf = ({ type, schema, references }: Version): string => JSON.stringify([type, schema, references])
+  const doubtful = [...source.values()].filter((version) => {
+    const copy = target.get(idOf(version))
+    return copy?.id === version.id && textOf(copy) !== textOf(version)
+  })
+  if (doubtful.length === 0) return []
+  const { target: client, signal } = pair.round
+  const reports = await client
+    .schemas()
+    .importSubjects(toImport(pair, doubtful), { validateOnly: true, signal })
+  const same = new Set(
+    reports.flatMap(({ subject, existing }) =>
+      existing.map((version) => idOf({ subject: subject!, version })),
+    ),
+  )
+  return doubtful.map(idOf).filter((id) => !same.has(id))
+}
+
+/**
+ * A version number is used again after a permanent deletion, and the old version must then go. A registry that was rebuilt
+ * looks alike, but it issues low IDs again.
+ */
+async function mayOverwrite({ registry, round }: RegistryPair, from: Version, to: Version): Promise<boolean> {
+  if (from.id === to.id) return from.isOther !== true && to.isDeleted
+  if (to.id < from.id) return false
+  const old = await findOrNull(registry.getSchema(from.id, { subject: from.subject, signal: round.signal }))
+  return old === null || old.schema === from.schema
+}
+
+async function apply(pair: RegistryPair, changes: readonly Change<Version>[]): Promise<Refusals> {
+  const { signal } = pair.round
+  const registry = pair.round.target.schemas()
+  // A schema has a higher ID than those that it references, and must go before them.
+  const deletions = changes.filter(({ from }) => from !== null).sort((a, b) => b.from!.id - a.from!.id)
+  const remove = async ({ from, to }: Change<Version>): Promise<void> => {
+    const { subject, version, id, isDeleted } = from!
+    if (!isDeleted) await registry.delete(subject, { version, signal })
+    if (to !== null && to.id !== id) await registry.delete(subject, { version, permanent: true, signal })
+  }
+  const refusals = await applyEach({ subjectOf }, deletions, remove, 1)
+  const additions = changes.filter(
+    ({ id, from, to }) => to !== null && to.id !== from?.id && !refusals.has(id),
+  )
+  if (additions.length === 0) return refusals
+  // With all versions, the import writes none whose references are other schemas here.
+  const reports = await registry.importSubjects(toImport(pair, pair.contents.versions), {
+    skipConflicts: true,
+    signal,
+  })
+  const bySubject = new Map(reports.map((report) => [report.subject, report]))
+  for (const { id, to } of additions) {
+    const { imported, existing, errors, hasConflict } = bySubject.get(to!.subject)!
+    if ([...imported, ...existing].includes(to!.version)) continue
+    const error =
+      errors.find(({ message }) => message.startsWith(`Cannot import version ${to!.version} `)) ?? errors[0]
+    const finding = refused(subjectOf(to!), error?.message ?? 'the registry did not import it')
+    const remedy = "Delete the target's own schema permanently if no record needs it"
+    refusals.set(id, hasConflict ? { ...finding, code: 'state-conflict', remedy } : finding)
+  }
+  return refusals
+}
