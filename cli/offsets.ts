@@ -1,16 +1,11 @@
 /** Resolves topics to their partitions' offset ranges, and positions given on the command line to offsets. */
-import type { AdminOptions, Client, ListOffsetsOptions, TopicPartition } from '../src/index.ts'
+import type { AdminOptions, Client, TopicPartition } from '../src/index.ts'
 import type { Position } from './arguments.ts'
 import { withTopic } from './connect.ts'
 import { CommandError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import { counted } from './terminal/format.ts'
-
-/** A partition that holds the offsets `[startOffset, endOffset)`. */
-export interface PartitionRange extends TopicPartition {
-  readonly startOffset: number
-  readonly endOffset: number
-}
+import type { PartitionRange } from '../src/transfer/partition-ranges.ts'
 
 /** @param selected - Partition numbers; by default, all. @throws {CommandError} If the topic or a partition does not exist. */
 export async function selectPartitions(
@@ -27,25 +22,6 @@ export async function selectPartitions(
     EXIT.notFound,
     `Cannot find partition ${missing} of ${topic}: the topic has ${counted(all.length, 'partition')}, numbered from 0`,
   )
-}
-
-/** Fails if a partition has no leader. */
-export async function listRanges(
-  client: Client,
-  partitions: readonly TopicPartition[],
-  options: ListOffsetsOptions = {},
-): Promise<PartitionRange[]> {
-  const list = (at: 'earliest' | 'latest') =>
-    client.admin().listOffsets(
-      partitions.map((partition) => ({ ...partition, at })),
-      options,
-    )
-  const [starts, ends] = await Promise.all([list('earliest'), list('latest')])
-  return partitions.map((partition, index) => ({
-    ...partition,
-    startOffset: starts[index]!.offset ?? 0,
-    endOffset: ends[index]!.offset ?? 0,
-  }))
 }
 
 /** Adds the offset of `position`, clamped to each range. A time selects the first record at or after it, or else the end. */

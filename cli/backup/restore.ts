@@ -1,6 +1,5 @@
 /** `millrace restore`: verifies a backup, checks it against the target cluster, and only then writes to it. */
 import { Command, Option } from 'commander'
-import type { Client } from '../../src/index.ts'
 import { parseReplicationFactor, parseSetting, parseTime } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
@@ -8,31 +7,20 @@ import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
-import { counted, isoTime } from '../terminal/format.ts'
+import { isoTime } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { OutputFormat } from '../terminal/output.ts'
 import { BackupReader } from '../../src/transfer/backup/backup-reader.ts'
 import { restoreFromBucket } from './bucket-restore.ts'
 import type { BucketRestoreOptions } from './bucket-restore.ts'
-import { readClusterConfigs } from '../../src/transfer/backup/cluster-snapshot.ts'
-import { checkKeptOffsets } from '../../src/transfer/backup/kept-offsets.ts'
 import type { Manifest, SavedTopic } from '../../src/transfer/backup/manifest.ts'
-import { planRestore } from '../../src/transfer/backup/restore-plan.ts'
-import type { PlanOptions } from '../../src/transfer/backup/restore-plan.ts'
-import { noteRetention, runRestore } from '../../src/transfer/backup/restore-steps.ts'
-import type { StepOptions } from '../../src/transfer/backup/restore-steps.ts'
-import {
-  describeSections,
-  includeOption,
-  planSections,
-  readSections,
-  restoreSections,
-  skipOption,
-} from '../../src/transfer/backup/section-steps.ts'
-import type { SavedSection, SectionOptions } from '../../src/transfer/backup/section-steps.ts'
+import { describeSections } from '../../src/transfer/backup/section-steps.ts'
 import { TOPIC_COLUMNS, totalsText } from './summary.ts'
-import { interruptible } from './transfer.ts'
-import { verifyBackup } from '../../src/transfer/backup/verification.ts'
+import { interruptible, reporterOf, rethrow } from './transfer.ts'
+import { restore, verify } from '../../src/transfer/backup/restore.ts'
+import type { RestoreOptions, RestoreOutcome } from '../../src/transfer/backup/restore.ts'
+import { includeOption, skipOption } from './section-flags.ts'
+import { diskDirectory } from './disk-directory.ts'
 
 const BUCKET_ONLY = ['force', 'point', 'at', 'rehearse', 'allowPartial'] as const
 const BACKUP_ONLY = [
@@ -48,25 +36,14 @@ const BACKUP_ONLY = [
   'keepOffsets',
 ]
 
-interface RestoreOptions
+interface RestoreFlags
   extends
     Pick<BucketRestoreOptions, 'fromBucket' | (typeof BUCKET_ONLY)[number]>,
     ConnectOptions,
-    PlanOptions,
-    SectionOptions,
-    StepOptions {
+    RestoreOptions {
   readonly topic?: readonly string[]
-  readonly clusterConfigs?: boolean
-  readonly dryRun?: boolean
   readonly verifyOnly?: boolean
   readonly output?: OutputFormat
-}
-
-interface Outcome {
-  readonly verb: string
-  readonly topics: readonly SavedTopic[]
-  readonly groupCount: number
-  readonly sections: readonly SavedSection[]
 }
 
 export function restoreCommand(context: Context): Command {
@@ -127,7 +104,7 @@ export function restoreCommand(context: Context): Command {
     .option('--dry-run', 'verify the backup and check the cluster, without writing')
     .option('--verify-only', 'verify the backup without connecting to a cluster')
   addOutputOption(command)
-  return addConnectOptions(command).action(async (directory: string | undefined, options: RestoreOptions) => {
+  return addConnectOptions(command).action(async (directory: string | undefined, options: RestoreFlags) => {
     const isFromBucket = options.fromBucket !== undefined
     if (
       isFromBucket === (directory !== undefined) ||
@@ -138,13 +115,23 @@ export function restoreCommand(context: Context): Command {
         'Cannot restore: expected either a backup directory or --from-bucket, to which --force, --point, --at, --rehearse and --allow-partial belong',
       )
     if (directory === undefined) return restoreFromBucket(context, options)
-    const reader = await BackupReader.open(directory)
+    const reader = await BackupReader.open(diskDirectory(directory)).catch(rethrow)
     const selected = selectTopics(reader.manifest, options.topic)
-    const { verb, topics, groupCount, sections } =
+    const verb =
       options.verifyOnly === true
-        ? await cancellable(context, (signal) => verify(context, reader, selected, options, signal))
+        ? 'Verified'
+        : options.dryRun === true
+          ? 'Dry run: would restore'
+          : 'Restored'
+    const { topics, groupCount, sections } =
+      options.verifyOnly === true
+        ? await cancellable(context, (signal) =>
+            verify(reporterOf(context), reader, selected, options, signal),
+          )
         : await withClient(context, options, (client) =>
-            cancellable(context, (signal) => restore(context, client, reader, selected, options, signal)),
+            cancellable(context, (signal) =>
+              restore(reporterOf(context), client, reader, selected, options, signal),
+            ),
           )
     const { out, err } = context
     await printRows(out, outputFormat(options.output, out), TOPIC_COLUMNS, topics)
@@ -155,7 +142,10 @@ export function restoreCommand(context: Context): Command {
   })
 }
 
-function cancellable(context: Context, work: (signal: AbortSignal) => Promise<Outcome>): Promise<Outcome> {
+function cancellable(
+  context: Context,
+  work: (signal: AbortSignal) => Promise<RestoreOutcome>,
+): Promise<RestoreOutcome> {
   return interruptible(context, (signal) =>
     work(signal).catch((error: unknown) => {
       throw signal.aborted
@@ -176,75 +166,4 @@ function selectTopics({ topics }: Manifest, names: readonly string[] | undefined
     `Cannot restore ${JSON.stringify(missing)}: the backup has no such topic`,
     nearest === null ? 'List its topics with --verify-only' : `Did you mean ${nearest}?`,
   )
-}
-
-async function verify(
-  context: Context,
-  reader: BackupReader,
-  topics: readonly SavedTopic[],
-  options: SectionOptions,
-  signal: AbortSignal,
-): Promise<Outcome> {
-  const sections = await readSections(context.err, reader, options)
-  const { groups } = await verifyBackup(context, reader, topics, false, signal)
-  return { verb: 'Verified', topics, groupCount: groups.length, sections }
-}
-
-async function restore(
-  context: Context,
-  client: Client,
-  reader: BackupReader,
-  selected: readonly SavedTopic[],
-  options: RestoreOptions,
-  signal: AbortSignal,
-): Promise<Outcome> {
-  // A wrong address or password should not show only after a long verification.
-  await client.connect({ signal })
-  if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
-  const saved = await readSections(context.err, reader, options)
-  const verified = await verifyBackup(context, reader, selected, options.keepOffsets ?? false, signal)
-  const plan = await planRestore(context.err, client, reader, verified, options, signal)
-  const sections = await planSections(context.err, client, saved, options, { signal })
-  const { dryRun = false } = options
-  await restoreClusterConfigs(context, client, reader.manifest, options, signal)
-  try {
-    if (dryRun) await noteRetention(context, client, plan, options, signal)
-    else {
-      await restoreSections(client, sections, false, { signal })
-      await runRestore(context, client, reader, plan, options, signal)
-      await restoreSections(client, sections, true, { signal })
-    }
-  } catch (error) {
-    if (!dryRun)
-      await context.err.note('The restore is incomplete. Continue it by repeating the command with --resume')
-    throw error
-  }
-  return {
-    verb: dryRun ? 'Dry run: would restore' : 'Restored',
-    topics: plan.topics.map(({ name, saved }) => ({ ...saved, name })),
-    groupCount: plan.groups.length,
-    sections,
-  }
-}
-
-/** They affect every topic of the target cluster, so they are applied only on request. */
-async function restoreClusterConfigs(
-  { err }: Context,
-  client: Client,
-  { clusterConfigs }: Manifest,
-  options: RestoreOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  const current = await readClusterConfigs(client, { signal })
-  const changes = Object.entries(clusterConfigs).filter(([key, value]) => current?.[key] !== value)
-  if (changes.length === 0) return
-  if (options.clusterConfigs === true) {
-    const change = { type: 'broker', name: '', set: Object.fromEntries(changes) } as const
-    await client.admin().alterConfigs([change], { validateOnly: options.dryRun ?? false, signal })
-  } else {
-    const keys = changes.map(([key]) => key).join(', ')
-    await err.note(
-      `Skipping ${counted(changes.length, 'cluster-wide config')} (${keys}); --cluster-configs applies them`,
-    )
-  }
 }

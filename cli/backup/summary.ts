@@ -1,7 +1,8 @@
 /** The result of `backup` and `restore`: one row per topic, and a line of totals. */
 import { counted, humanBytes } from '../terminal/format.ts'
 import type { Column } from '../terminal/output.ts'
-import type { SavedPartition, SavedTopic } from '../../src/transfer/backup/manifest.ts'
+import { total } from '../../src/transfer/backup/manifest.ts'
+import type { SavedTopic } from '../../src/transfer/backup/manifest.ts'
 
 export const TOPIC_COLUMNS: readonly Column<SavedTopic>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ name }) => name },
@@ -10,10 +11,6 @@ export const TOPIC_COLUMNS: readonly Column<SavedTopic>[] = [
   { name: 'fileBytes', title: 'SIZE', value: (topic) => total([topic], 'fileBytes'), unit: 'bytes' },
   { name: 'missedOffsets', title: 'MISSED', value: (topic) => total([topic], 'missedCount') },
 ]
-
-export function total(topics: readonly SavedTopic[], field: Exclude<keyof SavedPartition, 'sha256'>): number {
-  return topics.flatMap(({ partitions }) => partitions).reduce((sum, partition) => sum + partition[field], 0)
-}
 
 export function totalsText(topics: readonly SavedTopic[], groupCount: number): string {
   const records = counted(total(topics, 'recordCount'), 'record')

@@ -1,11 +1,13 @@
-/** What `backup` and `restore` share while they copy partitions: parallel work, progress, and Ctrl-C. */
+/** What `backup` and `restore` share while they copy partitions: progress, errors and Ctrl-C. */
 import type { Context } from '../context.ts'
 import { onInterrupt } from '../interrupts.ts'
 import { counted, humanBytes } from '../terminal/format.ts'
 import type { Terminal } from '../terminal/terminal.ts'
+import type { Reporter } from '../../src/transfer/reporter.ts'
+import { TransferError } from '../../src/transfer/transfer-error.ts'
+import { CommandError, describeError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
 
-/** Partitions that are copied at once. Each holds a few MiB. */
-const PARALLEL_MAX = 4
 /** Between two progress lines, in ms. */
 const TERMINAL_EVERY_MS = 200
 const LOG_EVERY_MS = 5000
@@ -18,34 +20,30 @@ export async function interruptible<T>(
   const interruption = new AbortController()
   const release = onInterrupt(() => interruption.abort())
   try {
-    return await work(interruption.signal)
+    return await work(interruption.signal).catch(rethrow)
   } finally {
     release()
     context.err.overwrite('')
   }
 }
 
-/** Results in the order of `items`. The first failure aborts the other tasks, and is thrown when all have ended. */
-export async function inParallel<Item, Result>(
-  items: readonly Item[],
-  signal: AbortSignal,
-  task: (item: Item, signal: AbortSignal) => Promise<Result>,
-): Promise<Result[]> {
-  const failure = new AbortController()
-  const either = AbortSignal.any([signal, failure.signal])
-  const results: Result[] = []
-  const queue = items.entries()
-  const work = async (): Promise<void> => {
-    for (const [index, item] of queue) {
-      either.throwIfAborted()
-      results[index] = await task(item, either)
-    }
+export function reporterOf({ err }: Context): Reporter {
+  return {
+    note: (text) => err.note(text),
+    progress: (label, total) => new TransferProgress(err, label, total),
   }
-  await Promise.all(
-    Array.from({ length: PARALLEL_MAX }, () => work().catch((error: unknown) => failure.abort(error))),
+}
+
+/** Gives a failure of the library its exit code. */
+export function rethrow(error: unknown): never {
+  if (!(error instanceof TransferError)) throw error
+  const { kind, message, advice, cause } = error
+  throw new CommandError(
+    kind === 'as its cause' ? describeError(cause).exitCode : EXIT[kind],
+    message,
+    advice,
+    { cause },
   )
-  failure.signal.throwIfAborted()
-  return results
 }
 
 /** One line that is rewritten on a terminal, and printed every few seconds elsewhere. */

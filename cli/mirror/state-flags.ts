@@ -3,17 +3,18 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { StateCopier } from '../../src/mirror/state-copier.ts'
 import type { Context } from '../context.ts'
-import { addSourceRegistryOption, sourceRegistryOf, STATE_NAMES, stateCopiers } from '../../src/transfer/state/copiers.ts'
-import type { SourceRegistryFlags } from '../../src/transfer/state/copiers.ts'
+import { STATE_NAMES, stateCopiers } from '../../src/transfer/state/copiers.ts'
+import { LOGIN_HELP, withLogin } from '../schema/registry-flags.ts'
 
-export interface StateFlags extends SourceRegistryFlags {
+export interface StateFlags {
+  readonly sourceRegistry?: string | undefined
   readonly skip?: readonly string[]
 }
 
 export function addStateOptions(command: Command): Command {
-  return addSourceRegistryOption(command).addOption(
-    new Option('--skip <part...>', 'leave out these parts').choices(['positions', ...STATE_NAMES]),
-  )
+  return command
+    .option('--source-registry <url>', `copy this Confluent-compatible schema registry; ${LOGIN_HELP}`)
+    .addOption(new Option('--skip <part...>', 'leave out these parts').choices(['positions', ...STATE_NAMES]))
 }
 
 export function copiesPositions({ skip = [] }: StateFlags): boolean {
@@ -21,5 +22,6 @@ export function copiesPositions({ skip = [] }: StateFlags): boolean {
 }
 
 export function copiersOf(context: Context, flags: StateFlags): StateCopier[] {
-  return stateCopiers({ skip: flags.skip ?? [], registry: sourceRegistryOf(context, flags) })
+  const registry = flags.sourceRegistry === undefined ? null : withLogin(context, flags.sourceRegistry)
+  return stateCopiers({ skip: flags.skip ?? [], registry })
 }

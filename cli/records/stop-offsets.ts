@@ -9,8 +9,9 @@ import type { Consumer, GroupConsumer, TopicPartition } from '../../src/index.ts
 import type { Position } from '../arguments.ts'
 import { codeOf } from '../errors.ts'
 import { placeOf } from '../group/group-view.ts'
-import { listRanges, resolvePosition } from '../offsets.ts'
+import { resolvePosition } from '../offsets.ts'
 import type { Reading } from './reading.ts'
+import { listRanges } from '../../src/transfer/partition-ranges.ts'
 
 export type AnyConsumer = Consumer | GroupConsumer
 

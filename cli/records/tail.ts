@@ -10,7 +10,7 @@ import type { Position } from '../arguments.ts'
 import { addConnectOptions, withTopic } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { listRanges, selectPartitions } from '../offsets.ts'
+import { selectPartitions } from '../offsets.ts'
 import { Backlog } from './backlog.ts'
 import {
   addDecodingOptions,
@@ -24,6 +24,7 @@ import {
 } from './reading.ts'
 import type { IsolationOptions, Reading } from './reading.ts'
 import type { PrinterOptions } from './record-printer.ts'
+import { listRanges } from '../../src/transfer/partition-ranges.ts'
 
 const LAST_COUNT = 10
 /** The records of `--last` are sorted in memory. `--from` has no limit. */

@@ -11,12 +11,13 @@ import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { listRanges, resolvePosition, selectPartitions } from '../offsets.ts'
-import type { PartitionRange } from '../offsets.ts'
+import { resolvePosition, selectPartitions } from '../offsets.ts'
 import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column, OutputFormat } from '../terminal/output.ts'
+import { listRanges } from '../../src/transfer/partition-ranges.ts'
+import type { PartitionRange } from '../../src/transfer/partition-ranges.ts'
 
 interface TrimOptions extends ConnectOptions {
   readonly before: Position

@@ -1,4 +1,4 @@
-/** How a backup, a restore and an internal topic treat a topic config. Every config must say so. */
+/** How a copy and an internal topic treat a topic config. Every config must say so. */
 import type { ConfigDefinition } from './config-table.ts'
 
 /** What an internal topic needs; each includes the ones before it. */
@@ -6,8 +6,15 @@ export const STRICTNESS = ['compacted', 'clean elections', 'issues numbers'] as 
 export type Strictness = (typeof STRICTNESS)[number]
 
 export interface TopicConfigUse {
-  /** Whether a topic that is restored from a backup gets the saved value. */
-  readonly backup: 'restored' | 'restored if there is a bucket' | 'not restored'
+  /**
+   * When a restored or mirrored topic gets the source's value.
+   *
+   * - `effective`: also if the source inherits it, because it decides which records a topic keeps or accepts.
+   * - `if set`: if it is the topic's own.
+   * - `initially`: likewise, but it describes the target's safety, so a mirror never replaces the target's own value.
+   * - `with a bucket`: likewise, if the target can tier the topic.
+   */
+  readonly copy: 'effective' | 'if set' | 'initially' | 'with a bucket' | 'never'
   /**
    * The value while a restore writes the topic's records, so that the broker neither rejects, changes nor deletes one. With `ifSet`,
    * only a topic that has the config gets it. `computed`: the restore derives it from the topic.
@@ -19,18 +26,13 @@ export interface TopicConfigUse {
 
 export type TopicConfigDefinition<T = unknown> = ConfigDefinition<T> & { readonly use: TopicConfigUse }
 
-/** @param exceptions - From a config that is restored as saved, rejects no record, and cannot harm an internal topic. */
+/** By default, a config rejects no record and cannot harm an internal topic. */
 export function used<T>(
-  exceptions: Partial<TopicConfigUse>,
+  use: Pick<TopicConfigUse, 'copy'> & Partial<TopicConfigUse>,
   definition: ConfigDefinition<T>,
 ): TopicConfigDefinition<T> {
   return {
     ...definition,
-    use: { backup: 'restored', whileRestoring: 'unchanged', internalTopic: 'any value', ...exceptions },
+    use: { whileRestoring: 'unchanged', internalTopic: 'any value', ...use },
   }
-}
-
-/** A config without exceptions. */
-export function ordinary<T>(definition: ConfigDefinition<T>): TopicConfigDefinition<T> {
-  return used({}, definition)
 }

@@ -18,7 +18,7 @@ import {
 } from './config-table.ts'
 import type { ConfigOf } from './config-table.ts'
 import { throttledReplicasConfig } from './config-throttles.ts'
-import { ordinary, used } from './topic-config-use.ts'
+import { used } from './topic-config-use.ts'
 import type { TopicConfigDefinition } from './topic-config-use.ts'
 
 const HOUR_MS = 3_600_000
@@ -28,7 +28,7 @@ const INT64_MAX_TEXT = '9223372036854775807'
 export const topicConfigs = new ConfigTable('topic', {
   // A lost write would let a token or an ID repeat.
   durability: used(
-    { internalTopic: { value: 'disk', from: 'issues numbers' } },
+    { copy: 'initially', internalTopic: { value: 'disk', from: 'issues numbers' } },
     wordConfig({
       name: 'durability',
       words: ['disk', 'os', 'memory'],
@@ -40,7 +40,11 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   cleanupPolicy: used(
-    { whileRestoring: { always: 'delete' }, internalTopic: { value: 'compact', from: 'compacted' } },
+    {
+      copy: 'effective',
+      whileRestoring: { always: 'delete' },
+      internalTopic: { value: 'compact', from: 'compacted' },
+    },
     listConfig({
       name: 'cleanup.policy',
       words: ['delete', 'compact'],
@@ -53,7 +57,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   retentionMs: used(
-    { whileRestoring: { always: '-1' } },
+    { copy: 'effective', whileRestoring: { always: '-1' } },
     longConfig({
       name: 'retention.ms',
       min: -1,
@@ -68,7 +72,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   retentionBytes: used(
-    { whileRestoring: { always: '-1' } },
+    { copy: 'effective', whileRestoring: { always: '-1' } },
     limitConfig({
       name: 'retention.bytes',
       fallback: '-1',
@@ -77,7 +81,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Partition size above which the delete policy removes the oldest segments.',
     }),
   ),
-  segmentBytes: ordinary(
+  segmentBytes: used(
+    { copy: 'if set' },
     intConfig({
       name: 'segment.bytes',
       min: 1024,
@@ -86,7 +91,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Size at which the log rolls a new segment. Retention deletes whole segments.',
     }),
   ),
-  segmentMs: ordinary(
+  segmentMs: used(
+    { copy: 'if set' },
     longConfig({
       name: 'segment.ms',
       min: 1,
@@ -97,7 +103,11 @@ export const topicConfigs = new ConfigTable('topic', {
   ),
   // A refused batch would keep a lease from ending.
   maxMessageBytes: used(
-    { whileRestoring: 'computed', internalTopic: { value: '8388608', from: 'issues numbers' } },
+    {
+      copy: 'effective',
+      whileRestoring: 'computed',
+      internalTopic: { value: '8388608', from: 'issues numbers' },
+    },
     intConfig({
       name: 'max.message.bytes',
       min: 0,
@@ -106,7 +116,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Maximum size of a record batch after compression.',
     }),
   ),
-  minInsyncReplicas: ordinary(
+  minInsyncReplicas: used(
+    { copy: 'initially' },
     intConfig({
       name: 'min.insync.replicas',
       min: 1,
@@ -118,7 +129,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   messageTimestampType: used(
-    { whileRestoring: { always: 'CreateTime' } },
+    { copy: 'effective', whileRestoring: { always: 'CreateTime' } },
     wordConfig({
       name: 'message.timestamp.type',
       words: ['CreateTime', 'LogAppendTime'],
@@ -128,7 +139,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   messageTimestampBeforeMaxMs: used(
-    { whileRestoring: { always: INT64_MAX_TEXT } },
+    { copy: 'effective', whileRestoring: { always: INT64_MAX_TEXT } },
     longConfig({
       name: 'message.timestamp.before.max.ms',
       min: 0,
@@ -138,7 +149,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   messageTimestampAfterMaxMs: used(
-    { whileRestoring: { always: INT64_MAX_TEXT } },
+    { copy: 'effective', whileRestoring: { always: INT64_MAX_TEXT } },
     longConfig({
       name: 'message.timestamp.after.max.ms',
       min: 0,
@@ -148,7 +159,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   uncleanLeaderElectionEnable: used(
-    { internalTopic: { value: 'false', from: 'clean elections' } },
+    { copy: 'initially', internalTopic: { value: 'false', from: 'clean elections' } },
     booleanConfig({
       name: 'unclean.leader.election.enable',
       fallback: 'false',
@@ -158,7 +169,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'Whether an out-of-sync replica may become leader as a last resort, which can lose acknowledged records.',
     }),
   ),
-  indexIntervalBytes: ordinary(
+  indexIntervalBytes: used(
+    { copy: 'if set' },
     intConfig({
       name: 'index.interval.bytes',
       min: 0,
@@ -167,7 +179,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Log bytes between two offset index entries.',
     }),
   ),
-  segmentIndexBytes: ordinary(
+  segmentIndexBytes: used(
+    { copy: 'if set' },
     intConfig({
       name: 'segment.index.bytes',
       min: 4,
@@ -176,7 +189,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Maximum size of a segment’s index. The log rolls when the index is full.',
     }),
   ),
-  fileDeleteDelayMs: ordinary(
+  fileDeleteDelayMs: used(
+    { copy: 'if set' },
     longConfig({
       name: 'file.delete.delay.ms',
       min: 0,
@@ -185,7 +199,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Delay before the files of a deleted segment are removed from disk.',
     }),
   ),
-  deleteRetentionMs: ordinary(
+  deleteRetentionMs: used(
+    { copy: 'effective' },
     longConfig({
       name: 'delete.retention.ms',
       min: 0,
@@ -196,7 +211,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'How long a tombstone is kept after its first compaction. A consumer that takes longer to read the log can miss the deletion.',
     }),
   ),
-  minCleanableDirtyRatio: ordinary(
+  minCleanableDirtyRatio: used(
+    { copy: 'if set' },
     doubleConfig({
       name: 'min.cleanable.dirty.ratio',
       min: 0,
@@ -206,7 +222,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Uncompacted fraction of the cleanable log that triggers compaction.',
     }),
   ),
-  minCompactionLagMs: ordinary(
+  minCompactionLagMs: used(
+    { copy: 'effective' },
     longConfig({
       name: 'min.compaction.lag.ms',
       min: 0,
@@ -216,7 +233,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Minimum age of a record before it is compacted.',
     }),
   ),
-  maxCompactionLagMs: ordinary(
+  maxCompactionLagMs: used(
+    { copy: 'effective' },
     longConfig({
       name: 'max.compaction.lag.ms',
       min: 1,
@@ -226,7 +244,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'Age of a record that triggers a segment roll and compaction, regardless of the dirty ratio.',
     }),
   ),
-  compressionType: ordinary(
+  compressionType: used(
+    { copy: 'effective' },
     wordConfig({
       name: 'compression.type',
       words: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'],
@@ -236,7 +255,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'Codec of stored batches. producer keeps the producer’s codec; otherwise the leader recompresses batches that use another one.',
     }),
   ),
-  compressionGzipLevel: ordinary(
+  compressionGzipLevel: used(
+    { copy: 'if set' },
     defineConfig(
       {
         name: 'compression.gzip.level',
@@ -249,7 +269,8 @@ export const topicConfigs = new ConfigTable('topic', {
       (text) => (/^(-0*1|\+?0*[1-9])$/.test(text) ? Number(text) : undefined),
     ),
   ),
-  compressionLz4Level: ordinary(
+  compressionLz4Level: used(
+    { copy: 'if set' },
     intConfig({
       name: 'compression.lz4.level',
       min: 1,
@@ -259,7 +280,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Level for compression.type=lz4. 9 selects the fast compressor.',
     }),
   ),
-  compressionZstdLevel: ordinary(
+  compressionZstdLevel: used(
+    { copy: 'if set' },
     intConfig({
       name: 'compression.zstd.level',
       min: -131_072,
@@ -269,7 +291,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'Level for compression.type=zstd.',
     }),
   ),
-  flushMessages: ordinary(
+  flushMessages: used(
+    { copy: 'if set' },
     longConfig({
       name: 'flush.messages',
       min: 1,
@@ -280,7 +303,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'With durability=os, the number of unsynced records that forces an fsync. durability=disk always syncs before it acknowledges.',
     }),
   ),
-  flushMs: ordinary(
+  flushMs: used(
+    { copy: 'if set' },
     longConfig({
       name: 'flush.ms',
       min: 0,
@@ -290,7 +314,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'With durability=os, the age of unsynced records that forces an fsync.',
     }),
   ),
-  segmentJitterMs: ordinary(
+  segmentJitterMs: used(
+    { copy: 'if set' },
     longConfig({
       name: 'segment.jitter.ms',
       min: 0,
@@ -302,7 +327,7 @@ export const topicConfigs = new ConfigTable('topic', {
   ),
   // Saved records carry the offsets and tokens of their time.
   conditionalAppendEnable: used(
-    { whileRestoring: { ifSet: 'false' } },
+    { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
       name: 'conditional.append.enable',
       fallback: 'false',
@@ -311,7 +336,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   keyConditionEnable: used(
-    { whileRestoring: { ifSet: 'false' } },
+    { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
       name: 'key.condition.enable',
       fallback: 'false',
@@ -320,7 +345,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   fencingLock: used(
-    { whileRestoring: { ifSet: '' } },
+    { copy: 'if set', whileRestoring: { ifSet: '' } },
     defineConfig(
       {
         name: 'fencing.lock',
@@ -335,7 +360,7 @@ export const topicConfigs = new ConfigTable('topic', {
   ),
   // Old records may have the ID of a deleted version.
   validatesKeySchema: used(
-    { whileRestoring: { ifSet: 'false' } },
+    { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
       name: 'confluent.key.schema.validation',
       fallback: 'false',
@@ -344,7 +369,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   validatesValueSchema: used(
-    { whileRestoring: { ifSet: 'false' } },
+    { copy: 'if set', whileRestoring: { ifSet: 'false' } },
     booleanConfig({
       name: 'confluent.value.schema.validation',
       fallback: 'false',
@@ -353,9 +378,10 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   // These name brokers of the original cluster.
-  leaderThrottledReplicas: used({ backup: 'not restored' }, throttledReplicasConfig('leader')),
-  followerThrottledReplicas: used({ backup: 'not restored' }, throttledReplicasConfig('follower')),
-  preallocate: ordinary(
+  leaderThrottledReplicas: used({ copy: 'never' }, throttledReplicasConfig('leader')),
+  followerThrottledReplicas: used({ copy: 'never' }, throttledReplicasConfig('follower')),
+  preallocate: used(
+    { copy: 'if set' },
     booleanConfig({
       name: 'preallocate',
       fallback: 'false',
@@ -365,7 +391,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   remoteStorageEnable: used(
-    { backup: 'restored if there is a bucket', internalTopic: 'default' },
+    { copy: 'with a bucket', internalTopic: 'default' },
     defineConfig<string>(
       {
         name: 'remote.storage.enable',
@@ -379,7 +405,7 @@ export const topicConfigs = new ConfigTable('topic', {
     ),
   ),
   localRetentionMs: used(
-    { backup: 'restored if there is a bucket', whileRestoring: 'computed' },
+    { copy: 'with a bucket', whileRestoring: 'computed' },
     longConfig({
       name: 'local.retention.ms',
       min: -2,
@@ -389,7 +415,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   localRetentionBytes: used(
-    { backup: 'restored if there is a bucket', whileRestoring: 'computed' },
+    { copy: 'with a bucket', whileRestoring: 'computed' },
     longConfig({
       name: 'local.retention.bytes',
       min: -2,
@@ -400,7 +426,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   remoteLogCopyDisable: used(
-    { backup: 'restored if there is a bucket', internalTopic: 'default' },
+    { copy: 'with a bucket', internalTopic: 'default' },
     booleanConfig({
       name: 'remote.log.copy.disable',
       fallback: 'false',
@@ -408,7 +434,7 @@ export const topicConfigs = new ConfigTable('topic', {
     }),
   ),
   remoteLogDeleteOnDisable: used(
-    { backup: 'restored if there is a bucket' },
+    { copy: 'with a bucket' },
     booleanConfig({
       name: 'remote.log.delete.on.disable',
       fallback: 'false',

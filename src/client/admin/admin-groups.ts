@@ -18,12 +18,13 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { abortable, pause } from '../backoff.ts'
 import { checkList } from '../check-options.ts'
-import type { ItemFailure } from '../client-error.ts'
 import { brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
+import type { ItemFailure } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { CoordinatorKind } from '../cluster/group-coordinator.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 
 /** Groups that are asked about at a time: enough to keep every coordinator busy, few enough to hold up nothing else. */
 const GROUPS_AT_ONCE = 32
@@ -309,17 +310,13 @@ export async function forEachGroup<T>(
   const results = new Map<string, T>()
   const failures = new Map<string, ItemFailure>()
   const distinct = [...new Set(groupIds)]
-  const waiting = [...distinct]
-  const work = async (): Promise<void> => {
-    for (let groupId = waiting.shift(); groupId !== undefined; groupId = waiting.shift()) {
-      try {
-        results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
-      } catch (error) {
-        failures.set(groupId, asFailure(groupId, error))
-      }
+  await mapConcurrently(distinct, GROUPS_AT_ONCE, async (groupId) => {
+    try {
+      results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
+    } catch (error) {
+      failures.set(groupId, asFailure(groupId, error))
     }
-  }
-  await Promise.all(Array.from({ length: GROUPS_AT_ONCE }, work))
+  })
   // In the order given, not that of the responses: the first one decides the error's code.
   throwFailures(
     attempted,

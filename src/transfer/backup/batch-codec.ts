@@ -2,8 +2,9 @@
  * The record files of format 2, before compression: Kafka record batches, one after another. Each has its original offsets,
  * at least one record, and no producer. Data plane.
  */
-import { describeAttributes, readBatchRecords } from '../../index.ts'
-import { codeOf } from '../../../cli/errors.ts'
+import { isControl, isTransactional } from '../../records/batch-header.ts'
+import { codeOf } from '../transfer-error.ts'
+import { readBatchRecords } from './batch-records.ts'
 import { encodedSize, MalformedRecords, splitFrames } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
 
@@ -62,8 +63,12 @@ export async function* decodeBatches(
 async function decodeBatch(batch: Buffer): Promise<SavedRecord[]> {
   const malformed = (cause: string): Error =>
     new MalformedRecords(`the batch at offset ${baseOffsetOf(batch)} ${cause}`)
-  const { isControl, isTransactional } = describeAttributes(batch.readInt16BE(ATTRIBUTES_POSITION))
-  if (isControl || isTransactional || batch.readBigInt64BE(PRODUCER_ID_POSITION) !== -1n)
+  const attributes = batch.readInt16BE(ATTRIBUTES_POSITION)
+  if (
+    isControl(attributes) ||
+    isTransactional(attributes) ||
+    batch.readBigInt64BE(PRODUCER_ID_POSITION) !== -1n
+  )
     throw malformed('belongs to a producer or a transaction')
   try {
     const records = [...(await readBatchRecords(batch))]

@@ -1,22 +1,18 @@
 /** Fixes the offset range of each partition and the position of each group, and reads the configs that go with them. */
-import { BackupClient } from '../../index.ts'
-import type {
-  AdminOptions,
-  Client,
-  ConfigDescription,
-  Cut,
-  CutRange,
-  TopicDescription,
-} from '../../index.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { withTopic } from '../../../cli/connect.ts'
-import { codeOf, CommandError, describeError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import type { AdminOptions, ConfigDescription, TopicDescription } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Cut, CutRange } from '../../client/backup/take-cut.ts'
+import type { Client } from '../../client/client.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
+import { clockOf } from '../cluster-queries.ts'
+import { configsFrom } from '../described-configs.ts'
+import type { Reporter } from '../reporter.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
 import { withConfigs } from './group-snapshot.ts'
 import type { GroupPositions } from './group-snapshot.ts'
-import { configsFrom, isInternalTopic } from './manifest.ts'
-import type { Configs, Manifest, SavedTopic } from './manifest.ts'
+import { isInternalTopic } from './manifest.ts'
+import type { Manifest, SavedTopic } from './manifest.ts'
 import { listStableRanges } from './stable-ranges.ts'
 
 export interface TopicSnapshot extends Omit<SavedTopic, 'partitions'> {
@@ -44,7 +40,7 @@ export interface SnapshotPoint {
 }
 
 export async function choosePoint(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   options: SnapshotOptions,
 ): Promise<SnapshotPoint> {
@@ -61,27 +57,27 @@ export async function choosePoint(
   const cut = await backups.takeCut(sources, call).catch((error: unknown) => {
     if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
     const advice = 'Check `millrace cluster health`, or raise --timeout'
-    throw new CommandError(describeError(error).exitCode, (error as Error).message, advice, { cause: error })
+    throw new TransferError('as its cause', (error as Error).message, advice, { cause: error })
   })
   if (cut !== null) {
     if (cut.arePositionsEarly)
-      await err.note(
+      await reporter.note(
         'Group positions took too long to read, so they are older than the records. A restored job may repeat input',
       )
     return { ...cut, cut, positions: [...cut.positions, ...queues] }
   }
-  await err.note(
+  await reporter.note(
     'Cannot take a consistent cut below feature level 3. A transaction that commits now may be saved in part, and compaction may remove a key. ' +
       'Stop the producers, or upgrade the cluster',
   )
   const positions = [...(await sources.positions(call)), ...queues]
-  const timestampMs = Date.now()
+  const timestampMs = clockOf(client).wallTimeMs()
   const ranges = await listStableRanges(client, await selectTopics(client, options.topic, call), call)
   return { cut, timestampMs, ranges, positions }
 }
 
 export async function snapshotCluster(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   point: SnapshotPoint,
   options: SnapshotOptions,
@@ -95,7 +91,7 @@ export async function snapshotCluster(
   const configs = await describeTopicConfigs(client, names, call)
   const clusterConfigs = await readClusterConfigs(client, call)
   if (clusterConfigs === null)
-    await err.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
+    await reporter.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
   const topics = described.map(({ name, partitions }, index) => ({
     name,
     // A reassignment in progress lists both old and new replicas.
@@ -110,7 +106,7 @@ export async function snapshotCluster(
     isExact: point.cut !== null,
     clusterConfigs: clusterConfigs ?? {},
     topics,
-    groups: options.groups ? await withConfigs(err, client, point.positions, partitionCounts, call) : [],
+    groups: options.groups ? await withConfigs(reporter, client, point.positions, partitionCounts, call) : [],
   }
 }
 
@@ -124,8 +120,8 @@ export async function checkSameTopics(
   const topicIds = new Map(listed.map(({ name, topicId }) => [name, topicId ?? '']))
   const changed = topics.find(({ name, ranges }) => topicIds.get(name) !== ranges[0]!.topicId)
   if (changed === undefined) return
-  throw new CommandError(
-    EXIT.failed,
+  throw new TransferError(
+    'failed',
     `Cannot back up ${changed.name}: it was deleted during the backup`,
     'Run the backup again',
   )
@@ -168,14 +164,10 @@ async function selectTopics(
     !isInternal && !isInternalTopic(name)
   if (selected === undefined) return (await describe(null)).filter(isUserTopic)
   const names = [...new Set(selected)]
-  const topics = await describe(names).catch(async (error: unknown) => {
-    // One at a time, for a message that names the topic and suggests another.
-    for (const name of names) await withTopic(client, name, () => describe([name]))
-    throw error
-  })
+  const topics = await describe(names)
   const internal = topics.find((topic) => !isUserTopic(topic))
   if (internal === undefined) return topics
-  throw new CommandError(EXIT.usage, `Cannot back up ${internal.name}: it is an internal topic`)
+  throw new TransferError('usage', `Cannot back up ${internal.name}: it is an internal topic`)
 }
 
 /** The dynamic cluster-wide defaults; null if the user may not read them. */

@@ -1,6 +1,8 @@
 /** Keeps compaction away from a cut while its compacted partitions are copied. */
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { BackupClient, Cut } from '../../index.ts'
+import { pause } from '../../client/backoff.ts'
+import type { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Cut } from '../../client/backup/take-cut.ts'
+import type { Cancel, Clock } from '../../env/clock.ts'
 
 /** A sixth of the lease. */
 const RENEWAL_MS = 10_000
@@ -14,15 +16,19 @@ export class CutLost extends Error {}
 export class CutLease {
   readonly #backups: BackupClient
   #cut: Cut<unknown> | null
-  readonly #timer: NodeJS.Timeout
+  readonly #clock: Clock
+  #cancelRenewal: Cancel
 
-  constructor(backups: BackupClient, cut: Cut<unknown> | null) {
+  constructor(clock: Clock, backups: BackupClient, cut: Cut<unknown> | null) {
     this.#backups = backups
     this.#cut = cut?.ranges.some(({ isPinned }) => isPinned) === true ? cut : null
-    this.#timer = setInterval(() => {
+    this.#clock = clock
+    const renew = (): void => {
       // A lost pin stays lost, so `confirm` reports it.
       if (this.#cut !== null) backups.renewCut(this.#cut).catch(() => undefined)
-    }, RENEWAL_MS)
+      this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
+    }
+    this.#cancelRenewal = clock.after(RENEWAL_MS, renew)
   }
 
   /** Call when the pinned ranges were read. @throws {CutLost} */
@@ -38,12 +44,12 @@ export class CutLease {
         throw new CutLost(
           `the leader of the compacted partition ${lost.topic}-${lost.partition} changed or does not respond`,
         )
-      await sleep(CHECK_PAUSE_MS, undefined, { signal })
+      await pause(this.#clock, CHECK_PAUSE_MS, 'Cannot confirm the cut', signal)
     }
   }
 
   async release(): Promise<void> {
-    clearInterval(this.#timer)
+    this.#cancelRenewal()
     const cut = this.#cut
     this.#cut = null
     if (cut !== null) await this.#backups.releaseCut(cut)

@@ -1,14 +1,14 @@
 /** `restore --keep-offsets`: writes the saved batches at their original offsets. */
-import { BackupClient } from '../../index.ts'
-import type { Client, CodecName } from '../../index.ts'
-import { codeOf, CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import type { CodecName } from '../../records/compression/codec.ts'
+import type { Progress } from '../reporter.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { endOffsetOf } from './batch-codec.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 import type { TopicPlan } from './restore-plan.ts'
-import type { TransferProgress } from '../../../cli/backup/transfer.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 const FEATURE_LEVEL = 3
@@ -18,13 +18,13 @@ const TIMEOUT_MS = 120_000
 const RECORDS_MAX = 10_000
 
 interface WriteOptions {
-  readonly progress: TransferProgress
+  readonly progress: Progress
   /** For format 1, which has no batches. */
   readonly compression: CodecName | 'none'
   readonly signal: AbortSignal
 }
 
-/** Writes nothing. @throws {CommandError} */
+/** Writes nothing. @throws {TransferError} */
 export async function checkKeptOffsets(
   client: Client,
   { version }: Manifest,
@@ -33,13 +33,13 @@ export async function checkKeptOffsets(
   signal: AbortSignal,
 ): Promise<void> {
   if (version > 1 && compression !== 'none')
-    throw new CommandError(
-      EXIT.usage,
+    throw new TransferError(
+      'usage',
       'Cannot use --compression with --keep-offsets: the batches keep their own codec',
     )
-  const failure = (cause: string): CommandError =>
-    new CommandError(
-      EXIT.failed,
+  const failure = (cause: string): TransferError =>
+    new TransferError(
+      'failed',
       `Cannot keep the offsets: ${cause}`,
       'Nothing was written. Restore without --keep-offsets',
     )
@@ -66,8 +66,8 @@ export async function writeAtOffsets(
     const range = { topic, partition, startOffset: nextOffset, endOffset, logStartOffset, batches }
     await backups.restoreBatches(range, { signal, timeoutMs: TIMEOUT_MS }).catch((error: unknown) => {
       if (codeOf(error) !== 'OFFSET_OUT_OF_RANGE') throw error
-      throw new CommandError(
-        EXIT.failed,
+      throw new TransferError(
+        'failed',
         `Cannot restore ${topic}-${partition}: another producer is writing to it, or it lost records`,
         'Stop that producer, delete the topic, and repeat the restore with --resume',
         { cause: error },

@@ -3,18 +3,15 @@
  *
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */
-import type { ConfigDescription, ConfigSource } from '../../index.ts'
-import { CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
 import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
+import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
 export const FORMAT_VERSION = 3
 /** What a backup is written as unless a section needs more, so that release 0.2.0 can restore it. */
 export const BASE_FORMAT_VERSION = 2
-
-export type Configs = Readonly<Record<string, string>>
 
 export interface Manifest {
   readonly format: typeof FORMAT
@@ -81,34 +78,27 @@ export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
 }
 
-/** The values that are set at one level. */
-export function configsFrom({ configs }: ConfigDescription, level: ConfigSource): Configs {
-  return Object.fromEntries(
-    configs.flatMap(({ name, value, source }) => (source === level && value !== null ? [[name, value]] : [])),
-  )
-}
-
 export function recordFileName(topicIndex: number, partition: number): string {
   return `${topicIndex}-${partition}.records.gz`
 }
 
-export function damagedBackup(directory: string, cause: string): CommandError {
-  return new CommandError(
-    EXIT.failed,
+export function damagedBackup(directory: string, cause: string): TransferError {
+  return new TransferError(
+    'failed',
     `Cannot use the backup in ${directory}: ${cause}`,
     'Copy the backup again, or use another one',
   )
 }
 
-/** @throws {CommandError} If the text is not a valid manifest of a supported version. */
+/** @throws {TransferError} If the text is not a valid manifest of a supported version. */
 export function parseManifest(directory: string, text: string): Manifest {
   try {
     const root = object(JSON.parse(text), 'the document')
     if (root['format'] !== FORMAT) throw new InvalidField('format', `"${FORMAT}"`)
     const version = count(root['version'], 'version', 1)
     if (version > FORMAT_VERSION) {
-      throw new CommandError(
-        EXIT.failed,
+      throw new TransferError(
+        'failed',
         `Cannot use the backup in ${directory}: its format version is ${version}, and this release reads up to ${FORMAT_VERSION}`,
         'Use a newer release of Millrace',
       )
@@ -187,4 +177,8 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
     configs: configs(group['configs'], `${at}.configs`),
     offsets,
   }
+}
+
+export function total(topics: readonly SavedTopic[], field: Exclude<keyof SavedPartition, 'sha256'>): number {
+  return topics.flatMap(({ partitions }) => partitions).reduce((sum, partition) => sum + partition[field], 0)
 }

@@ -7,7 +7,8 @@
  *
  * `size` counts what follows it. The file's SHA-256 covers everything, and the manifest holds the format version.
  */
-import type { RecordHeader, RecordView } from '../../index.ts'
+import type { RecordHeader } from '../../records/batch-builder.ts'
+import type { RecordView } from '../../records/record-reader.ts'
 
 export type SavedRecord = RecordView
 

@@ -2,25 +2,27 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import { BackupClient, readBatchRecords } from '../../index.ts'
-import type { Client, ConfigChange, NewTopic, TopicListing } from '../../index.ts'
-import { codeOf, CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import { listRanges } from '../../../cli/offsets.ts'
-import type { PartitionRange } from '../../../cli/offsets.ts'
-import { counted } from '../../../cli/terminal/format.ts'
-import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import type { ConfigChange, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
+import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
+import { readGroupConfigs } from '../described-configs.ts'
+import { inParallel } from '../in-parallel.ts'
+import { listRanges } from '../partition-ranges.ts'
+import type { PartitionRange } from '../partition-ranges.ts'
+import { counted } from '../reporter.ts'
+import type { Reporter } from '../reporter.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
-import { readGroupConfigs } from './group-snapshot.ts'
+import { readBatchRecords } from './batch-records.ts'
 import { isInternalTopic } from './manifest.ts'
-import type { Configs, SavedGroup, SavedTopic } from './manifest.ts'
+import type { SavedGroup, SavedTopic } from './manifest.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
 import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs.ts'
-import { inParallel } from '../../../cli/backup/transfer.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
-import { LEVEL_3_TOPICS } from '../../internal.ts'
 
 const READ_TIMEOUT_MS = 120_000
 const TIERED = 'remote.storage.enable'
@@ -51,7 +53,7 @@ export interface RestorePlan {
 }
 
 export async function planRestore(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   reader: BackupReader,
   backup: VerifiedBackup,
@@ -71,8 +73,8 @@ export async function planRestore(
       found?.replicationFactor ?? options.replicationFactor ?? topic.saved.replicationFactor
     checkTarget(name, found === undefined ? replicationFactor : 0, brokerCount)
     if (found !== undefined && options.resume !== true) {
-      throw new CommandError(
-        EXIT.failed,
+      throw new TransferError(
+        'failed',
         `Cannot restore ${name}: the topic exists`,
         'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
       )
@@ -103,7 +105,9 @@ export async function planRestore(
     await admin.createTopics(created, { validateOnly: true, signal })
   }
   for (const name of untiered)
-    await err.note(`${name} was tiered, but this cluster has no bucket. All its records stay on the disks`)
+    await reporter.note(
+      `${name} was tiered, but this cluster has no bucket. All its records stay on the disks`,
+    )
 
   const names = new Set(topics.map(({ name }) => name))
   const groups = (options.groups ? backup.groups : [])
@@ -119,7 +123,7 @@ export async function planRestore(
   if (groups.length > 0) await checkGroups(client, groups, signal)
   const unstarted =
     options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
-  return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
+  return { topics, groups: [...groups, ...(await planUnstartedGroups(reporter, client, unstarted, signal))] }
 }
 
 /** Whether the topic is tiered, and the cluster refuses tiering. */
@@ -147,14 +151,14 @@ async function lacksBucket(
 
 /** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
 async function planUnstartedGroups(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   groups: readonly SavedGroup[],
   signal: AbortSignal,
 ): Promise<SavedGroup[]> {
   const planned = await inParallel(groups, signal, async (group) => {
     const skip = async (cause: string): Promise<SavedGroup[]> => {
-      await err.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
+      await reporter.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
       return []
     }
     const current = await readGroupConfigs(client, group.groupId, { signal })
@@ -178,10 +182,10 @@ export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs:
 
 function checkTarget(name: string, replicationFactor: number, brokerCount: number): void {
   if (isInternalTopic(name) || LEVEL_3_TOPICS.includes(name))
-    throw new CommandError(EXIT.usage, `Cannot restore ${name}: it is an internal topic`)
+    throw new TransferError('usage', `Cannot restore ${name}: it is an internal topic`)
   if (replicationFactor <= brokerCount) return
-  throw new CommandError(
-    EXIT.failed,
+  throw new TransferError(
+    'failed',
     `Cannot restore ${name}: it needs ${replicationFactor} replicas, and the cluster has ${counted(brokerCount, 'broker')}`,
     'Nothing was written. Start more brokers, or set --replication-factor',
   )
@@ -204,8 +208,8 @@ async function checkGroups(
     if (!types.has(groupId)) continue
     const hasMembers = state !== 'Empty' && state !== 'Dead'
     if (!hasMembers && (kind === 'share') === (types.get(groupId) === 'share')) continue
-    throw new CommandError(
-      EXIT.failed,
+    throw new TransferError(
+      'failed',
       `Cannot restore the positions of group ${JSON.stringify(groupId)}: ${hasMembers ? 'it has members' : `it is a ${kind} group here`}`,
       `Nothing was written. ${hasMembers ? 'Stop its consumers' : 'Delete the group'}, or use --no-groups`,
     )
@@ -224,9 +228,9 @@ async function findRestoredEnds(
   signal: AbortSignal,
 ): Promise<number[] | null> {
   const { saved } = topic
-  const mismatch = (cause: string): CommandError =>
-    new CommandError(
-      EXIT.failed,
+  const mismatch = (cause: string): TransferError =>
+    new TransferError(
+      'failed',
       `Cannot resume the restore of ${name}: ${cause}`,
       'Nothing was written. Delete the topic, or restore under another name with --prefix',
     )

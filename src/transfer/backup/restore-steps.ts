@@ -2,20 +2,24 @@
  * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
  * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
  */
-import { BackupClient } from '../../index.ts'
-import type { Client, CodecName, ConfigChange, Producer } from '../../index.ts'
-import type { Context } from '../../../cli/context.ts'
-import { codeOf, CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { ConfigChange } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import type { Producer } from '../../client/producer/producer.ts'
+import { liftedLocalLimit } from '../../metadata/copied-configs.ts'
+import type { CodecName } from '../../records/compression/codec.ts'
+import { clockOf } from '../cluster-queries.ts'
+import { inParallel } from '../in-parallel.ts'
+import { counted } from '../reporter.ts'
+import type { Progress, Reporter } from '../reporter.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { writeAtOffsets } from './kept-offsets.ts'
+import { total } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 import { groupConfigChanges, newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
-import { exceededLimits, liftedLocalLimit, loadingConfigs } from './restored-configs.ts'
-import { total } from '../../../cli/backup/summary.ts'
-import { inParallel, TransferProgress } from '../../../cli/backup/transfer.ts'
+import { exceededLimits, loadingConfigs } from './restored-configs.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 export interface StepOptions {
@@ -25,7 +29,7 @@ export interface StepOptions {
 }
 
 export async function runRestore(
-  context: Context,
+  reporter: Reporter,
   client: Client,
   reader: BackupReader,
   { topics, groups }: RestorePlan,
@@ -44,7 +48,7 @@ export async function runRestore(
     topics.map(({ saved }) => saved),
     'recordCount',
   )
-  const progress = new TransferProgress(context.err, 'Restoring', recordCount)
+  const progress = reporter.progress('Restoring', recordCount)
   const partitions = topics.flatMap((topic) =>
     topic.saved.partitions.map((_, partition) => ({ topic, partition })),
   )
@@ -72,12 +76,12 @@ export async function runRestore(
         ? admin.alterQueueOffsets(groupId, offsets, { signal })
         : admin.alterGroupOffsets(groupId, offsets, { signal }),
   )
-  if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
+  if (topics.length > 0) await applyConfigs(reporter, client, topics, options, signal)
 }
 
 /** For a dry run. Any topic shows the cluster's defaults; without one, only the saved limits count. */
 export async function noteRetention(
-  { err }: Context,
+  reporter: Reporter,
   client: Client,
   { topics }: RestorePlan,
   { applyRetention = false }: StepOptions,
@@ -96,8 +100,12 @@ export async function noteRetention(
     })
   for (const topic of topics) {
     const configs = described === undefined ? { 'cleanup.policy': 'delete', ...topic.configs } : topic.configs
-    for (const { key, limit } of exceededLimits({ ...topic, configs }, described?.configs ?? [], Date.now()))
-      await err.note(describeLifted(topic.name, 'would have', key, limit))
+    for (const { key, limit } of exceededLimits(
+      { ...topic, configs },
+      described?.configs ?? [],
+      clockOf(client).wallTimeMs(),
+    ))
+      await reporter.note(describeLifted(topic.name, 'would have', key, limit))
   }
 }
 
@@ -110,7 +118,7 @@ async function writePartition(
   reader: BackupReader,
   { name: topic, saved, restoredEnds }: TopicPlan,
   partition: number,
-  progress: TransferProgress,
+  progress: Progress,
   signal: AbortSignal,
 ): Promise<void> {
   let nextOffset = restoredEnds[partition]!
@@ -133,8 +141,8 @@ async function writePartition(
     for (const { baseOffset, count } of ranges.toSorted((a, b) => a.baseOffset - b.baseOffset)) {
       // Group positions were computed for a partition that holds nothing else.
       if (baseOffset >= 0 && baseOffset !== nextOffset) {
-        throw new CommandError(
-          EXIT.failed,
+        throw new TransferError(
+          'failed',
           `Cannot restore ${topic}-${partition}: another producer is writing to it`,
           'Stop that producer, delete the topic, and repeat the restore with --resume',
         )
@@ -150,7 +158,7 @@ async function writePartition(
 }
 
 async function applyConfigs(
-  { err }: Context,
+  reporter: Reporter,
   client: Client,
   topics: readonly TopicPlan[],
   { applyRetention = false }: StepOptions,
@@ -165,7 +173,7 @@ async function applyConfigs(
     const set = new Map(Object.keys(loadingConfigs(topic)).map((key) => [key, configs[key] ?? null]))
     for (const { key, limit } of applyRetention
       ? []
-      : exceededLimits(topic, described[index]!.configs, Date.now())) {
+      : exceededLimits(topic, described[index]!.configs, clockOf(client).wallTimeMs())) {
       set.set(key, '-1')
       for (const [local, value] of Object.entries(liftedLocalLimit(configs, key))) set.set(local, value)
       notes.push(describeLifted(name, 'has', key, limit))
@@ -177,5 +185,5 @@ async function applyConfigs(
     return { type: 'topic', name, set: Object.fromEntries(set) }
   })
   await admin.alterConfigs(changes, { signal })
-  for (const note of notes) await err.note(note)
+  for (const note of notes) await reporter.note(note)
 }

@@ -1,8 +1,9 @@
 /** The configs of a topic while it is restored, and afterwards. Pure. */
-import type { ConfigEntry } from '../../index.ts'
-import type { Configs } from './manifest.ts'
+import type { ConfigEntry } from '../../client/admin/admin-types.ts'
+import { liftedLocalLimit } from '../../metadata/copied-configs.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
+import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import type { VerifiedTopic } from './verification.ts'
-import { TOPIC_CONFIGS } from '../../internal.ts'
 
 type ConfiguredTopic = VerifiedTopic & { readonly configs: Configs }
 
@@ -18,7 +19,7 @@ export function savedConfigs(
   overrides: ReadonlyMap<string, string>,
 ): Configs {
   const configs = Object.fromEntries(
-    Object.entries(saved.configs).filter(([key]) => USES.get(key)?.backup !== 'not restored'),
+    Object.entries(saved.configs).filter(([key]) => USES.get(key)?.copy !== 'never'),
   )
   if (Number(configs['min.insync.replicas']) > replicationFactor)
     configs['min.insync.replicas'] = String(replicationFactor)
@@ -28,15 +29,8 @@ export function savedConfigs(
 
 export function withoutTiering(configs: Configs): Configs {
   return Object.fromEntries(
-    Object.entries(configs).filter(([key]) => USES.get(key)?.backup !== 'restored if there is a bucket'),
+    Object.entries(configs).filter(([key]) => USES.get(key)?.copy !== 'with a bucket'),
   )
-}
-
-/** Without uploads, a local limit must equal the total one, which a restore lifts. */
-export function liftedLocalLimit(configs: Configs, key: string): Configs {
-  const isBound =
-    configs['remote.log.copy.disable']?.trim().toLowerCase() === 'true' && `local.${key}` in configs
-  return isBound ? { [`local.${key}`]: '-2' } : {}
 }
 
 /** With these, the broker neither rejects, restamps nor deletes a restored record. They also mark an unfinished restore. */

@@ -1,13 +1,13 @@
 /** Saves, checks and restores the sections of a backup. */
-import { Option } from 'commander'
-import type { AdminOptions, Client } from '../../index.ts'
-import { codeOf, CommandError, describeError } from '../../../cli/errors.ts'
-import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { Client } from '../../client/client.ts'
+import type { Reporter } from '../reporter.ts'
 import { InvalidField } from '../state/fields.ts'
-import { damagedBackup } from './manifest.ts'
-import type { Manifest } from './manifest.ts'
 import { SECTIONS } from '../state/sections.ts'
 import type { BackupSection } from '../state/sections.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
+import type { BackupReader } from './backup-reader.ts'
+import { damagedBackup } from './manifest.ts'
 
 export interface SectionOptions {
   readonly skip?: readonly string[]
@@ -21,22 +21,9 @@ export interface SavedSection {
   readonly saved: unknown
 }
 
-export function skipOption(): Option {
-  return new Option('--skip <section...>', 'leave out these sections').choices(
-    SECTIONS.map(({ name }) => name),
-  )
-}
-
-export function includeOption(): Option {
-  return new Option(
-    '--include <section...>',
-    'restore these sections even if the cluster has its own',
-  ).choices(SECTIONS.filter((section) => 'isUsed' in section).map(({ name }) => name))
-}
-
 /** A section that the user may not read is left out, with a note. */
 export async function saveSections(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   { skip = [] }: SectionOptions,
   options: AdminOptions,
@@ -50,7 +37,7 @@ export async function saveSections(
       const isDenied = codeOf(error).endsWith('_AUTHORIZATION_FAILED')
       if (!isDenied && codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw withSection(error, section)
       const cause = isDenied ? 'this user lacks the permission' : 'the brokers are too old'
-      await err.note(`Cannot save the ${section.name} section: ${cause}`)
+      await reporter.note(`Cannot save the ${section.name} section: ${cause}`)
     }
   }
   return sections
@@ -58,13 +45,13 @@ export async function saveSections(
 
 /** The valid sections of a manifest that are not skipped. */
 export async function readSections(
-  err: Terminal,
-  { directory, manifest }: { readonly directory: string; readonly manifest: Manifest },
+  reporter: Reporter,
+  { directory, manifest }: BackupReader,
   { skip = [] }: SectionOptions,
 ): Promise<SavedSection[]> {
   for (const name of Object.keys(manifest.sections))
     if (!SECTIONS.some((section) => section.name === name))
-      await err.note(`Skipping the section ${JSON.stringify(name)}, which this release does not know`)
+      await reporter.note(`Skipping the section ${JSON.stringify(name)}, which this release does not know`)
   try {
     return SECTIONS.filter(({ name }) => Object.hasOwn(manifest.sections, name) && !skip.includes(name)).map(
       (section) => ({
@@ -74,33 +61,35 @@ export async function readSections(
     )
   } catch (error) {
     if (!(error instanceof InvalidField)) throw error
-    throw damagedBackup(directory, `its manifest is invalid: ${error.message}`)
+    throw damagedBackup(directory.path, `its manifest is invalid: ${error.message}`)
   }
 }
 
 /** Writes nothing. @returns The sections to restore. */
 export async function planSections(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   sections: readonly SavedSection[],
   { security = false, include = [], resume = false }: SectionOptions,
   options: AdminOptions,
 ): Promise<SavedSection[]> {
   const skipped = sections.filter(({ section }) => section.isSecurity === true && !security)
-  if (skipped.length > 0) await err.note(`Skipping ${describeSections(skipped)}; --security restores them`)
+  if (skipped.length > 0)
+    await reporter.note(`Skipping ${describeSections(skipped)}; --security restores them`)
   const planned: SavedSection[] = []
   for (const { section, saved } of sections.filter((one) => !skipped.includes(one))) {
     try {
       const { name } = section
       if (!include.includes(name) && (await section.isUsed?.(client, saved, resume, options)) === true) {
-        await err.note(
+        await reporter.note(
           `Skipping ${section.describe(saved)}, because the cluster has its own; --include ${name} restores them`,
         )
         continue
       }
       planned.push({ section, saved })
       await section.check(client, saved, options)
-      for (const note of (await section.findConflicts?.(client, saved, options)) ?? []) await err.note(note)
+      for (const note of (await section.findConflicts?.(client, saved, options)) ?? [])
+        await reporter.note(note)
     } catch (error) {
       throw withSection(error, section)
     }
@@ -128,7 +117,7 @@ export function describeSections(sections: readonly SavedSection[]): string {
 }
 
 function withSection(error: unknown, { name }: BackupSection): unknown {
-  if (error instanceof CommandError || codeOf(error) === '') return error
+  if (error instanceof TransferError || codeOf(error) === '') return error
   const remedy = `--skip ${name} leaves this section out`
-  return new CommandError(describeError(error).exitCode, (error as Error).message, remedy, { cause: error })
+  return new TransferError('as its cause', (error as Error).message, remedy, { cause: error })
 }

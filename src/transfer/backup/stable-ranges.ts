@@ -2,12 +2,14 @@
  * The ranges of a backup from a cluster that cannot take a cut. Each ends at the high watermark, once every transaction below
  * it has ended. So everything that was committed before the backup began is included.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
-import type { Client, CutRange, TopicDescription, TopicPartition } from '../../index.ts'
-import { CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import { listRanges } from '../../../cli/offsets.ts'
-import { humanDuration } from '../../../cli/terminal/format.ts'
+import type { TopicDescription } from '../../client/admin/admin-types.ts'
+import { pause } from '../../client/backoff.ts'
+import type { CutRange } from '../../client/backup/take-cut.ts'
+import type { Client } from '../../client/client.ts'
+import type { TopicPartition } from '../../client/cluster/topic-info.ts'
+import { clockOf } from '../cluster-queries.ts'
+import { listRanges } from '../partition-ranges.ts'
+import { TransferError } from '../transfer-error.ts'
 
 const POLL_MS = 250
 
@@ -51,13 +53,13 @@ export async function listStableRanges(
       isPinned: false,
     }
   })
-  const deadlineMs = performance.now() + options.timeoutMs
+  const deadlineMs = clockOf(client).monotonicMs() + options.timeoutMs
   for (let waiting = ranges; ;) {
     const stable = await listEnds(waiting, 'read_committed')
     waiting = waiting.filter(({ endOffset }, index) => (stable[index]!.offset ?? 0) < endOffset)
     if (waiting.length === 0) return ranges
-    if (performance.now() >= deadlineMs) throw await stillOpen(client, waiting[0]!, options)
-    await sleep(POLL_MS, undefined, { signal: options.signal })
+    if (clockOf(client).monotonicMs() >= deadlineMs) throw await stillOpen(client, waiting[0]!, options)
+    await pause(clockOf(client), POLL_MS, 'Cannot wait for open transactions', options.signal)
   }
 }
 
@@ -65,7 +67,7 @@ async function stillOpen(
   client: Client,
   { topic, partition, endOffset }: CutRange,
   options: Limits,
-): Promise<CommandError> {
+): Promise<TransferError> {
   const admin = client.admin()
   // The lookups only improve the message, and a limited user may be denied them.
   const producers = await admin.describeProducers([{ topic, partition }], options).catch(() => [])
@@ -75,9 +77,9 @@ async function stillOpen(
   const listed = await admin.listTransactions(options).catch(() => [])
   const id = listed.find(({ producerId }) => producerId === open?.producerId)?.transactionalId
   const owner = id === undefined ? `producer ${open?.producerId ?? 'unknown'}` : JSON.stringify(id)
-  return new CommandError(
-    EXIT.failed,
-    `Cannot back up ${topic}-${partition}: a transaction of ${owner} is still open after ${humanDuration(options.timeoutMs)}`,
+  return new TransferError(
+    'failed',
+    `Cannot back up ${topic}-${partition}: a transaction of ${owner} is still open after ${options.timeoutMs / 1000} s`,
     'End it with `millrace transaction abort`, raise --timeout, or upgrade the cluster to feature level 3',
   )
 }

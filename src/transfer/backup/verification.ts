@@ -2,12 +2,12 @@
  * The first pass of a restore: reads every record file to its end, before the cluster is changed. It also computes what the
  * second pass needs, including the new offset of each group position if offsets are renumbered.
  */
-import type { Context } from '../../../cli/context.ts'
+import { inParallel } from '../in-parallel.ts'
+import type { Reporter } from '../reporter.ts'
 import type { BackupReader } from './backup-reader.ts'
+import { total } from './manifest.ts'
 import type { SavedGroup, SavedTopic } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
-import { total } from '../../../cli/backup/summary.ts'
-import { inParallel, TransferProgress } from '../../../cli/backup/transfer.ts'
 
 /** The header of a batch, and a filler for a gap before it. */
 const BATCH_OVERHEAD_BYTES = 122
@@ -38,7 +38,7 @@ export function isSendableTimestamp(timestampMs: number): boolean {
 }
 
 export async function verifyBackup(
-  context: Context,
+  reporter: Reporter,
   reader: BackupReader,
   selected: readonly SavedTopic[],
   keepsOffsets: boolean,
@@ -63,7 +63,7 @@ export async function verifyBackup(
     oldestTimestampMs: Infinity,
     invalidTimestampCount: 0,
   }))
-  const progress = new TransferProgress(context.err, 'Verifying', total(selected, 'recordCount'))
+  const progress = reporter.progress('Verifying', total(selected, 'recordCount'))
   const partitions = topics.flatMap((topic) =>
     topic.saved.partitions.map((_, partition) => ({ topic, partition })),
   )

@@ -1,12 +1,13 @@
 /** Copies ACLs. No grant applies before the denials that limit it, and no change takes a permission from the mirror itself. */
+import type { AclBinding } from '../../client/admin/admin-acls.ts'
+import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import type { AclBinding, Client } from '../../index.ts'
-import { aclsSection } from './security-sections.ts'
-import { codeOf } from '../../../cli/errors.ts'
+import { codeOf } from '../transfer-error.ts'
 import { applyEach, byId, isRefusal, refused } from './follow.ts'
 import type { Change, Refusals, Section } from './follow.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
+import { aclsSection } from './security-sections.ts'
 
 type Acl = Required<AclBinding>
 

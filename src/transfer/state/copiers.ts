@@ -1,19 +1,15 @@
 /** The state that a mirror copies besides topics and positions, and the flags that select it. */
-import type { Command } from 'commander'
+import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
+import type { SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { SchemaRegistryError } from '../../index.ts'
-import type { SchemaRegistryOptions } from '../../index.ts'
-import type { StateCopier } from '../../mirror/state-copier.ts'
-import type { Context } from '../../../cli/context.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { LOGIN_HELP, withLogin } from '../../../cli/schema/registry-flags.ts'
+import { codeOf } from '../transfer-error.ts'
 import { acls } from './acls.ts'
 import { compare, follow } from './follow.ts'
 import type { Section } from './follow.ts'
 import { groupConfigs } from './group-configs.ts'
 import { keySection } from './keys.ts'
 import { quotas } from './quotas.ts'
-import type { OpeningRound, Round } from './round.ts'
+import type { KindCopier, OpeningRound, Round } from './round.ts'
 import { schemaSection } from './schemas.ts'
 import { users } from './users.ts'
 
@@ -23,39 +19,21 @@ export interface StateOptions {
   readonly registry: SchemaRegistryOptions | null
 }
 
-export interface SourceRegistryFlags {
-  readonly sourceRegistry?: string | undefined
-}
-
 /** What `--skip` accepts. */
 export const STATE_NAMES: readonly string[] = sectionsOf(null).map(({ name }) => name)
 
 /** New copiers compare everything in their first round; later rounds may skip what shows no sign of change. */
-export function stateCopiers({ skip, registry }: StateOptions): StateCopier[] {
+export function stateCopiers({ skip, registry }: StateOptions): KindCopier[] {
   return sectionsOf(registry)
     .filter(({ name }) => !skip.includes(name))
     .map(toCopier)
-}
-
-export function addSourceRegistryOption(command: Command): Command {
-  return command.option(
-    '--source-registry <url>',
-    `copy this Confluent-compatible schema registry; ${LOGIN_HELP}`,
-  )
-}
-
-export function sourceRegistryOf(
-  context: Pick<Context, 'environment'>,
-  { sourceRegistry }: SourceRegistryFlags,
-): SchemaRegistryOptions | null {
-  return sourceRegistry === undefined ? null : withLogin(context, sourceRegistry)
 }
 
 function sectionsOf(registry: SchemaRegistryOptions | null): Section[] {
   return [schemaSection(registry), groupConfigs, acls, quotas, users, keySection()]
 }
 
-function toCopier(section: Section): StateCopier {
+function toCopier(section: Section): KindCopier {
   const inherited = new Set<string>()
   const explain = (error: unknown): MirrorFinding[] => {
     const isDenied =

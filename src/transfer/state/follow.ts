@@ -7,10 +7,10 @@
  * - The ledger has a value before the target does, so a crash in between cannot turn a copy into the target's own item.
  * - An item is removed only if a second request to the source confirms that it is gone.
  */
+import { mapConcurrently } from '../../base/map-concurrently.ts'
+import { ClientError } from '../../client/client-error.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { ClientError } from '../../index.ts'
-import { mapConcurrently } from '../../mirror/map-concurrently.ts'
-import { codeOf } from '../../../cli/errors.ts'
+import { codeOf } from '../transfer-error.ts'
 import { Ledger } from './ledger.ts'
 import type { OpeningRound, Round } from './round.ts'
 
@@ -199,12 +199,6 @@ export function notCopied(subject: string, message: string, remedy: string): Mir
 
 export function byId<Item>(items: readonly Item[], idOf: (item: Item) => string): Map<string, Item> {
   return new Map(items.map((item) => [idOf(item), item]))
-}
-
-/** The first few, quoted. */
-export function someNames(names: readonly string[]): string {
-  const shown = names.slice(0, 5).map((name) => JSON.stringify(name))
-  return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')
 }
 
 function differences<Item>(items: Items<Item>): Change<Item>[] {

@@ -2,16 +2,17 @@
  * The key store in a backup: its permanent keys and its revision. Leases, and with them locks and registrations, belong to
  * running processes and are not saved. Nor are keys with a TTL, which a restore would make permanent.
  */
-import type { AdminOptions, Client, KeyEntry } from '../../index.ts'
-import { CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { KeyEntry } from '../../client/keys/key-types.ts'
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
+import { hasKeyStore } from '../cluster-queries.ts'
+import { inParallel } from '../in-parallel.ts'
+import { counted } from '../reporter.ts'
+import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
 import type { BackupSection } from './sections.ts'
-import { inParallel } from '../../../cli/backup/transfer.ts'
-import { KEY_BYTES_MAX, KEYS_TOPIC, VALUE_BYTES_MAX } from '../../internal.ts'
 
 interface SavedKey {
   readonly key: string
@@ -35,7 +36,7 @@ export const keySection: BackupSection<SavedKeys> = {
   name: 'keys',
 
   async save(client, options) {
-    if (!(await isInUse(client, options))) return null
+    if (!(await hasKeyStore(client, options))) return null
     const { revision, entries } = await client.keys().list('', callOptions(options))
     const permanent = entries.filter(
       (entry) => isPermanent(entry) && !UNSAVED_PREFIXES.some((prefix) => entry.key.startsWith(prefix)),
@@ -56,15 +57,15 @@ export const keySection: BackupSection<SavedKeys> = {
   async check(client, _saved, options) {
     const features = await client.admin().describeFeatures(options)
     if ((features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0) >= 3) return
-    throw new CommandError(
-      EXIT.failed,
+    throw new TransferError(
+      'failed',
       'Cannot restore the keys: the cluster has no key store',
       'Run `millrace cluster upgrade`, or leave them out with --skip keys',
     )
   },
 
   async isUsed(client, saved, isResumed, options) {
-    if (!(await isInUse(client, options))) return false
+    if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
     // A restore raises the revision, and then each of its keys adds one.
     const writeCount = revision - saved.revision - REVISION_MARGIN
@@ -73,7 +74,7 @@ export const keySection: BackupSection<SavedKeys> = {
   },
 
   async findConflicts(client, { keys }, options) {
-    if (!(await isInUse(client, options))) return []
+    if (!(await hasKeyStore(client, options))) return []
     const { entries } = await client.keys().list('', callOptions(options))
     const existing = new Map<string, KeyEntry<Buffer>>(entries.map((entry) => [entry.key, entry]))
     const kept = keys.filter(
@@ -104,12 +105,6 @@ export const keySection: BackupSection<SavedKeys> = {
 
 export function isPermanent({ leaseId, ttlMs }: KeyEntry<unknown>): boolean {
   return leaseId === null && ttlMs === undefined
-}
-
-/** Reading the store would create its topic. As with any topic, a user who may not describe it does not save it. */
-export async function isInUse(client: Client, options: AdminOptions): Promise<boolean> {
-  const topics = await client.admin().listTopics({ ...options, includeInternal: true })
-  return topics.some(({ name, isInternal }) => name === KEYS_TOPIC && isInternal)
 }
 
 function callOptions({ signal, timeoutMs }: AdminOptions): AdminOptions {

@@ -1,17 +1,20 @@
 /** Copies the permanent keys of a Millrace source. Leases, locks and keys with a TTL belong to running processes, and are listed. */
-import { REVISION_MARGIN } from '../../base/revision-margin.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
+import { REVISION_MARGIN } from '../../base/revision-margin.ts'
+import type { Client } from '../../client/client.ts'
+import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import type { Client, KeyEntry } from '../../index.ts'
-import { KEY_RESOURCE_PREFIX, KEYS_TOPIC } from '../../internal.ts'
-import { mapConcurrently } from '../../mirror/map-concurrently.ts'
-import { isInUse, isPermanent } from './key-section.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { counted } from '../../../cli/terminal/format.ts'
-import { applyEach, byId, notCopied, refused, someNames } from './follow.ts'
+import { KEYS_TOPIC } from '../../metadata/topic-name.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
+import { hasKeyStore } from '../cluster-queries.ts'
+import { counted, someNames } from '../reporter.ts'
+import { codeOf } from '../transfer-error.ts'
+import { applyEach, byId, notCopied, refused } from './follow.ts'
 import type { Reconcile, Section } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
+import { isPermanent } from './key-section.ts'
 import { LastPass } from './last-pass.ts'
 import { digestOf } from './ledger.ts'
 import type { Round } from './round.ts'
@@ -73,7 +76,7 @@ const DENIED: MirrorFinding = {
 
 /** @returns Null if the cluster has no key store yet. Reading it would create one. */
 async function findRevision(client: Client, signal: AbortSignal): Promise<number | null> {
-  if (!(await isInUse(client, { signal }))) return null
+  if (!(await hasKeyStore(client, { signal }))) return null
   return (await client.keys().list(`${MIRROR_KEY_PREFIX}none/`, { signal })).revision
 }
 

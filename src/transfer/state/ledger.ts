@@ -7,12 +7,12 @@
  *
  * A value that cannot be parsed counts as empty, so damage never causes a deletion.
  */
-import { createHash } from 'node:crypto'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_LEDGER_PREFIX } from '../../base/mirror-keys.ts'
-import type { KeyEntry } from '../../index.ts'
-import { mapConcurrently } from '../../mirror/map-concurrently.ts'
-import { isInUse } from './key-section.ts'
-import { codeOf } from '../../../cli/errors.ts'
+import type { KeyEntry } from '../../client/keys/key-types.ts'
+import { hasKeyStore } from '../cluster-queries.ts'
+import { codeOf } from '../transfer-error.ts'
 import type { Round } from './round.ts'
 
 /** 256 keys of at most 256 KiB hold about a million items. */
@@ -24,7 +24,9 @@ const PUTS_AT_ONCE = 32
 type Entries = Map<string, readonly string[]>
 
 export function digestOf(value: string | Uint8Array): string {
-  return createHash('sha256').update(value).digest('hex').slice(0, DIGEST_DIGITS)
+  return Buffer.from(sha256(typeof value === 'string' ? Buffer.from(value) : value))
+    .toString('hex')
+    .slice(0, DIGEST_DIGITS)
 }
 
 export class Ledger {
@@ -58,7 +60,7 @@ export class Ledger {
    */
   async inherit(): Promise<void> {
     const { source, target, isSourceMillrace, signal } = this.#round
-    if (!isSourceMillrace || !(await isInUse(source, { signal }))) return
+    if (!isSourceMillrace || !(await hasKeyStore(source, { signal }))) return
     const { clusterId } = await target.admin().describeCluster({ signal })
     const listing = await source
       .keys()

@@ -1,6 +1,7 @@
 /** Who the mirror is on the target, so that it copies nothing that would lock it out or throttle it. */
+import type { Client } from '../../client/client.ts'
+import type { LeaseDescription } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import type { Client, LeaseDescription } from '../../index.ts'
 import { notCopied } from './follow.ts'
 import type { Round } from './round.ts'
 

@@ -1,5 +1,6 @@
 /** Copies client quotas. Before one that would apply to the mirror, it gives its own user and client ID a quota that never limits. */
-import type { Client, QuotaDescription, QuotaEntity, QuotaLimits } from '../../index.ts'
+import type { QuotaDescription, QuotaEntity, QuotaLimits } from '../../client/admin/admin-quotas.ts'
+import type { Client } from '../../client/client.ts'
 import { applyEach, byId, notCopied } from './follow.ts'
 import type { Section } from './follow.ts'
 import { digestOf } from './ledger.ts'

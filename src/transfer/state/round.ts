@@ -1,10 +1,34 @@
-/** A round as the command runs it: with the Node clients that the backup's sections take. */
-import type { Client } from '../../index.ts'
-import type { StateRound } from '../../mirror/state-copier.ts'
+/** One round of a mirror over the state besides topics. */
+import type { Client } from '../../client/client.ts'
+import type { MirrorFinding } from '../../health/mirror-status.ts'
 
-export interface Round extends StateRound {
+export interface Round {
+  readonly mirror: string
+  /** Never written to. */
   readonly source: Client
   readonly target: Client
+  readonly isSourceMillrace: boolean
+  readonly signal: AbortSignal
+}
+
+/** It keeps nothing in memory that the next instance would need. */
+export interface KindCopier {
+  /** The name that `--skip` accepts. */
+  readonly name: string
+  /**
+   * Brings the target up to date. Repeating it is harmless.
+   *
+   * @returns What was not copied. The caller reports an exception as a finding, too.
+   */
+  copy(round: Round): Promise<MirrorFinding[]>
+  /** Writes nothing. @returns The differences. */
+  compare(round: Round): Promise<MirrorFinding[]>
+  /**
+   * Called before a switch or a failover opens topics. Afterwards the target issues no number that the source may have issued.
+   *
+   * @param round - Without a source in a failover. Then the source may have issued numbers since the last copy.
+   */
+  beforeOpening(round: OpeningRound): Promise<void>
 }
 
 export type OpeningRound = Omit<Round, 'source'> & { readonly source: Client | null }

@@ -1,7 +1,8 @@
 /** The schema registry in a backup: every version with its ID, the settings, and the highest ID. */
-import type { SchemaExport, SchemaSettings, SchemaType } from '../../index.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
+import type { SchemaType } from '../../schemas/core/schema-types.ts'
+import { counted } from '../reporter.ts'
+import { codeOf } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
 import type { BackupSection } from './sections.ts'
 

@@ -1,5 +1,5 @@
 /** The settings of a registry and its subjects as items to follow. A config and a mode are separate items, as they are written. */
-import type { SchemaExport, SchemaSettings } from '../../index.ts'
+import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
 import { applyEach, byId } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
 import { digestOf } from './ledger.ts'

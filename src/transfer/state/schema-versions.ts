@@ -2,9 +2,10 @@
  * The versions of a registry as items to follow. A version that the source has deleted, even permanently, is only soft-deleted on
  * the target, because mirrored records may still have its ID.
  */
-import { SchemaRegistryError } from '../../index.ts'
-import type { SchemaExport, SchemaRegistry } from '../../index.ts'
-import { mapConcurrently } from '../../mirror/map-concurrently.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
+import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
+import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
+import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import { applyEach, byId, conflict, isRefusal, refused } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
 import type { Round } from './round.ts'

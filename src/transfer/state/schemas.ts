@@ -1,19 +1,22 @@
 /** Copies a schema registry with its IDs, versions and settings: that of a Millrace source, or a Confluent-compatible one. */
+import { ClientError } from '../../client/client-error.ts'
+import type { Client } from '../../client/client.ts'
+import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
+import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
+import type { SchemaExport, SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { ClientError, SchemaRegistryError } from '../../index.ts'
-import type { Client, SchemaExport, SchemaRegistry, SchemaRegistryOptions } from '../../index.ts'
-import { SCHEMAS_TOPIC } from '../../internal.ts'
-import { lacksRegistry } from './schema-section.ts'
+import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { notCopied } from './follow.ts'
 import type { Reconcile, Section } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
 import { LastPass } from './last-pass.ts'
 import { digestOf } from './ledger.ts'
+import type { Round } from './round.ts'
+import { lacksRegistry } from './schema-section.ts'
 import { settingItems } from './schema-settings.ts'
 import { findOrNull, versionItems } from './schema-versions.ts'
 import type { RegistryPair } from './schema-versions.ts'
-import type { Round } from './round.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
 /** What an unchanged registry without a log to watch may cost in each round, on average. */

@@ -1,15 +1,11 @@
 /** The parts of a backup besides topics and groups. Each is one JSON value under `sections` in the manifest. */
-import type { AdminOptions, Client } from '../../index.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { Client } from '../../client/client.ts'
+import { CONSUMER_OFFSETS_TOPIC, KEYS_TOPIC, SCHEMAS_TOPIC, TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
+import type { InternalTopicName } from '../../metadata/topic-name.ts'
 import { keySection } from './key-section.ts'
-import { aclsSection, quotasSection, usersSection } from './security-sections.ts'
 import { schemaSection } from './schema-section.ts'
-import {
-  CONSUMER_OFFSETS_TOPIC,
-  KEYS_TOPIC,
-  SCHEMAS_TOPIC,
-  TRANSACTION_STATE_TOPIC,
-} from '../../internal.ts'
-import type { InternalTopicName } from '../../internal.ts'
+import { aclsSection, quotasSection, usersSection } from './security-sections.ts'
 
 export interface BackupSection<Saved = unknown> {
   /** The key in the manifest, and the name that `--skip` accepts. */
@@ -28,7 +24,7 @@ export interface BackupSection<Saved = unknown> {
   formatOf?(saved: Saved): number
   /** For the summary, such as "3 ACLs". */
   describe(saved: Saved): string
-  /** Writes nothing. @throws {CommandError} If the cluster cannot accept `saved`. */
+  /** Writes nothing. @throws {TransferError} If the cluster cannot accept `saved`. */
   check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
   /**
    * Whether the cluster has state of its own that `restore` could change. The section then needs `--include`.

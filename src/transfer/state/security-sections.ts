@@ -1,17 +1,14 @@
 /** The sections for users, quotas and ACLs. A restore only adds what the cluster lacks; it replaces and deletes nothing. */
-import { BackupClient } from '../../index.ts'
-import type {
-  AclBinding,
-  AdminOptions,
-  Client,
-  QuotaDescription,
-  QuotaEntity,
-  ScramMechanism,
-  StoredCredential,
-} from '../../index.ts'
 import { groupBy } from '../../base/group-by.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { AclBinding } from '../../client/admin/admin-acls.ts'
+import type { QuotaDescription, QuotaEntity } from '../../client/admin/admin-quotas.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { StoredCredential } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import type { ScramMechanism } from '../../security/sasl/scram.ts'
+import { counted } from '../reporter.ts'
+import { codeOf } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
 import type { BackupSection } from './sections.ts'
 

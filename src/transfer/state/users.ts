@@ -1,15 +1,15 @@
 /** Copies SCRAM credentials from Millrace. Kafka does not export them, so its users are only listed. */
+import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import type { Client } from '../../index.ts'
-import { importCredentials, usersSection } from './security-sections.ts'
-import type { SavedCredential } from './security-sections.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { counted } from '../../../cli/terminal/format.ts'
-import { applyEach, byId, conflict, notCopied, someNames } from './follow.ts'
+import { counted, someNames } from '../reporter.ts'
+import { codeOf } from '../transfer-error.ts'
+import { applyEach, byId, conflict, notCopied } from './follow.ts'
 import type { Refusals, Section } from './follow.ts'
 import { digestOf } from './ledger.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
+import { importCredentials, usersSection } from './security-sections.ts'
+import type { SavedCredential } from './security-sections.ts'
 
 export const users: Section = {
   name: 'users',

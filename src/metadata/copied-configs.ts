@@ -1,0 +1,110 @@
+/** Which configs the copy of a topic gets, by the rules in topic-config.ts. Backups, bucket restores and mirrors all decide here. Pure. */
+import { explainConfig } from './config-resolution.ts'
+import type { ConfigLayer } from './config-resolution.ts'
+import { isValidConfig } from './config-table.ts'
+import type { TopicConfigUse } from './topic-config-use.ts'
+import { TOPIC_CONFIGS } from './topic-config.ts'
+
+export type Configs = Readonly<Record<string, string>>
+
+export interface SourceConfigs {
+  readonly own: Configs
+  /** What the topic takes from its cluster. Empty if that is unknown. */
+  readonly inherited: Configs
+}
+
+export interface AcceptedConfigs extends SourceConfigs {
+  /** As `name=value`: the source's configs that Millrace does not accept, by name. Some have a substitute in `own` or `inherited`. */
+  readonly refused: ReadonlyMap<string, string>
+}
+
+/** What retention would be applied to. */
+export interface RestoredExtent {
+  readonly ageMs: number
+  /** Of the largest partition. */
+  readonly sizeBytes: number
+}
+
+const DEFINITIONS = new Map(TOPIC_CONFIGS.map((definition) => [definition.name, definition]))
+
+export function copyRuleOf(name: string): TopicConfigUse['copy'] | undefined {
+  return DEFINITIONS.get(name)?.use.copy
+}
+
+/** The values in force of the configs that a copy keeps even if they are inherited. */
+export function effectiveConfigs(layers: readonly ConfigLayer[]): Configs {
+  const definitions = TOPIC_CONFIGS.filter(({ use }) => use.copy === 'effective')
+  return Object.fromEntries(definitions.map((each) => [each.name, explainConfig(each, layers).value]))
+}
+
+/** A value of another product that could delete records, such as `delete.retention.ms=-1`, becomes the one that deletes none. */
+export function acceptConfigs(source: SourceConfigs, replicationFactor: number): AcceptedConfigs {
+  const refused = new Map<string, string>()
+  const accept = ([name, value]: [string, string]): [string, string][] => {
+    const definition = DEFINITIONS.get(name)
+    if (definition?.use.copy === 'never') return []
+    if (definition !== undefined && isValidConfig(definition, value))
+      return [
+        [name, name === 'min.insync.replicas' ? String(Math.min(Number(value), replicationFactor)) : value],
+      ]
+    refused.set(name, `${name}=${value}`)
+    return definition?.use.copy === 'effective' && definition.failSafe !== undefined
+      ? [[name, definition.failSafe]]
+      : []
+  }
+  const inherited = Object.entries(source.inherited).filter(
+    ([name]) => copyRuleOf(name) === 'effective' && !Object.hasOwn(source.own, name),
+  )
+  return {
+    own: Object.fromEntries(Object.entries(source.own).flatMap(accept)),
+    inherited: Object.fromEntries(inherited.flatMap(accept)),
+    refused,
+  }
+}
+
+/** Such as `delete.retention.ms=-1 (it has 9223372036854775807 instead)`. */
+export function describeRefused({ own, inherited, refused }: AcceptedConfigs): string[] {
+  const values = new Map(Object.entries({ ...inherited, ...own }))
+  return Array.from(refused, ([name, text]) =>
+    values.has(name) ? `${text} (it has ${JSON.stringify(values.get(name))} instead)` : name,
+  )
+}
+
+/** The copy's own configs. An inherited value becomes one of them only where the target's default differs. */
+export function withInherited({ own, inherited }: SourceConfigs, targetDefaults: Configs): Configs {
+  const differing = Object.entries(inherited).filter(([name, value]) => targetDefaults[name] !== value)
+  return { ...Object.fromEntries(differing), ...own }
+}
+
+/**
+ * Lifts the retention limits that would delete restored records as soon as they apply.
+ *
+ * @param configs - The values in force.
+ */
+export function liftRetention(
+  topic: string,
+  configs: Configs,
+  { ageMs, sizeBytes }: RestoredExtent,
+  isDryRun: boolean,
+): { readonly lifted: Configs; readonly notes: string[] } {
+  const deletes = (configs['cleanup.policy'] ?? 'delete').includes('delete')
+  const exceeded = Object.entries({ 'retention.ms': ageMs, 'retention.bytes': sizeBytes })
+    .filter(([key, used]) => deletes && Number(configs[key]) >= 0 && used > Number(configs[key]))
+    .map(([key]) => key)
+  return {
+    lifted: Object.fromEntries(
+      exceeded.flatMap((key) => Object.entries({ [key]: '-1', ...liftedLocalLimit(configs, key) })),
+    ),
+    notes: exceeded.map(
+      (key) =>
+        `${topic} ${isDryRun ? 'would have' : 'has'} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${topic} --config ${key}=${configs[key]}`,
+    ),
+  }
+}
+
+/** Without uploads, a local limit must equal the total one, which a restore lifts. */
+export function liftedLocalLimit(configs: Configs, key: string): Configs {
+  const isBound =
+    configs['remote.log.copy.disable']?.trim().toLowerCase() === 'true' && `local.${key}` in configs
+  return isBound ? { [`local.${key}`]: '-2' } : {}
+}

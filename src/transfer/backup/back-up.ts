@@ -1,0 +1,177 @@
+/** Saves one consistent cut of a running cluster to a directory. */
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { CutRange } from '../../client/backup/take-cut.ts'
+import type { Client } from '../../client/client.ts'
+import { clockOf } from '../cluster-queries.ts'
+import { inParallel } from '../in-parallel.ts'
+import type { Reporter } from '../reporter.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
+import type { BackupDirectory } from './backup-directory.ts'
+import { BackupWriter } from './backup-writer.ts'
+import { checkSameTopics, choosePoint, findNewlyCompacted, snapshotCluster } from './cluster-snapshot.ts'
+import type { ClusterSnapshot } from './cluster-snapshot.ts'
+import { CutLease, CutLost } from './cut-lease.ts'
+import { BASE_FORMAT_VERSION, FORMAT, recordFileName } from './manifest.ts'
+import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
+import { saveSections } from './section-steps.ts'
+import type { SavedSection, SectionOptions } from './section-steps.ts'
+
+/** Longer than a broker restart usually takes. */
+const TIMEOUT_MS = 120_000
+/** A backup starts over when it loses its cut. */
+const ATTEMPTS_MAX = 3
+
+export interface BackupOptions extends SectionOptions {
+  readonly topic?: readonly string[]
+  readonly groups: boolean
+  readonly timeout?: number
+}
+
+export interface BackupOutcome extends Pick<Manifest, 'topics' | 'groups'> {
+  readonly sections: readonly SavedSection[]
+}
+
+export async function backUp(
+  reporter: Reporter,
+  client: Client,
+  directory: BackupDirectory,
+  options: BackupOptions,
+  signal: AbortSignal,
+): Promise<BackupOutcome> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await backUpOnce(reporter, client, directory, options, signal)
+    } catch (error) {
+      if (!(error instanceof CutLost)) throw error
+      if (attempt === ATTEMPTS_MAX)
+        throw new TransferError(
+          'failed',
+          `Cannot keep the backup consistent: ${error.message}`,
+          'Run the backup again',
+        )
+      await reporter.note(`Starting over: ${error.message}`)
+    }
+  }
+}
+
+async function backUpOnce(
+  reporter: Reporter,
+  client: Client,
+  directory: BackupDirectory,
+  options: BackupOptions,
+  signal: AbortSignal,
+): Promise<BackupOutcome> {
+  const call = { timeoutMs: options.timeout ?? TIMEOUT_MS, signal }
+  const selection = { ...options, ...call }
+  const writer = await BackupWriter.create(directory).catch((error: unknown) => {
+    throw withDirectory(error, directory)
+  })
+  const backups = new BackupClient(client)
+  let lease: CutLease | undefined
+  try {
+    const point = await choosePoint(reporter, client, selection)
+    lease = new CutLease(clockOf(client), backups, point.cut)
+    const snapshot = await snapshotCluster(reporter, client, point, selection)
+    const sections = await saveSections(reporter, client, options, call)
+    const topics = await saveTopics(reporter, snapshot, { backups, writer, lease }, call)
+    await checkSameTopics(client, snapshot, call)
+    const compacted = snapshot.isExact ? await findNewlyCompacted(client, snapshot, call) : null
+    if (compacted !== null) throw new CutLost(`${compacted} became a compacted topic`)
+    const values = Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved]))
+    const version = Math.max(
+      BASE_FORMAT_VERSION,
+      ...sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0),
+    )
+    await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
+    return { topics, groups: snapshot.groups, sections }
+  } catch (error) {
+    // The first failure is the one to report. A restore rejects whatever is left.
+    await directory.discard().catch(() => undefined)
+    if (!signal.aborted) throw withDirectory(error, directory)
+    throw new TransferError(
+      'interrupted',
+      'Cannot finish the backup: it was interrupted, and its files were removed',
+    )
+  } finally {
+    await lease?.release()
+  }
+}
+
+/** A system error, such as ENOSPC, does not say what was being written. */
+function withDirectory(error: unknown, directory: BackupDirectory): unknown {
+  if (!(error instanceof Error && 'syscall' in error)) return error
+  return new TransferError(
+    'as its cause',
+    `Cannot write a backup to ${directory.path}: ${error.message}`,
+    null,
+    {
+      cause: error,
+    },
+  )
+}
+
+async function saveTopics(
+  reporter: Reporter,
+  { topics }: ClusterSnapshot,
+  {
+    backups,
+    writer,
+    lease,
+  }: { readonly backups: BackupClient; readonly writer: BackupWriter; readonly lease: CutLease },
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
+): Promise<SavedTopic[]> {
+  const files = topics.flatMap(({ ranges }, index) =>
+    ranges.map((range) => ({ range, name: recordFileName(index, range.partition) })),
+  )
+  const offsetCount = files.reduce((sum, { range }) => sum + range.endOffset - range.startOffset, 0)
+  const progress = reporter.progress('Saving', offsetCount)
+  const saved = new Map<CutRange, SavedPartition>()
+
+  async function save({ name, range }: (typeof files)[number], aborted: AbortSignal): Promise<void> {
+    const { startOffset, endOffset } = range
+    const counts = { recordCount: 0, missedCount: 0 }
+    async function* encode(): AsyncGenerator<Buffer> {
+      for await (const chunk of backups.readBatches(range, { timeoutMs, signal: aborted })) {
+        const encoded = Buffer.concat(chunk.batches)
+        counts.recordCount += chunk.recordCount
+        counts.missedCount += chunk.missedCount
+        progress.advance(chunk.offsetCount, chunk.recordCount, encoded.length)
+        yield encoded
+      }
+    }
+    const file =
+      startOffset === endOffset ? { fileBytes: 0, sha256: null } : await writer.writeRecords(name, encode())
+    saved.set(range, { startOffset, endOffset, ...counts, ...file })
+  }
+
+  const saveAll = (isPinned: boolean): Promise<unknown> =>
+    inParallel(
+      files.filter(({ range }) => range.isPinned === isPinned),
+      signal,
+      (file, aborted) =>
+        save(file, aborted).catch((error: unknown) => {
+          throw withAdvice(error, file.range)
+        }),
+    )
+  // Compacted partitions first, so that their cleaners wait only briefly.
+  await saveAll(true)
+  await lease.confirm(signal)
+  await lease.release()
+  await saveAll(false)
+  return topics.map(({ ranges, ...topic }) => ({
+    ...topic,
+    partitions: ranges.map((range) => saved.get(range)!),
+  }))
+}
+
+function withAdvice(error: unknown, { topic, partition }: CutRange): unknown {
+  const failure = (cause: string, advice: string): TransferError =>
+    new TransferError('failed', `Cannot back up ${topic}-${partition}: ${cause}`, advice, { cause: error })
+  if (['CLIENT_LOG_TRUNCATED', 'UNKNOWN_TOPIC_OR_PARTITION'].includes(codeOf(error)))
+    return failure('the log was truncated or deleted during the backup', 'Run the backup again')
+  if (!(error instanceof Error && 'retriable' in error && error.retriable === true)) return error
+  return failure(
+    `no progress within the timeout (${error.message})`,
+    'Check `millrace cluster health`, or raise --timeout',
+  )
+}

@@ -1,0 +1,22 @@
+/** How a backup or a restore reports while it runs. */
+import { humanCount } from '../base/human-count.ts'
+
+export interface Reporter {
+  note(text: string): Promise<void>
+  /** @param total - In the unit of the steps. */
+  progress(label: string, total: number): Progress
+}
+
+export interface Progress {
+  advance(steps: number, recordCount: number, bytes: number): void
+}
+
+export function counted(count: number, noun: string): string {
+  return `${humanCount(count)} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** The first few, quoted. */
+export function someNames(names: readonly string[]): string {
+  const shown = names.slice(0, 5).map((name) => JSON.stringify(name))
+  return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')
+}
