@@ -87,6 +87,7 @@ export function restoreCommand(context: Context): Command {
     .option('--no-groups', 'do not set group positions')
     .option('--cluster-configs', 'also apply the saved cluster-wide configs')
     .option('--security', 'also add the saved users, ACLs and quotas that the cluster lacks')
+    .option('--copy-super-users', "also restore passwords for this cluster's super users and bootstrap users")
     .addOption(skipOption())
     .addOption(includeOption())
     .option(

@@ -1,6 +1,6 @@
 /** The flags that select the sections of a backup. */
 import { Option } from 'commander'
-import { SECTIONS } from '../../src/transfer/state/sections.ts'
+import { SECTIONS } from '../../src/transfer/state/kinds.ts'
 
 export function skipOption(): Option {
   return new Option('--skip <section...>', 'leave out these sections').choices(

@@ -4,9 +4,10 @@ import type { Command } from 'commander'
 import type { StateCopier } from '../../src/mirror/state-copier.ts'
 import type { Context } from '../context.ts'
 import { STATE_NAMES, stateCopiers } from '../../src/transfer/state/copiers.ts'
+import type { StateOptions } from '../../src/transfer/state/copiers.ts'
 import { LOGIN_HELP, withLogin } from '../schema/registry-flags.ts'
 
-export interface StateFlags {
+export interface StateFlags extends Pick<StateOptions, 'accept' | 'copySuperUsers'> {
   readonly sourceRegistry?: string | undefined
   readonly skip?: readonly string[]
 }
@@ -14,6 +15,8 @@ export interface StateFlags {
 export function addStateOptions(command: Command): Command {
   return command
     .option('--source-registry <url>', `copy this Confluent-compatible schema registry; ${LOGIN_HELP}`)
+    .option('--copy-super-users', "also copy passwords for the target's super users and bootstrap users")
+    .option('--accept <token...>', 'follow the new source or the mass removal that a finding names')
     .addOption(new Option('--skip <part...>', 'leave out these parts').choices(['positions', ...STATE_NAMES]))
 }
 
@@ -23,5 +26,5 @@ export function copiesPositions({ skip = [] }: StateFlags): boolean {
 
 export function copiersOf(context: Context, flags: StateFlags): StateCopier[] {
   const registry = flags.sourceRegistry === undefined ? null : withLogin(context, flags.sourceRegistry)
-  return stateCopiers({ skip: flags.skip ?? [], registry })
+  return stateCopiers({ ...flags, skip: flags.skip ?? [], registry })
 }

@@ -27,6 +27,8 @@ import type { CoordinatorKind } from './coordinator/coordinator-kind.ts'
 
 export interface BrokerServices extends ServicePorts {
   readonly clusterId: string
+  /** Null until the quorum has committed it. */
+  readonly foundingId: () => string | null
   readonly config: BrokerConfig
   readonly clock: Clock
   readonly logger: Logger

@@ -2,28 +2,55 @@
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding } from './findings.ts'
 import type { Sides } from './side.ts'
-import type { KindCopier } from '../transfer/state/round.ts'
+import type { KindCopier, Round } from '../transfer/state/round.ts'
+import { MirrorState } from '../protocol/messages/mirrors.ts'
 
 export type StateCopier = KindCopier
 
 /** One copier's failure stops no other. */
 export async function copyState(
-  { mirror, source, target, signal }: Sides,
+  sides: Sides,
   copiers: readonly StateCopier[],
   isSourceMillrace: boolean,
   step: 'copy' | 'compare' = 'copy',
 ): Promise<MirrorFinding[]> {
-  const round = { mirror, source: source.client, target: target.client, isSourceMillrace, signal }
+  const round = roundOf(sides, isSourceMillrace)
   const findings: MirrorFinding[] = []
   for (const copier of copiers) {
     try {
       findings.push(...(await copier[step](round)))
     } catch (error) {
-      if (signal.aborted || !(error instanceof Error)) throw error
+      if (sides.signal.aborted || !(error instanceof Error)) throw error
       findings.push(
         finding('state-failed', copier.name, `Cannot ${step} the ${copier.name}: ${error.message}`),
       )
     }
   }
   return findings
+}
+
+/**
+ * Copies the schemas that the records of a cut may name. Call it after the cut was taken, and before it is published. A conflict or a
+ * missing permission does not hold the records back; `copyState` reports it.
+ *
+ * @returns Why the cut must wait; or null.
+ */
+export async function copyBeforeCut(sides: Sides, copiers: readonly StateCopier[]): Promise<string | null> {
+  for (const copier of copiers.filter(({ precedesRecords }) => precedesRecords)) {
+    try {
+      await copier.copy({ ...roundOf(sides, true), isForCut: true })
+    } catch (error) {
+      if (sides.signal.aborted || !(error instanceof Error)) throw error
+      return `its ${copier.name} are not copied yet. ${error.message}`
+    }
+  }
+  return null
+}
+
+function roundOf({ mirror, source, target, signal }: Sides, isSourceMillrace: boolean): Round {
+  const listSwitched = async (): Promise<string[]> =>
+    [...(await target.listLinks(signal)).values()]
+      .filter((link) => link.mirror === mirror && link.state === MirrorState.SWITCHED)
+      .map(({ name }) => name)
+  return { mirror, source: source.client, target: target.client, isSourceMillrace, signal, listSwitched }
 }

@@ -304,6 +304,7 @@ export class BrokerComponents {
       ),
       clusterId: logs.clusterId,
       clock: this.#env.clock,
+      foundingId: () => this.#resources.quorum.describe().foundingId,
       logger: this.#env.logger,
       heapLimitBytes: this.#env.monitor?.heapLimitBytes,
       unreachableIds: () => this.#reach.unreachableIds,

@@ -1,10 +1,12 @@
 /** What a copy needs to know about a cluster beyond its public API. */
+import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { AdminRequests } from '../client/admin/admin-requests.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { Admin } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { Clock } from '../env/clock.ts'
 import { KEYS_TOPIC } from '../metadata/topic-name.ts'
+import { codeOf } from './transfer-error.ts'
 
 export function requestsOf(client: Client): AdminRequests {
   return Admin.requestsOf(client.admin())
@@ -24,4 +26,50 @@ export async function readFeatureLevel(client: Client, options: AdminOptions): P
 export async function hasKeyStore(client: Client, options: AdminOptions): Promise<boolean> {
   const topics = await client.admin().listTopics({ ...options, includeInternal: true })
   return topics.some(({ name, isInternal }) => name === KEYS_TOPIC && isInternal)
+}
+
+/**
+ * The random identity of the cluster's first start. A cluster that restarts empty keeps a configured cluster ID, but not this.
+ *
+ * @returns Null for another product, a broker before 0.4.0, or a cluster below feature level 4.
+ */
+export async function readFounding(client: Client, signal: AbortSignal): Promise<string | null> {
+  try {
+    const { foundingId } = await requestsOf(client).ask(
+      'DescribeCluster',
+      'Cannot identify the cluster',
+      { signal },
+      () => ({ includeClusterAuthorizedOperations: false }),
+    )
+    return foundingId === ZERO_UUID ? null : foundingId
+  } catch (error) {
+    if (codeOf(error) === 'CLIENT_UNSUPPORTED_BY_BROKER') return null
+    throw error
+  }
+}
+
+export interface AuthorizerSettings {
+  readonly superUsers: readonly string[]
+  readonly isOpenWithoutAcls: boolean
+}
+
+export async function readAuthorizer(client: Client, options: AdminOptions): Promise<AuthorizerSettings> {
+  const admin = client.admin()
+  const keys = ['super.users', 'allow.everyone.if.no.acl.found']
+  const { brokers } = await admin.describeCluster(options)
+  const [described] = await admin.describeConfigs([{ type: 'broker', name: String(brokers[0]!.id) }], {
+    ...options,
+    keys,
+  })
+  const [superUsers, isOpen] = keys.map((key) => described?.configs.find(({ name }) => name === key)?.value)
+  return {
+    superUsers: (superUsers ?? '').split(';').map((name) => name.trim()),
+    isOpenWithoutAcls: isOpen !== 'false',
+  }
+}
+
+/** Assumes the worst if the user may not read the settings. */
+export function openIfDenied(error: unknown): AuthorizerSettings {
+  if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return { superUsers: [], isOpenWithoutAcls: true }
+  throw error
 }

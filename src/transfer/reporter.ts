@@ -1,6 +1,8 @@
 /** How a backup or a restore reports while it runs. */
 import { humanCount } from '../base/human-count.ts'
 
+const NAMES_SHOWN = 5
+
 export interface Reporter {
   note(text: string): Promise<void>
   /** @param total - In the unit of the steps. */
@@ -17,6 +19,12 @@ export function counted(count: number, noun: string): string {
 
 /** The first few, quoted. */
 export function someNames(names: readonly string[]): string {
-  const shown = names.slice(0, 5).map((name) => JSON.stringify(name))
+  const shown = names.slice(0, NAMES_SHOWN).map((name) => JSON.stringify(name))
   return shown.join(', ') + (names.length > shown.length ? ` and ${names.length - shown.length} more` : '')
+}
+
+export function keptNote(noun: string, names: readonly string[]): string[] {
+  if (names.length === 0) return []
+  const shown = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ', …' : '')
+  return [`Keeping ${counted(names.length, noun)} of this cluster instead of the backup's: ${shown}`]
 }

@@ -4,7 +4,7 @@
  * v1 asks for brokers or for controllers (KIP-919) · v2 fenced brokers (KIP-1073)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
+import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'
 import { OPERATIONS_NOT_ASKED } from './metadata.ts'
 
@@ -41,6 +41,8 @@ export const DescribeClusterResponse = message(
     clusterAuthorizedOperations: int32({ fallback: OPERATIONS_NOT_ASKED }), // a bit set
     // Ours: the active controller, if it is no broker and `controllerId` therefore names another node.
     dedicatedControllerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
+    // Ours: the random identity of the quorum's founding, by which a mirror recognizes its source.
+    foundingId: uuid({ tag: OWN_TAG_FIRST + 1, ignorable: true }),
   },
 )
 export type DescribeClusterResponse = Infer<typeof DescribeClusterResponse>

@@ -1,5 +1,6 @@
 /** ExportCredentials (API key 1034, Millrace's own): the stored SCRAM credentials. AlterUserScramCredentials imports them. */
 import { array, bytes, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const ExportCredentialsRequest = message(
   'ExportCredentialsRequest',
@@ -25,5 +26,7 @@ export const ExportCredentialsResponse = message(
         serverKey: bytes(),
       }),
     ),
+    // The super users and the logins in the broker's settings. Null before release 0.4.0.
+    configuredUsers: array(string(), { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
   },
 )

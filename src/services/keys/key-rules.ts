@@ -12,6 +12,7 @@ import type { Access } from '../../broker/authorization/authorizer.ts'
 import { whileAllowed } from '../../broker/handlers/rule.ts'
 import type { Call, Rule, Rules } from '../../broker/handlers/rule.ts'
 import type { KeyServices } from './parts.ts'
+import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 
 const KEY_DENIED: RequestFailure = {
   error: 'TOPIC_AUTHORIZATION_FAILED',
@@ -100,7 +101,12 @@ function readOf<K extends KeyApi>(api: K, keyOf: (request: RequestOf<K>) => stri
 }
 
 function checkKey(access: Access, operation: 'READ' | 'WRITE', key: string): boolean {
-  return access.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX + key)
+  // A mirror removes users and ACLs on the evidence of these keys.
+  const isClusterChange = operation === 'WRITE' && key.startsWith(MIRROR_KEY_PREFIX)
+  return (
+    access.check(operation, 'TOPIC', KEY_RESOURCE_PREFIX + key) &&
+    (!isClusterChange || access.check('ALTER', 'CLUSTER'))
+  )
 }
 
 /** Tokens with different scopes can share a user name, so owning the lease is not enough. */

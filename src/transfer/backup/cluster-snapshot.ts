@@ -8,9 +8,10 @@ import type { Configs } from '../../metadata/copied-configs.ts'
 import { clockOf } from '../cluster-queries.ts'
 import { configsFrom } from '../described-configs.ts'
 import type { Reporter } from '../reporter.ts'
+import { offsetKind, queueKind } from '../state/positions.ts'
+import type { GroupPositions } from '../state/positions.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import { withConfigs } from './group-snapshot.ts'
-import type { GroupPositions } from './group-snapshot.ts'
 import { isInternalTopic } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { listStableRanges } from './stable-ranges.ts'
@@ -49,11 +50,10 @@ export async function choosePoint(
   const sources = {
     topics: async (limits: AdminOptions) =>
       (await selectTopics(client, options.topic, limits)).map(({ name }) => name),
-    positions: async (limits: AdminOptions) =>
-      options.groups ? backups.readPositions('consumer', limits) : [],
+    positions: async (limits: AdminOptions) => (options.groups ? offsetKind.list(client, limits) : []),
   }
   // Queues take no part in transactions, so their positions need not be read while commits are held.
-  const queues = options.groups ? await backups.readPositions('share', call) : []
+  const queues = options.groups ? await queueKind.list(client, call) : []
   const cut = await backups.takeCut(sources, call).catch((error: unknown) => {
     if (codeOf(error) !== 'OFFSET_NOT_AVAILABLE') throw error
     const advice = 'Check `millrace cluster health`, or raise --timeout'

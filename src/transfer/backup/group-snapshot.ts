@@ -6,11 +6,9 @@ import { readGroupConfigs } from '../described-configs.ts'
 import { inParallel } from '../in-parallel.ts'
 import { counted } from '../reporter.ts'
 import type { Reporter } from '../reporter.ts'
+import type { GroupPositions } from '../state/positions.ts'
 import { codeOf } from '../transfer-error.ts'
 import type { SavedGroup } from './manifest.ts'
-
-/** In all topics. */
-export type GroupPositions = Omit<SavedGroup, 'configs'>
 
 /** The groups with a position in the saved partitions, and those that have configs and no position at all yet. */
 export async function withConfigs(

@@ -5,6 +5,7 @@
  */
 import type { Configs } from '../../metadata/copied-configs.ts'
 import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
+import type { GroupPositions, SavedOffset } from '../state/positions.ts'
 import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
@@ -48,20 +49,9 @@ export interface SavedPartition {
   readonly sha256: string | null
 }
 
-export interface SavedGroup {
-  readonly groupId: string
-  /** The position of a share group is its start offset: the first unfinished record. */
-  readonly type: 'consumer' | 'share'
+/** A group that only has configs has no offsets. */
+export interface SavedGroup extends GroupPositions {
   readonly configs: Configs
-  /** Empty for a group that only has configs. */
-  readonly offsets: readonly SavedOffset[]
-}
-
-export interface SavedOffset {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly metadata: string
 }
 
 const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/

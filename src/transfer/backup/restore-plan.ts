@@ -2,7 +2,7 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import type { ConfigChange, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
+import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
@@ -13,6 +13,7 @@ import { listRanges } from '../partition-ranges.ts'
 import type { PartitionRange } from '../partition-ranges.ts'
 import { counted } from '../reporter.ts'
 import type { Reporter } from '../reporter.ts'
+import { alterGroups, groupConfigsOf } from '../state/group-configs.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readBatchRecords } from './batch-records.ts'
@@ -166,7 +167,7 @@ async function planUnstartedGroups(
     if (Object.entries(group.configs).every(([key, value]) => current[key] === value)) return []
     if (Object.keys(current).length > 0) return skip('it has other configs in this cluster')
     try {
-      await client.admin().alterConfigs(groupConfigChanges([group]), { validateOnly: true, signal })
+      await alterGroups(client, groupConfigsOf(group), { validateOnly: true, signal })
       return [group]
     } catch (error) {
       if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return skip('this user lacks the permission')
@@ -191,12 +192,6 @@ function checkTarget(name: string, replicationFactor: number, brokerCount: numbe
   )
 }
 
-export function groupConfigChanges(groups: readonly SavedGroup[]): ConfigChange[] {
-  return groups
-    .filter(({ configs }) => Object.keys(configs).length > 0)
-    .map(({ groupId, configs }) => ({ type: 'group', name: groupId, set: configs }))
-}
-
 async function checkGroups(
   client: Client,
   groups: readonly SavedGroup[],
@@ -214,8 +209,7 @@ async function checkGroups(
       `Nothing was written. ${hasMembers ? 'Stop its consumers' : 'Delete the group'}, or use --no-groups`,
     )
   }
-  const changes = groupConfigChanges(groups)
-  if (changes.length > 0) await admin.alterConfigs(changes, { validateOnly: true, signal })
+  await alterGroups(client, groups.flatMap(groupConfigsOf), { validateOnly: true, signal })
 }
 
 /** @returns Null if the topic is complete and has its final configs. */

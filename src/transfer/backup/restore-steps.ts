@@ -12,12 +12,14 @@ import { clockOf } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
 import { counted } from '../reporter.ts'
 import type { Progress, Reporter } from '../reporter.ts'
+import { groupConfigKind, groupConfigsOf } from '../state/group-configs.ts'
+import { writeGroup } from '../state/positions.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { writeAtOffsets } from './kept-offsets.ts'
 import { total } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
-import { groupConfigChanges, newTopic } from './restore-plan.ts'
+import { newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
 import { exceededLimits, loadingConfigs } from './restored-configs.ts'
 import { isSendableTimestamp } from './verification.ts'
@@ -66,15 +68,11 @@ export async function runRestore(
     // After a failure, closing would wait for records that no longer matter.
     await producer.abort()
   }
-  const groupConfigs = groupConfigChanges(groups)
-  if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
+  await groupConfigKind.write(client, groups.flatMap(groupConfigsOf), { signal })
   await inParallel(
     groups.filter(({ offsets }) => offsets.length > 0),
     signal,
-    ({ groupId, type, offsets }) =>
-      type === 'share'
-        ? admin.alterQueueOffsets(groupId, offsets, { signal })
-        : admin.alterGroupOffsets(groupId, offsets, { signal }),
+    (group) => writeGroup(client, group, { signal }),
   )
   if (topics.length > 0) await applyConfigs(reporter, client, topics, options, signal)
 }

@@ -57,9 +57,9 @@ export async function restore(
   try {
     if (dryRun) await noteRetention(reporter, client, plan, options, signal)
     else {
-      await restoreSections(client, sections, false, { signal })
+      await restoreSections(client, sections, false, { signal }, options)
       await runRestore(reporter, client, reader, plan, options, signal)
-      await restoreSections(client, sections, true, { signal })
+      await restoreSections(client, sections, true, { signal }, options)
     }
   } catch (error) {
     if (!dryRun)

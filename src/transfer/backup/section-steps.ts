@@ -3,13 +3,14 @@ import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { Reporter } from '../reporter.ts'
 import { InvalidField } from '../state/fields.ts'
-import { SECTIONS } from '../state/sections.ts'
-import type { BackupSection } from '../state/sections.ts'
+import { SECTIONS } from '../state/kinds.ts'
+import type { Section } from '../state/kinds.ts'
+import type { CopyOptions } from '../state/state-kind.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { damagedBackup } from './manifest.ts'
 
-export interface SectionOptions {
+export interface SectionOptions extends CopyOptions {
   readonly skip?: readonly string[]
   readonly include?: readonly string[]
   readonly security?: boolean
@@ -17,7 +18,7 @@ export interface SectionOptions {
 }
 
 export interface SavedSection {
-  readonly section: BackupSection
+  readonly section: Section
   readonly saved: unknown
 }
 
@@ -70,7 +71,7 @@ export async function planSections(
   reporter: Reporter,
   client: Client,
   sections: readonly SavedSection[],
-  { security = false, include = [], resume = false }: SectionOptions,
+  { security = false, include = [], resume = false, copySuperUsers }: SectionOptions,
   options: AdminOptions,
 ): Promise<SavedSection[]> {
   const skipped = sections.filter(({ section }) => section.isSecurity === true && !security)
@@ -88,7 +89,7 @@ export async function planSections(
       }
       planned.push({ section, saved })
       await section.check(client, saved, options)
-      for (const note of (await section.findConflicts?.(client, saved, options)) ?? [])
+      for (const note of (await section.findConflicts?.(client, saved, options, { copySuperUsers })) ?? [])
         await reporter.note(note)
     } catch (error) {
       throw withSection(error, section)
@@ -103,10 +104,11 @@ export async function restoreSections(
   sections: readonly SavedSection[],
   isSecurity: boolean,
   options: AdminOptions,
+  copy: CopyOptions,
 ): Promise<void> {
   for (const { section, saved } of sections) {
     if ((section.isSecurity ?? false) !== isSecurity) continue
-    await section.restore(client, saved, options).catch((error: unknown) => {
+    await section.restore(client, saved, options, copy).catch((error: unknown) => {
       throw withSection(error, section)
     })
   }
@@ -116,7 +118,7 @@ export function describeSections(sections: readonly SavedSection[]): string {
   return sections.map(({ section, saved }) => section.describe(saved)).join(', ')
 }
 
-function withSection(error: unknown, { name }: BackupSection): unknown {
+function withSection(error: unknown, { name }: Section): unknown {
   if (error instanceof TransferError || codeOf(error) === '') return error
   const remedy = `--skip ${name} leaves this section out`
   return new TransferError('as its cause', (error as Error).message, remedy, { cause: error })

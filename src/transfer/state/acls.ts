@@ -1,40 +1,114 @@
 /** Copies ACLs. No grant applies before the denials that limit it, and no change takes a permission from the mirror itself. */
-import type { AclBinding } from '../../client/admin/admin-acls.ts'
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
+import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
+import { openIfDenied, readAuthorizer } from '../cluster-queries.ts'
+import { counted } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
-import { applyEach, byId, isRefusal, refused } from './follow.ts'
-import type { Change, Refusals, Section } from './follow.ts'
+import { covers, EVERYONE } from './acl-patterns.ts'
+import type { Acl } from './acl-patterns.ts'
+import { choice, list, object, string } from './fields.ts'
+import { applyEach, byId, isRefusal, notCopied, refused } from './follow.ts'
+import type { Change, Reconcile, Refusals } from './follow.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
-import { aclsSection } from './security-sections.ts'
+import { applyChange, emptyIfAbsent, itemsOf, nullIfEmpty } from './state-kind.ts'
+import type { FollowedKind } from './state-kind.ts'
+import type { Switched } from './switched.ts'
 
-type Acl = Required<AclBinding>
-
-const EVERYONE = 'User:*'
+const ACLS_PER_REQUEST = 1000
+const RESOURCE_TYPES = ['TOPIC', 'GROUP', 'CLUSTER', 'TRANSACTIONAL_ID', 'DELEGATION_TOKEN', 'USER'] as const
+const OPERATIONS = [
+  ...([
+    'ALL',
+    'READ',
+    'WRITE',
+    'CREATE',
+    'DELETE',
+    'ALTER',
+    'DESCRIBE',
+    'CLUSTER_ACTION',
+    'DESCRIBE_CONFIGS',
+  ] as const),
+  ...(['ALTER_CONFIGS', 'IDEMPOTENT_WRITE', 'CREATE_TOKENS', 'DESCRIBE_TOKENS', 'TWO_PHASE_COMMIT'] as const),
+]
 /** The mirror uses no others. */
 const USED_TYPES: readonly string[] = ['TOPIC', 'GROUP', 'CLUSTER']
 
-export const acls: Section = {
+export const aclKind: FollowedKind<Acl, readonly Acl[]> = {
   name: 'acls',
-  permissions: 'DESCRIBE on the source cluster, and ALTER and DESCRIBE_CONFIGS on the target cluster',
-  async run(round, reconcile) {
-    const { signal } = round
-    const source = await listAcls(round.source, signal)
-    if (source === null) return []
-    const target = await listAcls(round.target, signal)
-    if (target === null) return source.size === 0 ? [] : [NO_AUTHORIZER]
-    return reconcile<Acl>({
-      ...{ section: 'acls', source, target, subjectOf },
-      digestOf: () => '',
-      screen: (changes) => screen(round, changes, [...target.values()]),
-      async confirmGone(ids) {
-        const again = await listAcls(round.source, signal)
-        return ids.filter((id) => again?.has(id) === false)
-      },
-      apply: (changes) => apply(round, changes),
-    })
+  list: (client, options) => client.admin().describeAcls({}, options).catch(emptyIfAbsent),
+  idOf: (acl) => JSON.stringify(acl),
+  digestOf: () => '',
+  subjectOf,
+  async write(client, acls, options) {
+    // An ACL on the cluster can end this user's right to add more. No grant may apply before the denials that limit it.
+    const [onCluster, others] = [true, false].map((isOnCluster) =>
+      acls
+        .filter(({ resourceType }) => (resourceType === 'CLUSTER') === isOnCluster)
+        .sort((a, b) => Number(a.permission === 'ALLOW') - Number(b.permission === 'ALLOW')),
+    )
+    for (const waiting of [others!, onCluster!])
+      while (waiting.length > 0) await client.admin().createAcls(waiting.splice(0, ACLS_PER_REQUEST), options)
   },
+  backup: {
+    isSecurity: true,
+    clusterOperation: 'ALTER',
+    save: (client, options) => aclKind.list(client, options).then(nullIfEmpty),
+    parse: (value, at) =>
+      list(value, at, (item, path) => {
+        const fields = object(item, path)
+        return {
+          principal: string(fields['principal'], `${path}.principal`),
+          resourceType: choice(fields['resourceType'], `${path}.resourceType`, RESOURCE_TYPES),
+          resourceName: string(fields['resourceName'], `${path}.resourceName`),
+          patternType: choice(fields['patternType'], `${path}.patternType`, ['LITERAL', 'PREFIXED']),
+          operation: choice(fields['operation'], `${path}.operation`, OPERATIONS),
+          permission: choice(fields['permission'], `${path}.permission`, ['ALLOW', 'DENY']),
+          host: string(fields['host'], `${path}.host`),
+        }
+      }),
+    describe: (saved) => counted(saved.length, 'ACL'),
+    async check(client, _saved, options) {
+      await client.admin().describeAcls({}, options)
+    },
+    async restore(client, saved, options) {
+      await aclKind.write(client, saved, options)
+    },
+  },
+  mirror: {
+    permissions: 'DESCRIBE on the source cluster, and ALTER and DESCRIBE_CONFIGS on the target cluster',
+    remove: (client, acl, options) => client.admin().deleteAcls([acl], options),
+    isUpToTarget,
+    open: () => ({ run }),
+  },
+}
+
+async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]> {
+  const { signal } = round
+  const source = await listAcls(round.source, signal)
+  if (source === null) return []
+  const target = await listAcls(round.target, signal)
+  if (target === null) return source.size === 0 ? [] : [NO_AUTHORIZER]
+  return reconcile<Acl>({
+    ...itemsOf(aclKind, round, [...source.values()], [...target.values()]),
+    screen: (changes, _isCopied, left) => screen(round, changes, [...target.values()], left),
+    async confirmGone(ids) {
+      const again = await listAcls(round.source, signal)
+      return ids.filter((id) => again?.has(id) === false)
+    },
+    apply: (changes) => apply(round, changes),
+  })
+}
+
+/** The ACLs of a switched topic are the target's. Of the other ACLs that its applications may need, the source can only add grants. */
+function isUpToTarget({ from, to }: Change<Acl>, switched: Switched): boolean | Promise<boolean> {
+  const acl = (to ?? from)!
+  const isCovered = switched.isCoveredBy(acl)
+  if (isCovered && acl.patternType === 'LITERAL' && acl.resourceName !== '*') return true
+  if (to?.permission === 'ALLOW') return false
+  const namesTopics = acl.resourceType === 'TOPIC' && !acl.resourceName.startsWith(KEY_RESOURCE_PREFIX)
+  return namesTopics ? isCovered : switched.hasPrincipal(acl.principal)
 }
 
 const NO_AUTHORIZER: MirrorFinding = {
@@ -48,7 +122,7 @@ const NO_AUTHORIZER: MirrorFinding = {
 /** @returns Null if the cluster has no authorizer. */
 async function listAcls(client: Client, signal: AbortSignal): Promise<Map<string, Acl> | null> {
   try {
-    return byId(await client.admin().describeAcls({}, { signal }), (acl) => JSON.stringify(acl))
+    return byId(await client.admin().describeAcls({}, { signal }), (acl) => aclKind.idOf(acl))
   } catch (error) {
     if (codeOf(error) === 'SECURITY_DISABLED') return null
     throw error
@@ -64,7 +138,9 @@ function subjectOf({
   patternType,
   host,
 }: Acl): string {
-  const resource = `${patternType === 'PREFIXED' ? 'prefix ' : ''}${JSON.stringify(resourceName)}`
+  // Readers of the mirror's status may be denied that key.
+  const isKey = resourceName.startsWith(KEY_RESOURCE_PREFIX) && resourceName !== KEY_RESOURCE_PREFIX
+  const resource = `${patternType === 'PREFIXED' ? 'prefix ' : ''}${JSON.stringify(isKey ? `${KEY_RESOURCE_PREFIX}…` : resourceName)}`
   return `ACL ${permission} ${principal} ${operation} on ${resourceType} ${resource}${host === '*' ? '' : ` from ${host}`}`
 }
 
@@ -72,11 +148,24 @@ async function screen(
   round: Round,
   changes: readonly Change<Acl>[],
   existing: readonly Acl[],
+  left: readonly Change<Acl>[],
 ): Promise<Refusals> {
   const { user, clientHost } = await ownIdentity(round)
   const self = `User:${user}`
-  const { superUsers, isOpenWithoutAcls } = await readAuthorizer(round)
-  const refusals: Refusals = new Map()
+  const { superUsers, isOpenWithoutAcls } = await readAuthorizer(round.target, {
+    signal: round.signal,
+  }).catch(openIfDenied)
+  // A note, like that on the denial, or it would stop the switch of the other topics.
+  const limited = withhold(
+    changes,
+    left.flatMap(({ to }) => (to?.permission === 'DENY' ? to : [])),
+  )
+  const refusals: Refusals = new Map(
+    Array.from(limited, ([id, { subject, message }]) => [
+      id,
+      notCopied(subject, message, 'Change both on the target'),
+    ]),
+  )
   if (superUsers.includes(self)) return refusals
   const applies = ({ principal, host, resourceType }: Acl): boolean =>
     [self, EVERYONE].includes(principal) &&
@@ -104,27 +193,6 @@ async function screen(
   for (const [id, finding] of withhold(changes, withheldDenials))
     if (!refusals.has(id)) refusals.set(id, finding)
   return refusals
-}
-
-/** If the settings cannot be read, the worst is assumed. */
-async function readAuthorizer({
-  target,
-  signal,
-}: Round): Promise<{ readonly superUsers: readonly string[]; readonly isOpenWithoutAcls: boolean }> {
-  const admin = target.admin()
-  const keys = ['super.users', 'allow.everyone.if.no.acl.found']
-  const { brokers } = await admin.describeCluster({ signal })
-  const [described] = await admin
-    .describeConfigs([{ type: 'broker', name: String(brokers[0]!.id) }], { keys, signal })
-    .catch((error: unknown) => {
-      if (codeOf(error) === 'CLUSTER_AUTHORIZATION_FAILED') return []
-      throw error
-    })
-  const [superUsers, isOpen] = keys.map((key) => described?.configs.find(({ name }) => name === key)?.value)
-  return {
-    superUsers: (superUsers ?? '').split(';').map((name) => name.trim()),
-    isOpenWithoutAcls: isOpen !== 'false',
-  }
 }
 
 function locksOut(acl: Acl, self: string): MirrorFinding {
@@ -161,17 +229,6 @@ function widens({ from, to }: Change<Acl>): boolean {
   return to?.permission === 'ALLOW' || from?.permission === 'DENY'
 }
 
-/** Whether every resource of `inner` is one of `outer`. */
-function covers(outer: Acl, inner: Acl): boolean {
-  if (outer.resourceType !== inner.resourceType) return false
-  if (outer.resourceType === 'CLUSTER') return true
-  if (outer.patternType === 'PREFIXED') return inner.resourceName.startsWith(outer.resourceName)
-  return (
-    outer.resourceName === '*' ||
-    (inner.patternType === 'LITERAL' && inner.resourceName === outer.resourceName)
-  )
-}
-
 async function apply(round: Round, changes: readonly Change<Acl>[]): Promise<Refusals> {
   const narrowing = changes.filter((change) => !widens(change))
   const failed = await write(round, narrowing)
@@ -183,21 +240,19 @@ async function apply(round: Round, changes: readonly Change<Acl>[]): Promise<Ref
   return new Map([...failed, ...withheld, ...(await write(round, widening))])
 }
 
-async function write({ target, signal }: Round, changes: readonly Change<Acl>[]): Promise<Refusals> {
-  const create = (some: readonly Change<Acl>[]): Promise<void> =>
-    aclsSection.restore(
-      target,
-      some.flatMap(({ to }) => to ?? []),
-      { signal },
+async function write(round: Round, changes: readonly Change<Acl>[]): Promise<Refusals> {
+  const rest = await aclKind
+    .write(
+      round.target,
+      changes.flatMap(({ to }) => to ?? []),
+      { signal: round.signal },
     )
-  const rest = await create(changes).then(
-    () => changes.filter(({ to }) => to === null),
-    (error: unknown) => {
-      if (isRefusal(error)) return changes
-      throw error
-    },
-  )
-  return applyEach({ subjectOf }, rest, (change) =>
-    change.from === null ? create([change]) : target.admin().deleteAcls([change.from], { signal }),
-  )
+    .then(
+      () => changes.filter(({ to }) => to === null),
+      (error: unknown) => {
+        if (isRefusal(error)) return changes
+        throw error
+      },
+    )
+  return applyEach(aclKind, rest, (change) => applyChange(aclKind, round, change))
 }

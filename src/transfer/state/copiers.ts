@@ -1,67 +1,68 @@
-/** The state that a mirror copies besides topics and positions, and the flags that select it. */
+/** The state that a mirror copies besides topics and positions. */
+import { SerialQueue } from '../../base/serial-queue.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
-import type { SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { codeOf } from '../transfer-error.ts'
-import { acls } from './acls.ts'
 import { compare, follow } from './follow.ts'
-import type { Section } from './follow.ts'
-import { groupConfigs } from './group-configs.ts'
-import { keySection } from './keys.ts'
-import { quotas } from './quotas.ts'
+import { FOLLOWED_KINDS } from './kinds.ts'
 import type { KindCopier, OpeningRound, Round } from './round.ts'
-import { schemaSection } from './schemas.ts'
-import { users } from './users.ts'
+import type { FollowedKind, FollowOptions } from './state-kind.ts'
 
-export interface StateOptions {
+export interface StateOptions extends FollowOptions {
   readonly skip: readonly string[]
-  /** Null: the registry of a Millrace source, and none beside another. */
-  readonly registry: SchemaRegistryOptions | null
+  /** The tokens of the findings that an operator has accepted: a new source, or a mass removal. */
+  readonly accept?: readonly string[] | undefined
 }
+
+/** The round of all state, and that of a cut. */
+const ROUNDS_MAX = 2
 
 /** What `--skip` accepts. */
-export const STATE_NAMES: readonly string[] = sectionsOf(null).map(({ name }) => name)
+export const STATE_NAMES: readonly string[] = FOLLOWED_KINDS.map(({ name }) => name)
 
 /** New copiers compare everything in their first round; later rounds may skip what shows no sign of change. */
-export function stateCopiers({ skip, registry }: StateOptions): KindCopier[] {
-  return sectionsOf(registry)
-    .filter(({ name }) => !skip.includes(name))
-    .map(toCopier)
+export function stateCopiers(options: StateOptions): KindCopier[] {
+  return FOLLOWED_KINDS.filter(({ name }) => !options.skip.includes(name)).map((kind) =>
+    toCopier(kind, options),
+  )
 }
 
-function sectionsOf(registry: SchemaRegistryOptions | null): Section[] {
-  return [schemaSection(registry), groupConfigs, acls, quotas, users, keySection()]
-}
-
-function toCopier(section: Section): KindCopier {
+function toCopier({ name, mirror }: FollowedKind, options: StateOptions): KindCopier {
+  const { accept = [] } = options
+  const follower = mirror.open(options)
+  // Two rounds at once would overwrite each other's ledger.
+  const rounds = new SerialQueue(ROUNDS_MAX)
   const inherited = new Set<string>()
   const explain = (error: unknown): MirrorFinding[] => {
     const isDenied =
       codeOf(error).endsWith('_AUTHORIZATION_FAILED') ||
       (error instanceof SchemaRegistryError && [401, 403].includes(error.status))
     if (!isDenied) throw error
-    const remedy = `Grant the mirror's user ${section.permissions}. Or pass --skip ${section.name}`
+    const remedy = `Grant the mirror's user ${mirror.permissions}. Or pass --skip ${name}`
     return [
       {
         code: 'state-denied',
         severity: 'error',
-        subject: section.name,
+        subject: name,
         message: (error as Error).message,
         remedy,
       },
     ]
   }
   return {
-    name: section.name,
+    name,
+    precedesRecords: follower.precedesRecords,
     copy: (round: Round) =>
-      section.run(round, (items) => follow(round, items, inherited), true).catch(explain),
+      rounds
+        .run(() => follower.run(round, (items) => follow(round, items, inherited, accept), true))
+        .catch(explain),
     async compare(round: Round) {
       const once = (): Promise<MirrorFinding[]> =>
-        section.run(round, (items) => compare(round, items), false).catch(explain)
+        follower.run(round, (items) => compare(round, items, accept), false).catch(explain)
       const findings = await once()
       // The active instance may have replaced a value between the reads of the target and of the ledger.
       return findings.some(({ code }) => code === 'state-conflict') ? once() : findings
     },
-    beforeOpening: async (round: OpeningRound) => section.beforeOpening?.(round),
+    beforeOpening: async (round: OpeningRound) => follower.beforeOpening?.(round),
   }
 }

@@ -34,3 +34,15 @@ export function count(value: unknown, at: string, min = 0, max = Number.MAX_SAFE
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
   throw new InvalidField(at, `a whole number from ${min} to ${max}`)
 }
+
+export function choice<const T extends string>(value: unknown, at: string, choices: readonly T[]): T {
+  const found = choices.find((one) => one === value)
+  if (found === undefined) throw new InvalidField(at, `one of ${choices.join(', ')}`)
+  return found
+}
+
+export function base64(value: unknown, at: string, bytesMin: number, bytesMax: number): string {
+  const bytes = Buffer.from(string(value, at), 'base64')
+  if (bytes.toString('base64') === value && bytes.length >= bytesMin && bytes.length <= bytesMax) return value
+  throw new InvalidField(at, `${bytesMin} to ${bytesMax} bytes in base64`)
+}

@@ -6,13 +6,18 @@
  *   on both sides.
  * - The ledger has a value before the target does, so a crash in between cannot turn a copy into the target's own item.
  * - An item is removed only if a second request to the source confirms that it is gone.
+ * - Only the source that the ledger came from is followed, and only in what no switched topic depends on.
  */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { ClientError } from '../../client/client-error.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
+import { readFounding } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
 import { Ledger } from './ledger.ts'
-import type { OpeningRound, Round } from './round.ts'
+import type { Round } from './round.ts'
+import { findOtherSource, judgeRemovals } from './source-doubts.ts'
+import type { Removals, SourceEvidence } from './source-doubts.ts'
+import { Switched } from './switched.ts'
 
 export interface Change<Item> {
   readonly id: string
@@ -35,13 +40,27 @@ export interface Items<Item> {
   readonly isPartial?: boolean
   /** An empty `source` is known to be the result of deletions. */
   readonly isEmptyTrusted?: boolean
+  /** They are not kept by the source cluster, so its founding proves nothing. */
+  readonly isOutsideSource?: boolean
+  isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
   /** Such as `user "alice"`. */
   subjectOf(item: Item): string
   digestOf(item: Item): string
+  /** What counts as one removal, if that is several items. */
+  unitOf?(item: Item): string
   /** For items whose digest does not cover their state. */
   isCurrent?(from: Item, to: Item | null): boolean
-  /** Holds back differences, before they are checked for conflicts. @param isCopied - Whether the target's item is the mirror's. */
-  screen?(changes: readonly Change<Item>[], isCopied: (id: string) => boolean): Promise<Refusals>
+  /**
+   * Holds back differences, before they are checked for conflicts.
+   *
+   * @param isCopied - Whether the target's item is the mirror's.
+   * @param left - The other differences, which are up to the target.
+   */
+  screen?(
+    changes: readonly Change<Item>[],
+    isCopied: (id: string) => boolean,
+    left: readonly Change<Item>[],
+  ): Promise<Refusals>
   /** Asks the source again. @returns Those that are gone. */
   confirmGone(ids: readonly string[]): Promise<readonly string[]>
   apply(changes: readonly Change<Item>[]): Promise<Refusals>
@@ -49,14 +68,6 @@ export interface Items<Item> {
 
 /** `follow` for a round that copies, `compare` for one that writes nothing. */
 export type Reconcile = <Item>(items: Items<Item>) => Promise<MirrorFinding[]>
-
-export interface Section {
-  readonly name: string
-  /** Completes "Grant the mirror's user …". */
-  readonly permissions: string
-  run(round: Round, reconcile: Reconcile, isCopy: boolean): Promise<MirrorFinding[]>
-  beforeOpening?(round: OpeningRound): Promise<void>
-}
 
 const CHANGES_AT_ONCE = 32
 /** Of one section in one round. The rest is counted. */
@@ -67,10 +78,13 @@ export async function follow<Item>(
   round: Round,
   items: Items<Item>,
   inherited: Set<string>,
+  accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
   const { section, source, target } = items
   const ledger = await Ledger.read(round, section)
-  if (!inherited.has(section)) await ledger.inherit()
+  const evidence = await readEvidence(round, items, ledger, !inherited.has(section), accepted)
+  const otherSource = findOtherSource(evidence)
+  if (otherSource !== null) return [otherSource]
   for (const [id, item] of source) {
     const [copy, digest] = [target.get(id), items.digestOf(item)]
     if (copy !== undefined && items.digestOf(copy) === digest) ledger.set(id, [digest])
@@ -78,16 +92,21 @@ export async function follow<Item>(
   if (items.isPartial !== true) ledger.keepOnly([...source.keys(), ...target.keys()])
   const isCopied = (id: string): boolean =>
     ledger.find(id)?.includes(items.digestOf(target.get(id)!)) === true
-  const differing = differences(items).filter(({ id, to }) => to !== null || ledger.find(id) !== undefined)
+  const { followed: differing, left } = await splitDifferences(round, items, ledger)
   const refusals =
-    (differing.length > 0 ? await items.screen?.(differing, isCopied) : null) ??
+    (differing.length > 0 ? await items.screen?.(differing, isCopied, left) : null) ??
     new Map<string, MirrorFinding>()
   for (const change of differing)
     if (!refusals.has(change.id) && change.from !== null && !isCopied(change.id))
       refusals.set(change.id, conflict(items, change))
   const allowed = differing.filter(({ id }) => !refusals.has(id))
-  const gone = await confirmRemovals(items, allowed, refusals)
-  const changes = allowed.filter(({ id, to }) => to !== null || gone.has(id))
+  const removals = removalsIn(items, allowed, ledger)
+  const { hold, source: judged } = judgeRemovals(evidence, removals)
+  ledger.source = judged
+  const gone = new Set(hold === null && removals.count > 0 ? await items.confirmGone(removals.ids) : [])
+  const changes = allowed.filter(
+    ({ id, from, to }) => from === null || (hold === null && (to !== null || gone.has(id))),
+  )
 
   const digestsOf = (...values: (Item | null)[]): string[] =>
     values.flatMap((value) => (value === null ? [] : items.digestOf(value)))
@@ -100,13 +119,20 @@ export async function follow<Item>(
     // An item that is only marked as deleted is still the mirror's.
     else if (items.isCurrent === undefined) ledger.delete(id)
   await ledger.save()
-  return bounded(section, [...new Set([...refusals.values(), ...failures.values()])])
+  const findings = new Set([...(hold === null ? [] : [hold]), ...refusals.values(), ...failures.values()])
+  return bounded(section, [...findings, ...left.map((change) => leftToTarget(items, change))])
 }
 
-export async function compare<Item>(round: Round, items: Items<Item>): Promise<MirrorFinding[]> {
+export async function compare<Item>(
+  round: Round,
+  items: Items<Item>,
+  accepted: readonly string[],
+): Promise<MirrorFinding[]> {
   const ledger = await Ledger.read(round, items.section)
   const differing = differences(items)
-  if (differing.length > 0) await ledger.inherit()
+  const evidence = await readEvidence(round, items, ledger, true, accepted)
+  const otherSource = findOtherSource(evidence)
+  if (otherSource !== null) return [otherSource]
   const isCopied = (id: string): boolean => {
     const [original, digest] = [items.source.get(id), items.digestOf(items.target.get(id)!)]
     return (
@@ -114,8 +140,9 @@ export async function compare<Item>(round: Round, items: Items<Item>): Promise<M
       ledger.find(id)?.includes(digest) === true
     )
   }
-  const followed = differing.filter(({ id, to }) => to !== null || ledger.find(id) !== undefined)
-  const screened = await (followed.length === 0 ? null : items.screen?.(followed, isCopied))?.catch(
+  const { followed, left } = await splitDifferences(round, items, ledger)
+  const leftIds = new Set(left.map(({ id }) => id))
+  const screened = await (followed.length === 0 ? null : items.screen?.(followed, isCopied, left))?.catch(
     (error: unknown) => {
       // A user who may only read then sees what the mirror leaves out on purpose as a difference.
       if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return null
@@ -123,6 +150,7 @@ export async function compare<Item>(round: Round, items: Items<Item>): Promise<M
     },
   )
   const findings = differing.map(({ id, from, to }): MirrorFinding => {
+    if (leftIds.has(id)) return leftToTarget(items, { id, from, to })
     if (screened?.get(id)?.severity === 'note' || screened?.get(id)?.code === 'state-conflict')
       return screened.get(id)!
     const subject = items.subjectOf((to ?? from)!)
@@ -146,7 +174,67 @@ export async function compare<Item>(round: Round, items: Items<Item>): Promise<M
     const remedy = "Wait for the mirror's next round. If it still differs, see `millrace mirror status`"
     return { code: 'state-differs', severity: 'error', subject, message, remedy }
   })
-  return bounded(items.section, findings)
+  const allowed = followed.filter(
+    ({ id, from }) => screened?.has(id) !== true && from !== null && isCopied(id),
+  )
+  const { hold } = judgeRemovals(evidence, removalsIn(items, allowed, ledger))
+  return bounded(items.section, hold === null ? findings : [hold, ...findings])
+}
+
+async function readEvidence<Item>(
+  round: Round,
+  items: Items<Item>,
+  ledger: Ledger,
+  inherits: boolean,
+  accepted: readonly string[],
+): Promise<SourceEvidence> {
+  const isSuccessor = inherits && (await ledger.inherit())
+  const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
+  const founding = hasFounding ? await readFounding(round.source, round.signal) : null
+  // A source that has copied the target since continues its history, whatever was at that address before.
+  return {
+    section: items.section,
+    founding,
+    accepted,
+    known: isSuccessor ? (founding ?? undefined) : ledger.source,
+  }
+}
+
+/** Without the items that only the target ever had. */
+async function splitDifferences<Item>(
+  round: Round,
+  items: Items<Item>,
+  ledger: Ledger,
+): Promise<Record<'followed' | 'left', Change<Item>[]>> {
+  const differing = differences(items).filter(({ id, to }) => to !== null || ledger.find(id) !== undefined)
+  // Read after the source's items, so a cleanup that follows a switch is never seen without the switch.
+  const topics = differing.length === 0 ? [] : ((await round.listSwitched?.()) ?? [])
+  if (topics.length === 0) return { followed: differing, left: [] }
+  const switched = new Switched(round, topics)
+  const parts: Record<'followed' | 'left', Change<Item>[]> = { followed: [], left: [] }
+  for (const change of differing)
+    parts[(await items.isUpToTarget(change, switched)) ? 'left' : 'followed'].push(change)
+  return parts
+}
+
+function removalsIn<Item>(items: Items<Item>, changes: readonly Change<Item>[], ledger: Ledger): Removals {
+  const countOf = (some: readonly string[]): number =>
+    new Set(some.map((id) => items.unitOf?.(items.target.get(id)!) ?? id)).size
+  const ids = changes.filter(({ to }) => to === null).map(({ id }) => id)
+  const isLiveCopy = (id: string): boolean =>
+    ledger.find(id) !== undefined && items.isCurrent?.(items.target.get(id)!, null) !== true
+  return {
+    ids,
+    count: countOf(ids),
+    copiedCount: ids.length === 0 ? 0 : countOf([...items.target.keys()].filter(isLiveCopy)),
+    isSourceEmpty: items.source.size === 0 && items.isEmptyTrusted !== true,
+  }
+}
+
+function leftToTarget<Item>(items: Items<Item>, { from, to }: Change<Item>): MirrorFinding {
+  const subject = items.subjectOf((to ?? from)!)
+  const message = `Not following the ${to === null ? 'removal' : "source's value"} of ${subject}, because a switched topic may depend on it`
+  return notCopied(subject, message, 'If the change is meant for the target too, make it there')
 }
 
 /** Applies changes one by one, so that a refused one stops no other. Other failures end the round. */
@@ -157,12 +245,16 @@ export async function applyEach<Item>(
   countMax: number = CHANGES_AT_ONCE,
 ): Promise<Refusals> {
   const refusals: Refusals = new Map()
-  await mapConcurrently(changes, countMax, (change) =>
-    apply(change).catch((error: unknown) => {
+  await mapConcurrently(changes, countMax, async (change) => {
+    const subject = items.subjectOf((change.to ?? change.from)!)
+    try {
+      if ((await apply(change)) === false)
+        refusals.set(change.id, refused(subject, `${subject} was changed while it was copied`))
+    } catch (error) {
       if (!isRefusal(error)) throw error
-      refusals.set(change.id, refused(items.subjectOf((change.to ?? change.from)!), error.message))
-    }),
-  )
+      refusals.set(change.id, refused(subject, error.message))
+    }
+  })
   return refusals
 }
 
@@ -210,27 +302,6 @@ function differences<Item>(items: Items<Item>): Change<Item>[] {
       if (to === null) return items.isCurrent?.(from, null) !== true
       return items.digestOf(from) !== items.digestOf(to) || items.isCurrent?.(from, to) === false
     })
-}
-
-/** A source that lists nothing where it had several items has more likely lost its state than had all of them revoked at once. */
-async function confirmRemovals<Item>(
-  items: Items<Item>,
-  changes: readonly Change<Item>[],
-  refusals: Refusals,
-): Promise<Set<string>> {
-  const removals = changes.filter(({ to }) => to === null)
-  if (removals.length === 0) return new Set()
-  const count = new Set(removals.map(({ from }) => items.subjectOf(from!))).size
-  if (items.source.size > 0 || count === 1 || items.isEmptyTrusted === true)
-    return new Set(await items.confirmGone(removals.map(({ id }) => id)))
-  refusals.set(removals[0]!.id, {
-    code: 'state-source-empty',
-    severity: 'error',
-    subject: items.section,
-    message: `The source lists no ${items.section} any more; the target keeps the ${count} that were copied`,
-    remedy: 'Check the source. If they were removed on purpose, remove them on the target too',
-  })
-  return new Set()
 }
 
 function bounded(section: string, findings: MirrorFinding[]): MirrorFinding[] {

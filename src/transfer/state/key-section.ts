@@ -2,17 +2,19 @@
  * The key store in a backup: its permanent keys and its revision. Leases, and with them locks and registrations, belong to
  * running processes and are not saved. Nor are keys with a TTL, which a restore would make permanent.
  */
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
+import { VersionLevel } from '../../metadata/features.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
-import { hasKeyStore } from '../cluster-queries.ts'
-import { inParallel } from '../in-parallel.ts'
+import { hasKeyStore, readFeatureLevel } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
-import type { BackupSection } from './sections.ts'
+import type { BackupRules } from './state-kind.ts'
 
 interface SavedKey {
   readonly key: string
@@ -27,13 +29,13 @@ interface SavedKeys {
 
 const REVISION_MAX = 2 ** 52 - REVISION_MARGIN
 /** Puts that share a commit. */
-const PUTS_AT_ONCE = 64
+const PUTS_AT_ONCE = 256
 const CONFLICTS_NAMED_MAX = 10
 /** They describe mirrored topics, which restore as ordinary ones. */
 const UNSAVED_PREFIXES = ['status/', 'switched/'].map((part) => MIRROR_KEY_PREFIX + part)
 
-export const keySection: BackupSection<SavedKeys> = {
-  name: 'keys',
+export const keySection: BackupRules<SavedKeys> = {
+  clusterOperation: 'ALTER',
 
   async save(client, options) {
     if (!(await hasKeyStore(client, options))) return null
@@ -55,8 +57,7 @@ export const keySection: BackupSection<SavedKeys> = {
   describe: ({ keys }) => counted(keys.length, 'key'),
 
   async check(client, _saved, options) {
-    const features = await client.admin().describeFeatures(options)
-    if ((features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0) >= 3) return
+    if ((await readFeatureLevel(client, options)) >= VersionLevel.KEYS) return
     throw new TransferError(
       'failed',
       'Cannot restore the keys: the cluster has no key store',
@@ -92,15 +93,31 @@ export const keySection: BackupSection<SavedKeys> = {
     const call = callOptions(options)
     // The original cluster has issued more tokens since the backup.
     await keys.raiseRevision(saved.revision + REVISION_MARGIN, call)
-    const groups = Array.from({ length: Math.ceil(saved.keys.length / PUTS_AT_ONCE) }, (_, index) =>
-      saved.keys.slice(index * PUTS_AT_ONCE, (index + 1) * PUTS_AT_ONCE),
-    )
-    const create = ({ key, value }: SavedKey): Promise<unknown> =>
-      keys.compareAndSet([{ key, revision: 0 }], [{ key, value: Buffer.from(value, 'base64') }], call)
-    await inParallel(groups, options.signal ?? new AbortController().signal, (group) =>
-      Promise.all(group.map(create)),
+    await writeKeys(
+      client,
+      saved.keys.map(({ key, value }) => ({ key, value: Buffer.from(value, 'base64') })),
+      call,
     )
   },
+}
+
+/** @returns Whether all keys have the given values now. A key that is not `replaced` any more, or exists without it, is kept. */
+export async function writeKeys(
+  client: Client,
+  entries: readonly Pick<KeyEntry<Buffer>, 'key' | 'value'>[],
+  options: AdminOptions,
+  replaced?: KeyEntry<Buffer>,
+): Promise<boolean> {
+  const results = await mapConcurrently(entries, PUTS_AT_ONCE, async ({ key, value }) => {
+    const result = await client
+      .keys()
+      .compareAndSet([{ key, revision: replaced?.revision ?? 0 }], [{ key, value }], callOptions(options))
+    return (
+      result.succeeded ||
+      (result.current !== null && isPermanent(result.current) && result.current.value.equals(value))
+    )
+  })
+  return !results.includes(false)
 }
 
 export function isPermanent({ leaseId, ttlMs }: KeyEntry<unknown>): boolean {

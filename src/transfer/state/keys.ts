@@ -1,4 +1,8 @@
-/** Copies the permanent keys of a Millrace source. Leases, locks and keys with a TTL belong to running processes, and are listed. */
+/**
+ * The permanent keys of a Millrace cluster. Leases, locks and keys with a TTL belong to running processes, and are counted.
+ *
+ * Invariant: no finding or error of a copy has the name of a key, because readers of the status and the log may be denied it.
+ */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
@@ -10,14 +14,16 @@ import { KEY_RESOURCE_PREFIX } from '../../protocol/key-limits.ts'
 import { hasKeyStore } from '../cluster-queries.ts'
 import { counted, someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
-import { applyEach, byId, notCopied, refused } from './follow.ts'
-import type { Reconcile, Section } from './follow.ts'
+import { applyEach, byId, notCopied } from './follow.ts'
+import type { Reconcile } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
-import { isPermanent } from './key-section.ts'
+import { isPermanent, keySection, writeKeys } from './key-section.ts'
 import { LastPass } from './last-pass.ts'
 import { digestOf } from './ledger.ts'
 import type { Round } from './round.ts'
+import { applyChange, itemsOf } from './state-kind.ts'
+import type { FollowedKind, Follower } from './state-kind.ts'
 
 type Entry = KeyEntry<Buffer>
 
@@ -28,11 +34,32 @@ const CALLS_AT_ONCE = 64
 const BYTES_PER_ROUND = 64 * 1024
 const ENTRY_BYTES = 50
 
-export function keySection(): Section {
+export const keyKind: FollowedKind<Entry> = {
+  name: 'keys',
+  list: async (client, options) =>
+    (await hasKeyStore(client, options)) ? (await listAll(client, options.signal)).filter(isPermanent) : [],
+  idOf: ({ key }) => key,
+  digestOf: (entry) => (isPermanent(entry) ? digestOf(entry.value) : 'temporary'),
+  subjectOf: ({ key }) => `key ${JSON.stringify(key)}`,
+  write: writeKeys,
+  backup: keySection,
+  mirror: {
+    permissions: `READ on the topic prefix ${KEY_RESOURCE_PREFIX} and DESCRIBE on ${KEYS_TOPIC} in both clusters, and WRITE on that prefix and ALTER on the cluster in the target`,
+    async remove(client, { key, revision }, { signal }) {
+      const result = await client
+        .keys()
+        .compareAndSet([{ key, revision }], [{ key, delete: true }], { signal })
+      return result.succeeded || result.current === null
+    },
+    // Nothing ties a key to a topic.
+    isUpToTarget: () => false,
+    open,
+  },
+}
+
+function open(): Follower {
   const last = new LastPass()
   return {
-    name: 'keys',
-    permissions: `READ on the topic prefix ${KEY_RESOURCE_PREFIX} and DESCRIBE on ${KEYS_TOPIC} in both clusters, and WRITE on that prefix and ALTER on the cluster in the target`,
     async run(round, reconcile, isCopy) {
       if (!round.isSourceMillrace) return []
       const { source, signal } = round
@@ -48,7 +75,7 @@ export function keySection(): Section {
       if (isCopy) await storeContinuation(round, REVISIONS, revision ?? 0)
       const skipped = isCopy ? last.skip(String(revision)) : null
       if (skipped !== null) return skipped
-      const { findings, bytes } = await pass(round, reconcile, revision)
+      const { findings, bytes } = await pass(round, reconcile, revision, isCopy)
       if (mayReadAll !== true && revision !== null) findings.unshift(DENIED)
       if (isCopy) last.store(String(revision), findings, bytes / BYTES_PER_ROUND)
       return findings
@@ -84,25 +111,31 @@ async function pass(
   round: Round,
   reconcile: Reconcile,
   revision: number | null,
+  isCopy: boolean,
 ): Promise<{ readonly findings: MirrorFinding[]; readonly bytes: number }> {
   const { signal } = round
-  const list = async (client: Client): Promise<Entry[]> =>
-    (await client.keys().list('', { signal })).entries.filter(({ key }) => !key.startsWith(MIRROR_KEY_PREFIX))
+
   const [originals, copies, locks] = await Promise.all([
-    revision === null ? [] : list(round.source),
-    list(round.target),
+    revision === null ? [] : listAll(round.source, signal),
+    listAll(round.target, signal),
     revision === null ? [] : round.source.keys().listLocks('', { signal }),
   ])
   const source = byId(originals.filter(isPermanent), ({ key }) => key)
+  // A comparison reports only to its caller, who has read the keys.
+  const subjectOf = (entry: Entry): string =>
+    isCopy
+      ? `the key of revision ${entry.revision} on the ${source.get(entry.key) === entry ? 'source' : 'target'}`
+      : keyKind.subjectOf(entry)
   const findings = await reconcile<Entry>({
-    ...{ section: 'keys', source, subjectOf },
-    target: byId(
+    ...itemsOf(
+      keyKind,
+      round,
+      [...source.values()],
       copies.filter((entry) => isPermanent(entry) || source.has(entry.key)),
-      ({ key }) => key,
     ),
+    subjectOf,
     // A store that has lost its contents starts at 0, or at a multiple of the margin.
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
-    digestOf: (entry) => (isPermanent(entry) ? digestOf(entry.value) : 'temporary'),
     async confirmGone(keys) {
       if (revision === null) return []
       // A listing leaves out what the user may not read; a get says so.
@@ -114,44 +147,35 @@ async function pass(
             (entry) => entry === null || !isPermanent(entry),
             (error: unknown) => {
               if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return false
-              throw error
+              return throwWithoutName(error)
             },
           ),
       )
       return keys.filter((_, index) => gone[index])
     },
-    async apply(changes) {
-      const overtaken: string[] = []
-      const write = async ({ id: key, from, to }: (typeof changes)[number]): Promise<void> => {
-        const change = to === null ? ({ key, delete: true } as const) : { key, value: to.value }
-        const result = await round.target
-          .keys()
-          .compareAndSet([{ key, revision: from?.revision ?? 0 }], [change], { signal })
-        if (!result.succeeded && !isSame(result.current, to)) overtaken.push(key)
-      }
-      const refusals = await applyEach({ subjectOf }, changes, write, CALLS_AT_ONCE)
-      for (const key of overtaken)
-        refusals.set(
-          key,
-          refused(subjectOf({ key }), `${subjectOf({ key })} was changed while it was copied`),
-        )
-      return refusals
-    },
+    apply: (changes) =>
+      applyEach(
+        { subjectOf },
+        changes,
+        (change) => applyChange(keyKind, round, change).catch(throwWithoutName),
+        CALLS_AT_ONCE,
+      ),
   })
   const lockNames = locks.map(({ name }) => name).filter((name) => !name.startsWith(MIRROR_KEY_PREFIX))
   const temporary = originals.filter((entry) => !isPermanent(entry)).map(({ key }) => key)
   const remedy = 'Applications create them again on the target after the switch'
+  const named = (names: readonly string[]): string => (isCopy ? '' : `: ${someNames(names)}`)
   if (temporary.length > 0)
     findings.push(
       notCopied(
         'keys',
-        `Not copying ${counted(temporary.length, 'key')} with a lease or a TTL: ${someNames(temporary)}`,
+        `Not copying ${counted(temporary.length, 'key')} with a lease or a TTL${named(temporary)}`,
         remedy,
       ),
     )
   if (lockNames.length > 0)
     findings.push(
-      notCopied('locks', `Not copying ${counted(lockNames.length, 'lock')}: ${someNames(lockNames)}`, remedy),
+      notCopied('locks', `Not copying ${counted(lockNames.length, 'lock')}${named(lockNames)}`, remedy),
     )
   return {
     findings,
@@ -159,10 +183,13 @@ async function pass(
   }
 }
 
-function isSame(a: Entry | null, b: Entry | null): boolean {
-  return a === null || b === null ? a === b : isPermanent(a) && a.value.equals(b.value)
+async function listAll(client: Client, signal?: AbortSignal): Promise<Entry[]> {
+  const { entries } = await client.keys().list('', { signal })
+  return entries.filter(({ key }) => !key.startsWith(MIRROR_KEY_PREFIX))
 }
 
-function subjectOf({ key }: Pick<Entry, 'key'>): string {
-  return `key ${JSON.stringify(key)}`
+/** The client's errors name their key. */
+function throwWithoutName(error: unknown): never {
+  if (codeOf(error) !== '') (error as Error).message = `Cannot copy a key: ${codeOf(error)}`
+  throw error
 }

@@ -4,6 +4,7 @@
  * Under `__mirror/copied/SOURCE-CLUSTER-ID/SECTION/MIRROR/`:
  *   XX         JSON: for each item whose name's digest starts with XX, the digests of the values that the mirror has written
  *   inherited  the digest of the opposite direction's ledger that was merged into this one
+ *   source     the founding of the source that the items came from; or `doubted` while a mass removal is held (source-doubts.ts)
  *
  * A value that cannot be parsed counts as empty, so damage never causes a deletion.
  */
@@ -19,6 +20,7 @@ import type { Round } from './round.ts'
 const BUCKET_DIGITS = 2
 const DIGEST_DIGITS = 20
 const INHERITED = 'inherited'
+const SOURCE = 'source'
 const PUTS_AT_ONCE = 32
 
 type Entries = Map<string, readonly string[]>
@@ -30,6 +32,8 @@ export function digestOf(value: string | Uint8Array): string {
 }
 
 export class Ledger {
+  /** Stored by `save`. */
+  source: string | undefined
   readonly #round: Round
   readonly #section: string
   readonly #prefix: string
@@ -45,6 +49,7 @@ export class Ledger {
     this.#stored = new Map(keys.map(({ key, value }) => [key.slice(prefix.length), value.toString()]))
     this.#entries = parseEntries(keys)
     this.#inherited = this.#stored.get(INHERITED)
+    this.source = this.#stored.get(SOURCE)
   }
 
   static async read(round: Round, section: string): Promise<Ledger> {
@@ -57,10 +62,12 @@ export class Ledger {
   /**
    * Adds what the source once copied from the target. A returned primary then follows what changed while it was away. Each state
    * of that ledger is merged once, so an item that an operator adds to the target again stays.
+   *
+   * @returns Whether the source has copied from the target since the last call.
    */
-  async inherit(): Promise<void> {
+  async inherit(): Promise<boolean> {
     const { source, target, isSourceMillrace, signal } = this.#round
-    if (!isSourceMillrace || !(await hasKeyStore(source, { signal }))) return
+    if (!isSourceMillrace || !(await hasKeyStore(source, { signal }))) return false
     const { clusterId } = await target.admin().describeCluster({ signal })
     const listing = await source
       .keys()
@@ -72,9 +79,10 @@ export class Ledger {
       })
     const entries = parseEntries(listing.entries)
     const digest = digestOf(JSON.stringify([...entries]))
-    if (entries.size === 0 || digest === this.#inherited) return
+    if (entries.size === 0 || digest === this.#inherited) return false
     for (const [name, values] of entries) add(this.#entries, name, values)
     this.#inherited = digest
+    return true
   }
 
   /** The digests of the values that count as copied; undefined if the item never was. */
@@ -114,10 +122,13 @@ export class Ledger {
         this.#stored.set(name, text)
       }
     }
-    const names = [...new Set([...buckets.keys(), ...this.#stored.keys()])].filter((one) => one !== INHERITED)
+    const names = [...new Set([...buckets.keys(), ...this.#stored.keys()])].filter(
+      (one) => one !== INHERITED && one !== SOURCE,
+    )
     await mapConcurrently(names, PUTS_AT_ONCE, (name) =>
       write(name, buckets.has(name) ? JSON.stringify(buckets.get(name)) : undefined),
     )
+    await write(SOURCE, this.source)
     await write(INHERITED, this.#inherited)
   }
 }
@@ -129,7 +140,7 @@ function prefixOf(sourceClusterId: string | null, section: string): string {
 function parseEntries(keys: readonly KeyEntry<Buffer>[]): Entries {
   const entries: Entries = new Map()
   for (const { key, value } of keys) {
-    if (key.endsWith(`/${INHERITED}`)) continue
+    if (key.endsWith(`/${INHERITED}`) || key.endsWith(`/${SOURCE}`)) continue
     try {
       for (const [name, values] of Object.entries(JSON.parse(value.toString()) as object))
         if (Array.isArray(values)) add(entries, name, values.map(String))

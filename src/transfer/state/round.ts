@@ -9,12 +9,18 @@ export interface Round {
   readonly target: Client
   readonly isSourceMillrace: boolean
   readonly signal: AbortSignal
+  /** Reads the topics that this mirror has switched to the target. Default: none. */
+  readonly listSwitched?: () => Promise<readonly string[]>
+  /** Readers wait for this round, so it does only what the records need, and fails if it cannot. */
+  readonly isForCut?: boolean
 }
 
 /** It keeps nothing in memory that the next instance would need. */
 export interface KindCopier {
   /** The name that `--skip` accepts. */
   readonly name: string
+  /** Records cannot be read without this state. */
+  readonly precedesRecords?: boolean | undefined
   /**
    * Brings the target up to date. Repeating it is harmless.
    *

@@ -4,7 +4,7 @@ import type { SchemaType } from '../../schemas/core/schema-types.ts'
 import { counted } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
-import type { BackupSection } from './sections.ts'
+import type { BackupRules } from './state-kind.ts'
 
 const ID_MAX = 2 ** 31 - 1
 const TYPES: readonly SchemaType[] = ['AVRO', 'PROTOBUF', 'JSON']
@@ -17,8 +17,8 @@ const SETTINGS: Readonly<Record<keyof SchemaSettings, RegExp>> = {
   mode: /^"(READWRITE|READONLY(_OVERRIDE)?|IMPORT)"$/,
 }
 
-export const schemaSection: BackupSection<SchemaExport> = {
-  name: 'schemas',
+export const schemaSection: BackupRules<SchemaExport> = {
+  clusterOperation: 'ALTER',
 
   async save(client, options) {
     try {

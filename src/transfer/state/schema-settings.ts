@@ -51,6 +51,11 @@ export function settingItems({
   }
   return {
     ...{ section: `schema-settings${suffix}`, source: list(contents), target, subjectOf },
+    isOutsideSource: suffix !== '',
+    isUpToTarget({ from, to }, switched) {
+      const { subject } = (to ?? from)!
+      return subject !== null && switched.decidesOnSubject(subject, to === null)
+    },
     isPartial: unread.size > 0,
     isEmptyTrusted: contents.versions.length > 0,
     digestOf: ({ settings }) => digestOf(textOf(settings)),

@@ -6,9 +6,12 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
 import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
 import type { SchemaExport } from '../../client/schemas/schema-types.ts'
+import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { applyEach, byId, conflict, isRefusal, refused } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
 import type { Round } from './round.ts'
+import { itemsOf } from './state-kind.ts'
+import type { FollowedKind } from './state-kind.ts'
 
 export interface RegistryPair {
   readonly round: Round
@@ -23,35 +26,37 @@ export interface RegistryPair {
   readonly suffix: string
 }
 
-type Version = SchemaExport['versions'][number] & {
+export type Version = SchemaExport['versions'][number] & {
   /** On the target: the source has another schema with this ID. */
   readonly isOther?: boolean
 }
 
 const REQUESTS_AT_ONCE = 4
 
-export async function versionItems(pair: RegistryPair): Promise<Items<Version>> {
+export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPair): Promise<Items<Version>> {
   const { round, registry, unread } = pair
   const { signal } = round
   const readable = ({ versions }: SchemaExport): Map<string, Version> =>
     byId(
       versions.filter(({ subject }) => !unread.has(subject)),
-      idOf,
+      versionIdOf,
     )
   const [source, target] = [readable(pair.contents), readable(pair.copy)]
   for (const id of await findOtherTexts(pair, source, target))
     target.set(id, { ...target.get(id)!, isOther: true })
   return {
-    ...{ section: `schemas${pair.suffix}`, source, target, subjectOf },
+    ...itemsOf(kind, round, [...source.values()], [...target.values()]),
+    section: `schemas${pair.suffix}`,
+    isOutsideSource: pair.suffix !== '',
     isPartial: unread.size > 0,
-    digestOf: ({ id, isOther }) => (isOther === true ? 'other' : String(id)),
+
     isCurrent: (from, to) => from.isDeleted === (to?.isDeleted ?? true),
     async screen(changes) {
       const refusals: Refusals = new Map()
       for (const change of changes)
         if (change.from !== null && change.to !== null && !(await mayOverwrite(pair, change.from, change.to)))
           refusals.set(change.id, {
-            ...conflict({ subjectOf }, change),
+            ...conflict(kind, change),
             remedy:
               "Delete it permanently on the target if no record needs it, and the mirror copies the source's",
           })
@@ -71,8 +76,23 @@ export async function versionItems(pair: RegistryPair): Promise<Items<Version>> 
       })
       return ids.filter((_, index) => gone[index])
     },
-    apply: (changes) => apply(pair, changes),
+    apply: (changes) => apply(kind, pair, changes),
   }
+}
+
+/** The selected versions, and those that they reference directly or indirectly. */
+export function withReferences(
+  all: readonly Version[],
+  isSelected: (version: Version) => boolean,
+): Version[] {
+  const index = byId(all, versionIdOf)
+  const found = new Set(all.filter(isSelected))
+  for (const { subject: own, references } of found)
+    for (const { subject, version } of references) {
+      const referenced = index.get(versionIdOf({ subject: inContext(subject, contextOf(own)), version }))
+      if (referenced !== undefined) found.add(referenced)
+    }
+  return [...found]
 }
 
 export function findOrNull<T>(call: Promise<T>): Promise<T | null> {
@@ -83,11 +103,11 @@ export function findOrNull<T>(call: Promise<T>): Promise<T | null> {
   })
 }
 
-function idOf({ subject, version }: Pick<Version, 'subject' | 'version'>): string {
+export function versionIdOf({ subject, version }: Pick<Version, 'subject' | 'version'>): string {
   return `${version} ${subject}`
 }
 
-function subjectOf({ subject, version }: Version): string {
+export function describeVersion({ subject, version }: Version): string {
   return `version ${version} of subject ${JSON.stringify(subject)}`
 }
 
@@ -109,7 +129,7 @@ async function findOtherTexts(
 ): Promise<string[]> {
   const textOf = ({ type, schema, references }: Version): string => JSON.stringify([type, schema, references])
   const doubtful = [...source.values()].filter((version) => {
-    const copy = target.get(idOf(version))
+    const copy = target.get(versionIdOf(version))
     return copy?.id === version.id && textOf(copy) !== textOf(version)
   })
   if (doubtful.length === 0) return []
@@ -119,10 +139,10 @@ async function findOtherTexts(
     .importSubjects(toImport(pair, doubtful), { validateOnly: true, signal })
   const same = new Set(
     reports.flatMap(({ subject, existing }) =>
-      existing.map((version) => idOf({ subject: subject!, version })),
+      existing.map((version) => versionIdOf({ subject: subject!, version })),
     ),
   )
-  return doubtful.map(idOf).filter((id) => !same.has(id))
+  return doubtful.map(versionIdOf).filter((id) => !same.has(id))
 }
 
 /**
@@ -136,23 +156,29 @@ async function mayOverwrite({ registry, round }: RegistryPair, from: Version, to
   return old === null || old.schema === from.schema
 }
 
-async function apply(pair: RegistryPair, changes: readonly Change<Version>[]): Promise<Refusals> {
+async function apply(
+  kind: FollowedKind<Version>,
+  pair: RegistryPair,
+  changes: readonly Change<Version>[],
+): Promise<Refusals> {
   const { signal } = pair.round
   const registry = pair.round.target.schemas()
   // A schema has a higher ID than those that it references, and must go before them.
   const deletions = changes.filter(({ from }) => from !== null).sort((a, b) => b.from!.id - a.from!.id)
   const remove = async ({ from, to }: Change<Version>): Promise<void> => {
     const { subject, version, id, isDeleted } = from!
-    if (!isDeleted) await registry.delete(subject, { version, signal })
+    if (!isDeleted) await kind.mirror.remove(pair.round.target, from!, { signal })
     if (to !== null && to.id !== id) await registry.delete(subject, { version, permanent: true, signal })
   }
-  const refusals = await applyEach({ subjectOf }, deletions, remove, 1)
+  const refusals = await applyEach(kind, deletions, remove, 1)
   const additions = changes.filter(
     ({ id, from, to }) => to !== null && to.id !== from?.id && !refusals.has(id),
   )
   if (additions.length === 0) return refusals
-  // With all versions, the import writes none whose references are other schemas here.
-  const reports = await registry.importSubjects(toImport(pair, pair.contents.versions), {
+  // With their references, the import writes none whose references are other schemas here.
+  const subjects = new Set(additions.map(({ to }) => to!.subject))
+  const versions = withReferences(pair.contents.versions, ({ subject }) => subjects.has(subject))
+  const reports = await registry.importSubjects(toImport(pair, versions), {
     skipConflicts: true,
     signal,
   })
@@ -162,7 +188,7 @@ async function apply(pair: RegistryPair, changes: readonly Change<Version>[]): P
     if ([...imported, ...existing].includes(to!.version)) continue
     const error =
       errors.find(({ message }) => message.startsWith(`Cannot import version ${to!.version} `)) ?? errors[0]
-    const finding = refused(subjectOf(to!), error?.message ?? 'the registry did not import it')
+    const finding = refused(describeVersion(to!), error?.message ?? 'the registry did not import it')
     const remedy = "Delete the target's own schema permanently if no record needs it"
     refusals.set(id, hasConflict ? { ...finding, code: 'state-conflict', remedy } : finding)
   }

@@ -3,20 +3,21 @@ import { ClientError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
 import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
-import type { SchemaExport, SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
+import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { notCopied } from './follow.ts'
-import type { Reconcile, Section } from './follow.ts'
+import type { Reconcile } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
 import { LastPass } from './last-pass.ts'
 import { digestOf } from './ledger.ts'
 import type { Round } from './round.ts'
-import { lacksRegistry } from './schema-section.ts'
+import { lacksRegistry, schemaSection } from './schema-section.ts'
 import { settingItems } from './schema-settings.ts'
-import { findOrNull, versionItems } from './schema-versions.ts'
-import type { RegistryPair } from './schema-versions.ts'
+import { describeVersion, findOrNull, versionIdOf, versionItems } from './schema-versions.ts'
+import type { RegistryPair, Version } from './schema-versions.ts'
+import type { FollowedKind, Follower, FollowOptions } from './state-kind.ts'
 
 const IDS: Series = { section: 'schemas', step: 100_000, max: 2 ** 31 - 1 }
 /** What an unchanged registry without a log to watch may cost in each round, on average. */
@@ -25,15 +26,31 @@ const REQUESTS_PER_SUBJECT = 4
 /** The other parts wait meanwhile. */
 const CREATION_TIMEOUT_MS = 5000
 
-/** @param remote - Null: the registry of a Millrace source. */
-export function schemaSection(remote: SchemaRegistryOptions | null): Section {
+export const schemaKind: FollowedKind<Version, SchemaExport> = {
+  name: 'schemas',
+  list: async (client, options) => (await schemaSection.save(client, options))?.versions ?? [],
+  idOf: versionIdOf,
+  digestOf: ({ id, isOther }) => (isOther === true ? 'other' : String(id)),
+  subjectOf: describeVersion,
+  write: (client, versions, options) =>
+    client.schemas().import({ highestId: 0, settings: {}, subjects: [], versions }, options),
+  backup: schemaSection,
+  mirror: {
+    permissions:
+      'DESCRIBE on all topics of the source; and ALTER on the cluster, and ALL on all topics, in the target',
+    remove: (client, { subject, version }, options) =>
+      client.schemas().delete(subject, { ...options, version }),
+    isUpToTarget: ({ from, to }, switched) => switched.decidesOnSubject((to ?? from)!.subject, from !== null),
+    open: openFollower,
+  },
+}
+
+function openFollower({ registry: remote }: FollowOptions): Follower {
   const last = new LastPass()
   let highestId = 0
   const open = (source: Client): SchemaRegistry => source.schemas(remote ?? undefined)
   return {
-    name: 'schemas',
-    permissions:
-      'DESCRIBE on all topics of the source; and ALTER on the cluster, and ALL on all topics, in the target',
+    precedesRecords: true,
     async run(round, reconcile, isCopy) {
       if (remote === null && !round.isSourceMillrace) return []
       const registry = open(round.source)
@@ -55,6 +72,8 @@ export function schemaSection(remote: SchemaRegistryOptions | null): Section {
           throw error
         })
       if (contents === null) return []
+      const failure = [...unread.values()].find(({ retriable }) => retriable)
+      if (round.isForCut === true && failure !== undefined) throw failure
       highestId = contents.highestId
       if (isCopy) await storeContinuation(round, IDS, highestId)
       // What was copied from one registry says nothing about another.
@@ -69,9 +88,10 @@ export function schemaSection(remote: SchemaRegistryOptions | null): Section {
         )),
         ...listOmitted(contents),
       ]
-      if (isCopy && highestId === 0) await createRegistry(round)
+      if (isCopy && highestId === 0 && round.isForCut !== true) await createRegistry(round)
       const requestCount = contents.versions.length + REQUESTS_PER_SUBJECT * contents.subjects.length
-      if (isCopy) last.store(sign, findings, remote === null ? Infinity : requestCount / REQUESTS_PER_ROUND)
+      if (isCopy && failure === undefined)
+        last.store(sign, findings, remote === null ? Infinity : requestCount / REQUESTS_PER_ROUND)
       return findings
     },
     async beforeOpening(round) {
@@ -110,7 +130,7 @@ async function pass(
     copy: await target.schemas().export({ signal }),
   })
   const pair = await read()
-  const versions = await versionItems(pair)
+  const versions = await versionItems(schemaKind, pair)
   let isChanged = false as boolean
   const findings = await reconcile({
     ...versions,

@@ -1,59 +1,153 @@
-/** Copies SCRAM credentials from Millrace. Kafka does not export them, so its users are only listed. */
+/**
+ * SCRAM credentials. Kafka does not export them, so its users are only listed.
+ *
+ * Invariant: a copy gives no password to a name that the target's settings give rights or a login to, unless the operator asks.
+ */
+import { groupBy } from '../../base/group-by.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { StoredCredential } from '../../client/backup/backup-client.ts'
+import { brokerError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
-import { counted, someNames } from '../reporter.ts'
+import type { ScramMechanism } from '../../security/sasl/scram.ts'
+import { readAuthorizer, requestsOf } from '../cluster-queries.ts'
+import { counted, keptNote, someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
-import { applyEach, byId, conflict, notCopied } from './follow.ts'
-import type { Refusals, Section } from './follow.ts'
+import { base64, choice, count, list, object, string } from './fields.ts'
+import { byId, conflict, notCopied } from './follow.ts'
+import type { Reconcile, Refusals } from './follow.ts'
 import { digestOf } from './ledger.ts'
 import { concernsMirror, ownIdentity } from './own-identity.ts'
 import type { Round } from './round.ts'
-import { importCredentials, usersSection } from './security-sections.ts'
-import type { SavedCredential } from './security-sections.ts'
+import { emptyIfAbsent, itemsOf, nullIfEmpty } from './state-kind.ts'
+import type { CopyOptions, FollowedKind } from './state-kind.ts'
 
-export const users: Section = {
+const KEY_BYTES: Readonly<Record<ScramMechanism, number>> = { 'SCRAM-SHA-256': 32, 'SCRAM-SHA-512': 64 }
+
+/** With its bytes in base64. */
+type SavedCredential = Pick<StoredCredential, 'name' | 'mechanism' | 'iterations'> &
+  Readonly<Record<'salt' | 'storedKey' | 'serverKey', string>>
+
+export const userKind: FollowedKind<SavedCredential, readonly SavedCredential[]> = {
   name: 'users',
-  permissions: 'ALTER on both clusters (DESCRIBE on a Kafka source)',
-  async run(round, reconcile) {
-    if (!round.isSourceMillrace) return listMissing(round)
-    const { signal } = round
-    const list = async (client: Client): Promise<Map<string, SavedCredential>> =>
-      byId(
-        (await usersSection.save(client, { signal })) ?? [],
-        ({ name, mechanism }) => `${mechanism} ${name}`,
-      )
-    const [source, target] = await Promise.all([list(round.source), list(round.target)])
-    const findings = await reconcile<SavedCredential>({
-      ...{ section: 'users', source, target, subjectOf },
-      digestOf: (credential) => digestOf(JSON.stringify(credential)),
-      async screen(changes, isCopied) {
-        const { user } = await ownIdentity(round)
-        // A user with a password of its own on the target must not get a second one through the other mechanism.
-        const foreign = new Set([...target].filter(([id]) => !isCopied(id)).map(([, { name }]) => name))
-        const refusals: Refusals = new Map()
-        for (const change of changes) {
-          const credential = (change.to ?? change.from)!
-          const isOwn = credential.name === user && (change.from !== null || foreign.has(user))
-          if (isOwn) refusals.set(change.id, concernsMirror(subjectOf(credential)))
-          else if (change.from === null && foreign.has(credential.name))
-            refusals.set(change.id, conflict({ subjectOf }, change))
-        }
-        return refusals
-      },
-      async confirmGone(ids) {
-        const again = await list(round.source)
-        return ids.filter((id) => !again.has(id))
-      },
-      apply: (changes) =>
-        applyEach({ subjectOf }, changes, ({ from, to }) =>
-          to === null
-            ? round.target.admin().deleteUser(from!.name, { mechanism: from!.mechanism, signal })
-            : importCredentials(round.target, [to], { signal }),
-        ),
-    })
-    // A user has a credential for each mechanism.
-    return [...byId(findings, ({ message }) => message).values()]
+  async list(client, options) {
+    // First, so that a cluster without users never gives a note about the export.
+    const users = await client.admin().listUsers(options).catch(emptyIfAbsent)
+    return users.length === 0 ? [] : exportCredentials(client, options)
   },
+  idOf: ({ name, mechanism }) => `${mechanism} ${name}`,
+  digestOf: (credential) => digestOf(JSON.stringify(credential)),
+  subjectOf,
+  write: importCredentials,
+  backup: {
+    isSecurity: true,
+    clusterOperation: 'ALTER',
+    save: (client, options) => userKind.list(client, options).then(nullIfEmpty),
+    parse: (value, at) =>
+      list(value, at, (item, path) => {
+        const fields = object(item, path)
+        const mechanism = choice(fields['mechanism'], `${path}.mechanism`, ['SCRAM-SHA-256', 'SCRAM-SHA-512'])
+        const keyBytes = KEY_BYTES[mechanism]
+        return {
+          name: string(fields['name'], `${path}.name`),
+          mechanism,
+          iterations: count(fields['iterations'], `${path}.iterations`, 4096, 16_384),
+          salt: base64(fields['salt'], `${path}.salt`, 1, 128),
+          storedKey: base64(fields['storedKey'], `${path}.storedKey`, keyBytes, keyBytes),
+          serverKey: base64(fields['serverKey'], `${path}.serverKey`, keyBytes, keyBytes),
+        }
+      }),
+    describe: (saved) => counted(new Set(saved.map(({ name }) => name)).size, 'user'),
+    async check(client, _saved, options) {
+      await exportCredentials(client, options)
+    },
+    async findConflicts(client, saved, options, copy) {
+      const { differing, withheld } = await compareUsers(client, saved, options, copy)
+      const note = `Skipping the passwords of ${someNames(withheld)}, because ${CONFIGURED}; --copy-super-users restores them`
+      return [...keptNote('password', differing), ...(withheld.length > 0 ? [note] : [])]
+    },
+    async restore(client, saved, options, copy) {
+      await userKind.write(client, (await compareUsers(client, saved, options, copy)).missing, options)
+    },
+  },
+  mirror: {
+    permissions: 'ALTER on both clusters (DESCRIBE on a Kafka source)',
+    remove: (client, { name, mechanism }, options) =>
+      client.admin().deleteUser(name, { ...options, mechanism }),
+    isUpToTarget: ({ from, to }, switched) => to === null && switched.hasPrincipal(`User:${from!.name}`),
+    open: (options) => ({
+      run: (round, reconcile) =>
+        round.isSourceMillrace ? followUsers(round, reconcile, options) : listMissing(round),
+    }),
+  },
+}
+
+const CONFIGURED = "the target's settings have a super user or a login of that name"
+
+async function followUsers(
+  round: Round,
+  reconcile: Reconcile,
+  options: CopyOptions,
+): Promise<MirrorFinding[]> {
+  const { signal } = round
+  const [source, target] = await Promise.all([
+    userKind.list(round.source, { signal }),
+    userKind.list(round.target, { signal }),
+  ])
+  const findings = await reconcile<SavedCredential>({
+    ...itemsOf(userKind, round, source, target),
+    unitOf: ({ name }) => name,
+    async screen(changes, isCopied) {
+      const { user } = await ownIdentity(round)
+      const protectedNames = await readProtectedNames(round.target, { signal }, options)
+      const stored = new Set(target.map(({ name }) => name))
+      // A user with a password of its own on the target must not get a second one through the other mechanism.
+      const foreign = new Set(target.filter((one) => !isCopied(userKind.idOf(one))).map(({ name }) => name))
+      const refusals: Refusals = new Map()
+      for (const change of changes) {
+        const credential = (change.to ?? change.from)!
+        const [name, subject] = [credential.name, subjectOf(credential)]
+        if (name === user) refusals.set(change.id, concernsMirror(subject))
+        // A password that was copied before follows, or a revoked one would stay valid.
+        else if (protectedNames.has(name) && (!stored.has(name) || foreign.has(name)))
+          refusals.set(
+            change.id,
+            notCopied(
+              subject,
+              `Not copying ${subject}, because ${CONFIGURED}`,
+              'To copy it anyway, pass --copy-super-users',
+            ),
+          )
+        else if (change.from === null && foreign.has(name))
+          refusals.set(change.id, conflict(userKind, change))
+      }
+      return refusals
+    },
+  })
+  // A user has a credential for each mechanism.
+  return [...byId(findings, ({ message }) => message).values()]
+}
+
+async function readProtectedNames(
+  client: Client,
+  options: AdminOptions,
+  { copySuperUsers }: CopyOptions,
+): Promise<Set<string>> {
+  if (copySuperUsers === true) return new Set()
+  const attempted = "Cannot list the target's super users"
+  const { errorCode, errorMessage, configuredUsers } = await requestsOf(client).ask(
+    'ExportCredentials',
+    attempted,
+    options,
+    () => ({ users: [] }),
+  )
+  if (errorCode !== 0) throw brokerError(attempted, errorCode, errorMessage)
+  // Brokers before 0.4.0 show only their super users.
+  return new Set(
+    configuredUsers ??
+      (await readAuthorizer(client, options)).superUsers.map((name) => name.replace(/^User:/, '')),
+  )
 }
 
 function subjectOf({ name }: SavedCredential): string {
@@ -74,4 +168,60 @@ async function listMissing({ source, target, signal }: Round): Promise<MirrorFin
   return [
     notCopied('users', message, 'Create each on the target with `millrace user set NAME` before the switch'),
   ]
+}
+
+function importCredentials(
+  client: Client,
+  saved: readonly SavedCredential[],
+  options: AdminOptions,
+): Promise<void> {
+  const decoded = saved.map((credential) => ({
+    ...credential,
+    salt: Buffer.from(credential.salt, 'base64'),
+    storedKey: Buffer.from(credential.storedKey, 'base64'),
+    serverKey: Buffer.from(credential.serverKey, 'base64'),
+  }))
+  return new BackupClient(client).importCredentials(decoded, options)
+}
+
+async function exportCredentials(client: Client, options: AdminOptions): Promise<SavedCredential[]> {
+  const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64')
+  return (await new BackupClient(client).exportCredentials(options)).map(
+    ({ name, mechanism, iterations, salt, storedKey, serverKey }) => ({
+      name,
+      mechanism,
+      iterations,
+      salt: text(salt),
+      storedKey: text(storedKey),
+      serverKey: text(serverKey),
+    }),
+  )
+}
+
+interface Comparison {
+  readonly missing: SavedCredential[]
+  /** The names that the target's settings protect. */
+  readonly withheld: string[]
+  /** The names of those that exist with other values. */
+  readonly differing: string[]
+}
+
+/** A user with another password gets no saved credential: its old password would work again with the other mechanism. */
+async function compareUsers(
+  client: Client,
+  saved: readonly SavedCredential[],
+  options: AdminOptions,
+  copy: CopyOptions,
+): Promise<Comparison> {
+  const protectedNames = await readProtectedNames(client, options, copy)
+  const existing = groupBy(await exportCredentials(client, options), ({ name }) => name)
+  const comparison: Comparison = { withheld: [], missing: [], differing: [] }
+  for (const [name, credentials] of groupBy(saved, (credential) => credential.name)) {
+    const savedKeys = credentials.map(({ storedKey }) => storedKey)
+    const keys = (existing.get(name) ?? []).map(({ storedKey }) => storedKey)
+    if (keys.some((key) => !savedKeys.includes(key))) comparison.differing.push(JSON.stringify(name))
+    else if (keys.length === 0 && protectedNames.has(name)) comparison.withheld.push(name)
+    else comparison.missing.push(...credentials.filter(({ storedKey }) => !keys.includes(storedKey)))
+  }
+  return comparison
 }

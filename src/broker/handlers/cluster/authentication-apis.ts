@@ -6,7 +6,8 @@ import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { CLUSTER_DENIED, unrestricted } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
 import { controllerApi } from './controller-apis.ts'
-import { FIXED, BY_REQUEST, BY_STATE } from '../api-limits.ts'
+import { BY_REQUEST, BY_STATE, FIXED } from '../api-limits.ts'
+import { configuredUsers } from '../../authentication/configured-users.ts'
 
 const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = (services, { users }) => {
   const stored = services.image().scramCredentials
@@ -74,8 +75,9 @@ export const authenticationApis = {
   // A user who may replace every password may also copy the stored keys.
   ExportCredentials: anyBroker<'ExportCredentials'>(
     onCluster('ALTER', () => ({ ...CLUSTER_DENIED, credentials: [] })),
-    ({ image }, { users }) => ({
+    ({ image, config }, { users }) => ({
       ...SUCCESS,
+      configuredUsers: configuredUsers(config),
       credentials: [...new Set(users ?? image().scramCredentials.keys())].flatMap((name) =>
         Array.from(image().scramCredentials.get(name) ?? [], ([mechanism, credential]) => ({
           ...credential,

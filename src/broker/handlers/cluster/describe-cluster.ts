@@ -14,6 +14,7 @@ import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
 import { clusterOperations } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
+import { ZERO_UUID } from '../../../bytes/uuid.ts'
 
 const BROKERS = 1
 const CONTROLLERS = 2
@@ -49,6 +50,7 @@ export function handleDescribeCluster(
       : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${BROKERS} (brokers)`,
     endpointType: request.endpointType,
     clusterId: services.clusterId,
+    foundingId: services.foundingId() ?? ZERO_UUID,
     controllerId: advertisedControllerId(services),
     ...(leaderId !== null && services.image().dedicatedControllers.includes(leaderId)
       ? { dedicatedControllerId: leaderId }

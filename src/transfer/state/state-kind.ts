@@ -1,0 +1,153 @@
+/** What every kind of state besides topics must declare in order to be copied. kinds.ts lists the kinds. */
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { Client } from '../../client/client.ts'
+import type { SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
+import type { MirrorFinding } from '../../health/mirror-status.ts'
+import { codeOf } from '../transfer-error.ts'
+import { applyEach, byId } from './follow.ts'
+import type { Change, Items, Reconcile } from './follow.ts'
+import type { OpeningRound, Round } from './round.ts'
+import type { Switched } from './switched.ts'
+
+export interface StateKind<Item = unknown, Saved = unknown> {
+  /** The key in a backup's manifest, the name of a mirror's ledger, and the name that `--skip` accepts. */
+  readonly name: string
+  /** Creates nothing. Empty if the cluster does not have this kind. */
+  list(client: Client, options: AdminOptions): Promise<readonly Item[]>
+  /** Ledgers store IDs and digests, so neither may change between releases. */
+  idOf(item: Item): string
+  /** Equal for an item and its copy. */
+  digestOf(item: Item): string
+  /** Such as `user "alice"`. */
+  subjectOf(item: Item): string
+  /** @param replaced - What the only item overwrites. @returns False if the cluster's item has changed meanwhile, and was kept. */
+  write(client: Client, items: readonly Item[], options: AdminOptions, replaced?: Item): Promise<unknown>
+  readonly backup: BackupRules<Saved> | 'with its group'
+  /** Positions are valid only up to the copied records, so the mirror of the records writes and removes them. */
+  readonly mirror: MirrorRules<Item> | 'with the records'
+}
+
+export interface FollowedKind<Item = unknown, Saved = unknown> extends StateKind<Item, Saved> {
+  readonly mirror: MirrorRules<Item>
+}
+
+export interface CopyOptions {
+  /** Also copy the passwords of the target's super users, and of the users in its settings. */
+  readonly copySuperUsers?: boolean | undefined
+}
+
+export interface FollowOptions extends CopyOptions {
+  /** Null: the registry of a Millrace source, and none beside another. */
+  readonly registry: SchemaRegistryOptions | null
+}
+
+/** A mirror follows changes and removals, as far as its ledger allows. */
+export interface MirrorRules<Item> {
+  /** Completes "Grant the mirror's user …". */
+  readonly permissions: string
+  /** @returns As `write`. */
+  remove(client: Client, item: Item, options: AdminOptions): Promise<unknown>
+  /** Whether the source has no say in this change, because topics were switched to the target. */
+  isUpToTarget(change: Change<Item>, switched: Switched): boolean | Promise<boolean>
+  /** Called once for each instance or command. */
+  open(options: FollowOptions): Follower
+}
+
+export interface Follower {
+  run(round: Round, reconcile: Reconcile, isCopy: boolean): Promise<MirrorFinding[]>
+  beforeOpening?(round: OpeningRound): Promise<void>
+  /** Records cannot be read without this state. */
+  readonly precedesRecords?: boolean
+}
+
+/** A backup has the kind as one JSON value under `sections`, and a restore adds what is missing. */
+export interface BackupRules<Saved = unknown> {
+  /** What `restore` needs on the cluster resource. */
+  readonly clusterOperation: 'ALTER' | 'ALTER_CONFIGS'
+  /** Restored only with `--security`, and last: it could lock out or throttle the restore itself. */
+  readonly isSecurity?: boolean
+  /**
+   * Called after the cut is fixed, so the result covers every saved record.
+   *
+   * @returns Null if the cluster has nothing of this kind, or does not support it.
+   */
+  save(client: Client, options: AdminOptions): Promise<Saved | null>
+  /** A backup is untrusted input. @throws {InvalidField} */
+  parse(value: unknown, at: string): Saved
+  /** The version of the backup format that `saved` needs, if it is a later one than 2. */
+  formatOf?(saved: Saved): number
+  /** For the summary, such as "3 ACLs". */
+  describe(saved: Saved): string
+  /** Writes nothing. @throws {TransferError} If the cluster cannot accept `saved`. */
+  check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
+  /**
+   * Whether the cluster has state of its own that `restore` could change. The section then needs `--include`.
+   *
+   * @param isResumed - What an interrupted restore of `saved` has written does not count.
+   */
+  isUsed?(client: Client, saved: Saved, isResumed: boolean, options: AdminOptions): Promise<boolean>
+  /** Notes on what `restore` will leave as it is in the cluster. */
+  findConflicts?(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<string[]>
+  /** Called before records are written. Repeating it is harmless. */
+  restore(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<void>
+}
+
+/** For a kind that needs no more than its declaration. Other kinds replace single members. */
+export function itemsOf<Item>(
+  kind: FollowedKind<Item>,
+  round: Round,
+  source: readonly Item[],
+  target: readonly Item[],
+): Items<Item> {
+  const { signal } = round
+  const index = (items: readonly Item[]): Map<string, Item> => byId(items, (item) => kind.idOf(item))
+  return {
+    section: kind.name,
+    source: index(source),
+    target: index(target),
+    subjectOf: (item) => kind.subjectOf(item),
+    digestOf: (item) => kind.digestOf(item),
+    isUpToTarget: (change, switched) => kind.mirror.isUpToTarget(change, switched),
+    async confirmGone(ids) {
+      const again = index(await kind.list(round.source, { signal }))
+      return ids.filter((id) => !again.has(id))
+    },
+    apply: (changes) => applyEach(kind, changes, (change) => applyChange(kind, round, change)),
+  }
+}
+
+export function applyChange<Item>(
+  kind: FollowedKind<Item>,
+  { target, signal }: Round,
+  { from, to }: Change<Item>,
+): Promise<unknown> {
+  return to === null
+    ? kind.mirror.remove(target, from!, { signal })
+    : kind.write(target, [to], { signal }, from ?? undefined)
+}
+
+/** The saved items that a cluster lacks, and those that it has with another value. */
+export async function compareSaved<Item>(
+  kind: StateKind<Item>,
+  client: Client,
+  saved: readonly Item[],
+  options: AdminOptions,
+): Promise<{ readonly missing: Item[]; readonly differing: Item[] }> {
+  const existing = byId(await kind.list(client, options), (item) => kind.idOf(item))
+  return {
+    missing: saved.filter((item) => !existing.has(kind.idOf(item))),
+    differing: saved.filter(
+      (item) => kind.digestOf(existing.get(kind.idOf(item)) ?? item) !== kind.digestOf(item),
+    ),
+  }
+}
+
+export function nullIfEmpty<Item>(items: readonly Item[]): readonly Item[] | null {
+  return items.length === 0 ? null : items
+}
+
+/** Handles the error of a cluster that does not have a feature. */
+export function emptyIfAbsent(error: unknown): never[] {
+  if (['SECURITY_DISABLED', 'CLIENT_UNSUPPORTED_BY_BROKER'].includes(codeOf(error))) return []
+  throw error
+}
