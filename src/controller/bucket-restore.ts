@@ -84,6 +84,7 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
     notes: [],
     topics: [],
     positions: [],
+    queues: [],
   }
   return { ...outcomeOf(error, message), ...nothing }
 }

@@ -61,6 +61,8 @@ export const VersionLevel = {
   MIRRORS: 4,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
+  /** The request with which a coordinator learns where the log of a share partition was truncated. */
+  QUEUE_TRUNCATION: 5,
   /** Retention that a second node confirms, and the requests that carry the confirmation. */
   RETENTION_WITNESS: 5,
   /** The committed intent to renew the vote of a node with a new data directory. */

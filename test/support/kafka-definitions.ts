@@ -121,6 +121,10 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetteredCount':
     'Records dead-lettered so far',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterError': 'Why dead-lettering fails',
+  'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
+  'AlterShareGroupOffsetsRequest.topics.partitions.delivery': 'The delivery state of a copy',
+  'AlterShareGroupOffsetsResponse.storesDelivery': 'The delivery states were stored',
 }
 
 /** Fails unless the message is declared as Kafka defines the one of that name. */

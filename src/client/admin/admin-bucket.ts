@@ -1,6 +1,9 @@
 /** Restore points, and restores from the bucket. */
 import { pause } from '../backoff.ts'
-import { brokerError } from '../client-error.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { alterGroupOffsets } from './admin-group-offsets.ts'
+import { writeQueuePositions } from './admin-queues.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { BucketAction } from '../../protocol/messages/remote-logs.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -150,6 +153,7 @@ export async function restoreFromBucket(
     errorCode: code,
     errorMessage,
     pointId,
+    queues,
     ...result
   } = await requests.change(
     'RestoreFromBucket',
@@ -182,5 +186,17 @@ export async function restoreFromBucket(
             : each.completeToMs,
     })),
   }))
-  return { ...result, topics, ...(pointId === '' ? {} : { pointId }) }
+  const notes = [...result.notes]
+  const noteFailure = (error: unknown): void => {
+    if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED') throw error
+    notes.push(error.message)
+  }
+  if (options.validateOnly !== true) {
+    const { signal } = options
+    for (const [groupId, offsets] of groupBy(result.positions, (position) => position.groupId))
+      await alterGroupOffsets(requests, groupId, offsets, { signal }).catch(noteFailure)
+    for (const [groupId, positions] of groupBy(queues, (position) => position.groupId))
+      await writeQueuePositions(requests, groupId, positions, { signal }).catch(noteFailure)
+  }
+  return { ...result, topics, notes, ...(pointId === '' ? {} : { pointId }) }
 }

@@ -1,6 +1,7 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
+import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -23,6 +24,12 @@ import type { QueueCounts, QueueDescription, QueueOffset, QueuePartition } from 
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { pendingRanges } from './dead-letter-ranges.ts'
+
+type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
+
+/** The coordinator stores a request in one batch. A partition counts as five ranges. */
+const RANGES_PER_REQUEST = 10_000
+const RANGES_PER_PARTITION = 5
 
 /** A call without a dry run must not ignore `validateOnly`. */
 export const ADMIN_OPTIONS = { timeoutMs: true, signal: true } as const satisfies Record<
@@ -163,12 +170,53 @@ export async function configureQueue(
   await alterConfigs(requests, [{ type: 'group', name: groupId, set: groupConfigsOf(change) }], options)
 }
 
+/**
+ * Sets the positions of a queue without members, with their delivery states. Large ones take several requests.
+ *
+ * @returns The positions of which the broker stored only the start offset.
+ */
+export async function writeQueuePositions<P extends QueuePosition>(
+  requests: AdminRequests,
+  groupId: string,
+  positions: readonly P[],
+  options: AdminOptions,
+): Promise<P[]> {
+  const chunks: P[][] = []
+  let leftCount = 0
+  for (const position of positions) {
+    const { ranges = [], spans = [] } = position.delivery ?? {}
+    const count = RANGES_PER_PARTITION + ranges.length + spans.length
+    if (count > leftCount) {
+      chunks.push([])
+      leftCount = RANGES_PER_REQUEST
+    }
+    chunks.at(-1)!.push(position)
+    leftCount -= count
+  }
+  const partial: P[] = []
+  for (const chunk of chunks) {
+    const storesDelivery = await alterPositions(requests, groupId, chunk, options, true)
+    partial.push(...chunk.filter(({ delivery }) => !storesDelivery || delivery === undefined))
+  }
+  return partial
+}
+
 export async function alterQueueOffsets(
   requests: AdminRequests,
   groupId: string,
   offsets: readonly QueueOffset[],
   options: AdminOptions,
 ): Promise<void> {
+  await alterPositions(requests, groupId, offsets, options, false)
+}
+
+async function alterPositions(
+  requests: AdminRequests,
+  groupId: string,
+  offsets: readonly QueuePosition[],
+  options: AdminOptions,
+  withDelivery: boolean,
+): Promise<boolean> {
   const attempted = `Cannot set offsets of share group '${groupId}'`
   checkOptions('the options of alterQueueOffsets', options, ADMIN_OPTIONS)
   checkPartitions(attempted, offsets)
@@ -176,13 +224,14 @@ export async function alterQueueOffsets(
     groupBy(offsets, ({ topic }) => topic),
     ([topicName, some]) => ({
       topicName,
-      partitions: some.map(({ partition, offset }) => ({
+      partitions: some.map(({ partition, offset, delivery }) => ({
         partitionIndex: partition,
         startOffset: wholeNumber('an offset', offset, 0, INT64_MAX),
+        ...(withDelivery && delivery !== undefined ? { delivery } : {}),
       })),
     }),
   )
-  const { responses } = await changeEmptyGroup(
+  const { responses, storesDelivery } = await changeEmptyGroup(
     requests,
     groupId,
     attempted,
@@ -201,6 +250,7 @@ export async function alterQueueOffsets(
     ]),
   )
   throwFailures(attempted, failures)
+  return storesDelivery
 }
 
 export async function deleteQueueOffsets(

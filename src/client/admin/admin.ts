@@ -93,8 +93,6 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
 import * as bucket from './admin-bucket.ts'
 import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
-import { groupBy } from '../../base/group-by.ts'
-import { ClientError } from '../client-error.ts'
 
 /**
  * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts
@@ -595,16 +593,7 @@ export class Admin {
    * @throws {ClientError} `TOPIC_ALREADY_EXISTS`, `RESOURCE_NOT_FOUND`, `INVALID_REQUEST` and others.
    */
   async restoreFromBucket(options: BucketRestoreOptions = {}): Promise<BucketRestoreResult> {
-    const result = await bucket.restoreFromBucket(this.#requests, options)
-    if (options.validateOnly === true) return result
-    const notes = [...result.notes]
-    for (const [groupId, offsets] of groupBy(result.positions, (position) => position.groupId)) {
-      await this.alterGroupOffsets(groupId, offsets, { signal: options.signal }).catch((error: unknown) => {
-        if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED') throw error
-        notes.push(error.message)
-      })
-    }
-    return { ...result, notes }
+    return bucket.restoreFromBucket(this.#requests, options)
   }
 
   /**

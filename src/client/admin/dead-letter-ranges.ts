@@ -88,7 +88,7 @@ export function progressOf(
 }
 
 /** Ascending. Metadata that another tool wrote lists nothing. */
-function decodeHandled(committedOffset: number, metadata: string): number[] {
+export function decodeHandled(committedOffset: number, metadata: string): number[] {
   if (!metadata.startsWith(HANDLED_PREFIX)) return []
   const offsets: number[] = []
   let offset = committedOffset

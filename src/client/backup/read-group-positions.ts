@@ -3,6 +3,7 @@
  * (KIP-709), so the round trips do not grow with the number of groups. Control plane.
  */
 import { backoffMs } from '../../base/backoff.ts'
+import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { byPlace, groupsOf } from '../admin/admin-groups.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
@@ -19,6 +20,10 @@ export interface Position extends TopicPartition {
   readonly offset: number
   /** As it is stored. Empty in a share group. */
   readonly metadata: string
+  /** Of a share group, from Millrace 0.4.0 on. `offset` is then its first unfinished offset. */
+  readonly delivery?: QueueDelivery
+  /** Of a share group without `delivery`: its unfinished records, if the broker counts them. */
+  readonly depth?: number
 }
 
 export interface GroupPositions {
@@ -145,15 +150,17 @@ async function readShareGroups(
   listed: readonly GroupListing[],
   sent: RequestOptions,
 ): Promise<Result[]> {
-  const groups = listed.map(({ groupId }) => ({ groupId, topics: null }))
+  const groups = listed.map(({ groupId }) => ({ groupId, topics: null, includeDelivery: true }))
   const response = await ready.request('DescribeShareGroupOffsets', { groups }, sent)
   return resultsOf(listed, response.groups, ({ topics }, listing) => {
     const offsets: Position[] = []
     const unavailable: TopicPartition[] = []
     for (const { topicName: topic, partitions } of topics)
-      for (const { partitionIndex: partition, startOffset: offset, errorCode } of partitions)
-        if (errorCode === 0) offsets.push({ topic, partition, offset, metadata: '' })
+      for (const { partitionIndex: partition, startOffset: offset, errorCode, delivery, lag } of partitions) {
+        const state = delivery.nextOffset >= 0 ? { delivery } : lag >= 0 ? { depth: lag } : {}
+        if (errorCode === 0) offsets.push({ topic, partition, offset, metadata: '', ...state })
         else unavailable.push({ topic, partition })
+      }
     return positionsOf(listing, offsets, unavailable)
   })
 }

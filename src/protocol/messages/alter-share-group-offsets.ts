@@ -1,8 +1,10 @@
 /**
  * AlterShareGroupOffsets (API key 91): sets the start offsets of a share group without members (KIP-932).
  */
-import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
+import { deliveryShape } from './queue-delivery.ts'
 
 export const AlterShareGroupOffsetsRequest = message(
   'AlterShareGroupOffsetsRequest',
@@ -12,7 +14,13 @@ export const AlterShareGroupOffsetsRequest = message(
     topics: array(
       struct({
         topicName: string(),
-        partitions: array(struct({ partitionIndex: int32(), startOffset: int64() })),
+        partitions: array(
+          struct({
+            partitionIndex: int32(),
+            startOffset: int64(),
+            delivery: struct(deliveryShape, { tag: OWN_TAG_FIRST, ignorable: true }), // ours: replaces the start offset
+          }),
+        ),
       }),
     ),
   },
@@ -39,6 +47,7 @@ export const AlterShareGroupOffsetsResponse = message(
         ),
       }),
     ),
+    storesDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: the request's delivery states were stored
   },
 )
 export type AlterShareGroupOffsetsResponse = Infer<typeof AlterShareGroupOffsetsResponse>

@@ -3,9 +3,10 @@
  *
  * v1 lag (KIP-1226)
  */
-import { array, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
+import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import type { Infer } from '../schema/fields.ts'
+import { deliveryShape } from './queue-delivery.ts'
 
 export const DescribeShareGroupOffsetsRequest = message(
   'DescribeShareGroupOffsetsRequest',
@@ -15,6 +16,7 @@ export const DescribeShareGroupOffsetsRequest = message(
       struct({
         groupId: string(),
         topics: array(struct({ topicName: string(), partitions: array(int32()) }), { nullable: '0+' }), // null: all
+        includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours
       }),
     ),
   },
@@ -53,6 +55,7 @@ export const DescribeShareGroupOffsetsResponse = message(
                   ignorable: true,
                   fallback: null,
                 }),
+                delivery: struct(deliveryShape, { tag: OWN_TAG_FIRST + 5, ignorable: true }),
               }),
             ),
           }),

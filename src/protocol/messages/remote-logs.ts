@@ -1,5 +1,6 @@
 /** The requests of tiered storage (API keys 1035 to 1039 and 1049, Millrace's own). See docs/development/tiered-storage-design.md. */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
+import { deliveryShape } from './queue-delivery.ts'
 import {
   array,
   bool,
@@ -147,6 +148,17 @@ export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0
     struct({ groupId: string(), topic: string(), partition: int32(), offset: int64(), metadata: string() }),
   ),
   pointId: string({ tag: OWN_TAG_FIRST }),
+  // Like `positions`, for share groups.
+  queues: array(
+    struct({
+      groupId: string(),
+      topic: string(),
+      partition: int32(),
+      offset: int64(),
+      delivery: struct(deliveryShape),
+    }),
+    { tag: OWN_TAG_FIRST + 1 },
+  ),
 })
 
 export const BucketAction = { LIST: 0, PIN: 1, UNPIN: 2, CLAIM: 3, RELEASE: 4 } as const

@@ -3,7 +3,9 @@
  * the delivery state that a share group's coordinator stores for that partition. Between brokers only. Kafka's equivalents
  * (ReadShareGroupState, WriteShareGroupState) cannot carry locks or delays.
  */
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import { delaySpan } from './queue-delivery.ts'
 
 /** Consecutive offsets in one state. Ascending and disjoint; `endOffset` is exclusive. */
 export const recordRanges = array(
@@ -19,18 +21,8 @@ export const recordRanges = array(
   }),
 )
 
-/** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. Needs `millrace.version` 3. */
-export const delaySpans = array(
-  struct({
-    startOffset: int64(),
-    endOffset: int64(),
-    recordCount: int64(), // 0 removes the span that has this start offset
-    dueMs: int64(),
-    cutMs: int64(),
-    cutOffset: int64(),
-  }),
-  { tag: 0 },
-)
+/** Needs `millrace.version` 3. */
+export const delaySpans = array(delaySpan, { tag: 0 })
 
 const sharePartition = {
   groupId: string(),
@@ -42,7 +34,13 @@ const sharePartition = {
 export const OpenShareStateRequest = message(
   'OpenShareStateRequest',
   { versions: '0', flexible: '0+' },
-  { ...sharePartition, leaderEpoch: int32() },
+  {
+    ...sharePartition,
+    leaderEpoch: int32(),
+    // The newest leader epochs of the log, ascending, and that of its last accepted loss.
+    epochs: array(struct({ epoch: int32(), startOffset: int64() }), { tag: OWN_TAG_FIRST }),
+    lossEpoch: int32({ tag: OWN_TAG_FIRST + 1 }),
+  },
 )
 
 export const OpenShareStateResponse = message(

@@ -5,11 +5,13 @@ import { ANONYMOUS } from '../../security/principal.ts'
 import type { BrokerServices, Handler, RequestContext } from '../../broker/services.ts'
 import type { RecordsApi } from './share/share-links.ts'
 import { listOffsetsApi } from '../../broker/handlers/records/list-offsets.ts'
+import { offsetForLeaderEpochApi } from '../../broker/handlers/records/offset-for-leader-epoch.ts'
 import { produceApi } from '../../broker/handlers/records/produce.ts'
 
 const handlers: { readonly [A in RecordsApi]: Handler<A> } = {
   Produce: produceApi.handle,
   ListOffsets: listOffsetsApi.handle,
+  OffsetForLeaderEpoch: offsetForLeaderEpochApi.handle,
 }
 
 /** Uses the handler for clients, so that a dead letter is subject to the rules of its topic. The sender has checked its size. */

@@ -27,6 +27,7 @@ export const groupService: ServiceDefinition<
     'share-state': {
       OpenShareState: ({ shares }, request) => shares.links.handleOpen(request),
       WriteShareState: ({ shares }, request) => shares.links.handleWrite(request),
+      OffsetForLeaderEpoch: (services, request) => handleAsBroker(services, 'OffsetForLeaderEpoch', request),
     },
     'dead-letters': {
       Produce: (services, request, from) => handleAsBroker(services, 'Produce', request, from.apiVersion),

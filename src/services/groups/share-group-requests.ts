@@ -87,7 +87,9 @@ export const handleDescribeShareGroupOffsets: Handler<'DescribeShareGroupOffsets
       query.groupId,
       async (shard) => {
         const states = await shard.shareStates.describe(query)
-        const topics = await Promise.all(states.map((topic) => describeTopic(services, topic)))
+        const topics = await Promise.all(
+          states.map((topic) => describeTopic(services, topic, query.includeDelivery)),
+        )
         return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
       },
       (failure) => shareGroupFailures.describeOffsets(query.groupId, failure),
@@ -141,10 +143,13 @@ async function withShard<Result>(
 /** The lag is unknown (-1) where the partition's leader does not respond; the rest is still reported. */
 async function describeTopic(
   { shares }: GroupServices,
-  { topicName, topicId, states }: TopicStates,
+  { topicName, topicId, states: stored }: TopicStates,
+  includeDelivery: boolean,
 ): Promise<GroupOffsets['topics'][number]> {
+  const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
+  const states = stored.map((state, index) => checked[index] ?? state)
   // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.
-  const described = states.map((state) => ({
+  const described = states.map((state, index) => ({
     // The lag is the end offset minus this.
     finishedCount: state.head.nextOffset - state.unfinishedCount,
     nextOffset: state.head.nextOffset,
@@ -152,7 +157,8 @@ async function describeTopic(
       partitionIndex: state.key.partition,
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
-      errorCode: errorCode('NONE'),
+      errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
+      ...(includeDelivery ? { delivery: state.toDelivery() } : {}),
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.delayedCount,
       deadLetterPendingCount: state.ranges.deadLetterCount,

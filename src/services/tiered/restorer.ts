@@ -27,6 +27,7 @@ import { chooseSource, storeManifests } from './restore-damage.ts'
 import { listAlternatives, listRemaining } from './restore-source.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
 import { readSavedPositions } from './saved-positions.ts'
+import type { SavedPositions } from './saved-positions.ts'
 
 type Request = RequestOf<'RestoreFromBucket'>
 type Response = ResponseOf<'RestoreFromBucket'>
@@ -125,7 +126,17 @@ export class Restorer {
     const [userCount, aclCount] =
       request.topics === null ? [image.scramCredentials.size, image.acls.byId.size] : [0, 0]
     const described = topics.map((topic) => describe(topic, request.prefix))
-    return { ...SUCCESS, url, timestampMs, pointId, notes, userCount, aclCount, positions, topics: described }
+    return {
+      ...SUCCESS,
+      url,
+      timestampMs,
+      pointId,
+      notes,
+      userCount,
+      aclCount,
+      ...positions,
+      topics: described,
+    }
   }
 
   #checkStanding({ isRehearsal, isForced, pointId, atMs }: Request): void {
@@ -204,18 +215,26 @@ export class Restorer {
     if (isForced) await pause(clock, leaseMs)
   }
 
-  async #readPositions({ all, topics }: RestoreSource, request: Request): Promise<Response['positions']> {
+  async #readPositions({ all, topics, image }: RestoreSource, request: Request): Promise<SavedPositions> {
     const offsets = all.find(({ saved }) => saved.name === CONSUMER_OFFSETS_TOPIC)
-    if (request.topics === null || !request.withGroups || offsets === undefined) return []
+    if (request.topics === null || !request.withGroups || offsets === undefined)
+      return { positions: [], queues: [] }
     const topicIds = new Map(topics.map(({ saved }) => [saved.name, saved.id]))
-    const positions = await readSavedPositions(this.#parts.bucket.manifests, offsets.copies, topicIds).catch(
-      (error: unknown) => {
-        if (!isObjectLost(error)) throw error
-        const remedy = 'Put the object back, choose another point, or add --no-groups'
-        throw new Rejection('INVALID_CONFIG', `Cannot restore group positions: ${error.message}. ${remedy}`)
-      },
-    )
-    return positions.map((position) => ({ ...position, topic: request.prefix + position.topic }))
+    const { positions, queues } = await readSavedPositions(
+      this.#parts.bucket.manifests,
+      offsets.copies,
+      topicIds,
+      image,
+    ).catch((error: unknown) => {
+      if (!isObjectLost(error)) throw error
+      const remedy = 'Put the object back, choose another point, or add --no-groups'
+      throw new Rejection('INVALID_CONFIG', `Cannot restore group positions: ${error.message}. ${remedy}`)
+    })
+    const renamed = <P extends { topic: string }>(position: P): P => ({
+      ...position,
+      topic: request.prefix + position.topic,
+    })
+    return { positions: positions.map(renamed), queues: queues.map(renamed) }
   }
 }
 

@@ -1,6 +1,9 @@
-/** Reads the committed offsets of consumer groups in some topics from the copy of the offsets topic. */
+/** Reads the positions of consumer groups and share groups in some topics from the copy of the offsets topic. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { decodeCoordinatorRecord } from '../groups/state/records/coordinator-record.ts'
+import { isShareRecord, ShareGroup } from '../groups/state/share/share-group.ts'
+import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { forEachInParallel } from '../../log/fs/parallel.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { attributesAt, isControl } from '../../records/batch-header.ts'
@@ -11,7 +14,8 @@ import type { Manifests } from './store/manifests.ts'
 import { batchesIn, blocksOf } from './store/remote-lookup.ts'
 import type { PartitionCopy } from './store/restore-points.ts'
 
-type Position = ResponseOf<'RestoreFromBucket'>['positions'][number]
+export type SavedPositions = Pick<ResponseOf<'RestoreFromBucket'>, 'positions' | 'queues'>
+type Position = SavedPositions['positions'][number]
 
 const PARALLEL_MAX = 8
 
@@ -20,11 +24,18 @@ export async function readSavedPositions(
   manifests: Manifests,
   offsetsTopic: readonly PartitionCopy[],
   topicIds: ReadonlyMap<string, string>,
-): Promise<Position[]> {
+  image: ClusterImage,
+): Promise<SavedPositions> {
+  const shareGroups = new Map<string, ShareGroup>()
   const positions = new Map<string, Position>()
   const codecs = new CodecSet()
   const apply = (key: Uint8Array, value: Uint8Array | null): void => {
     const record = decodeCoordinatorRecord(key, value)
+    if (record !== null && isShareRecord(record)) {
+      const group = shareGroups.get(record.key.groupId) ?? new ShareGroup(record.key.groupId)
+      shareGroups.set(group.groupId, group)
+      group.replay(record)
+    }
     if (record?.kind !== 'OffsetCommit' || !topicIds.has(record.key.topic)) return
     const { group: groupId, topic, partition } = record.key
     const id = `${topic} ${partition} ${groupId}`
@@ -46,5 +57,23 @@ export async function readSavedPositions(
     }
   }
   await forEachInParallel(offsetsTopic, read, PARALLEL_MAX)
-  return [...positions.values()]
+  const queues = [...shareGroups].flatMap(([groupId, group]) =>
+    group
+      .subscribedTopics(image)
+      .filter(({ id, name }) => topicIds.get(name) === id)
+      .flatMap((topic) =>
+        group.statesIn(topic).flatMap((state, partition) =>
+          state.startOffset === NO_OFFSET
+            ? []
+            : {
+                groupId,
+                topic: topic.name,
+                partition,
+                offset: state.startOffset,
+                delivery: state.toDelivery(),
+              },
+        ),
+      ),
+  )
+  return { positions: [...positions.values()], queues }
 }

@@ -24,6 +24,9 @@ import type { LinkParts } from './share-links.ts'
 import { SharePartition, visibleEndOffset } from './share-partition.ts'
 import { ShareSessions } from './share-sessions.ts'
 
+/** A truncation is noticed if a worker returns within this many leader epochs that have records. */
+const EPOCHS_MAX = 1000
+
 export interface ShareCoordinationParts extends LinkParts {
   readonly authorizer: Authorizer
   readonly onDefect: (error: Error) => void
@@ -123,7 +126,17 @@ export class ShareCoordination {
   async #open(groupId: string, partition: Partition, consumer: Requester): Promise<Loaded> {
     const { topicId, index, leaderEpoch } = partition
     const ownerId = this.#ports.random.uuid()
-    const stored = await this.links.openState({ groupId, topicId, partition: index, ownerId, leaderEpoch })
+    const epochs = partition.log.epochEntries().slice(-EPOCHS_MAX)
+    const lossEpoch = this.#parts.image().topicsById.get(topicId)?.partitions[index]?.lossEpoch ?? 0
+    const stored = await this.links.openState({
+      groupId,
+      topicId,
+      partition: index,
+      ownerId,
+      leaderEpoch,
+      epochs,
+      lossEpoch,
+    })
     const error = errorByCode(stored.errorCode).name
     if (error !== 'NONE') return loadFailure(error)
     const { nextOffset: storedOffset = NO_OFFSET, deadLetteredCount = 0, ranges, spans = [] } = stored

@@ -6,6 +6,8 @@
  */
 import { CoordinatorFailure } from '../../../coordinator/shard-context.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
+import type { StoredState } from '../state/share/stored-state.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -14,7 +16,7 @@ import type { Peers } from '../../../rpc/peers.ts'
 import type { BrokerConfig } from '../../../broker/config/broker-config.ts'
 import type { GroupCoordination } from '../group-coordination.ts'
 
-export type RecordsApi = 'Produce' | 'ListOffsets'
+export type RecordsApi = 'Produce' | 'ListOffsets' | 'OffsetForLeaderEpoch'
 
 /** Runs a handler of this broker, without authorization. */
 export type LocalCall = <A extends RecordsApi>(api: A, request: RequestOf<A>) => Promise<ResponseInputOf<A>>
@@ -27,6 +29,11 @@ const PRODUCE_TIMEOUT_MS = 5000
 const NETWORK_MS = 1000
 const ACKS_ALL = -1
 const LATEST = -1
+const CHANNELS = {
+  Produce: 'dead-letters',
+  ListOffsets: 'offsets',
+  OffsetForLeaderEpoch: 'share-state',
+} as const
 const UNREACHABLE = { errorCode: errorCode('COORDINATOR_NOT_AVAILABLE'), ranges: [] }
 
 const TRANSIENT_ERRORS: ReadonlySet<ErrorName> = new Set([
@@ -142,6 +149,27 @@ export class ShareLinks {
     return offsets
   }
 
+  /** The state as its next owner will get it, after an accepted loss too. @returns Null if the leader does not respond. */
+  async withoutLostOffsets(state: StoredState): Promise<StoredState | null> {
+    const image = this.#parts.image()
+    const {
+      key: { topicId, partition },
+      logEpoch,
+    } = state
+    const topic = image.topicsById.get(topicId)
+    const current = topic?.partitions[partition]
+    if (topic === undefined || current === undefined || !state.predatesLoss(current.lossEpoch ?? 0))
+      return state
+    if (!isVersionFinalized(image, VersionLevel.QUEUE_TRUNCATION)) return state
+    if (current.leader === null) return null
+    const partitions = [{ partition, currentLeaderEpoch: current.leaderEpoch, leaderEpoch: logEpoch }]
+    const request = { replicaId: this.#parts.config.nodeId, topics: [{ topic: topic.name, partitions }] }
+    const response = await this.#callLeader(current.leader, 'OffsetForLeaderEpoch', request)
+    if (state.logEpoch !== logEpoch) return state
+    const endOffset = response?.topics[0]?.partitions[0]?.endOffset ?? -1
+    return endOffset < 0 ? null : state.truncated(endOffset)
+  }
+
   /** @returns Null if the leader does not respond. */
   #callLeader<A extends RecordsApi>(
     brokerId: number,
@@ -150,8 +178,7 @@ export class ShareLinks {
   ): Promise<ResponseInputOf<A> | null> {
     const { config, peers } = this.#parts
     if (brokerId === config.nodeId || peers === null) return this.callLocally(api, request)
-    const channel =
-      api === 'Produce' ? peers.channel(brokerId, 'dead-letters') : peers.channel(brokerId, 'offsets')
+    const channel = peers.channel(brokerId, CHANNELS[api])
     // The decoded and the encodable form of a message have the same fields.
     const call = channel.call(api, request as never, { timeoutMs: PRODUCE_TIMEOUT_MS + NETWORK_MS })
     return orElse<ResponseInputOf<A> | null>(call as never, null)

@@ -3,11 +3,42 @@ import type { PlantedBug } from '../planted-bug.ts'
 
 const WINDOW = 'src/services/groups/state/delivery/delivery-window.ts'
 const FAILOVER = 'test/sim/scenarios/share-failover.test.ts'
+const COPIES = 'test/sim/scenarios/share-copies.test.ts'
 const randomRuns = {
   test: { file: 'test/sim/scenarios/share-faults.slow.test.ts', name: 'keeps its invariants' },
 }
 
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'share-state-outlives-truncation',
+    file: 'src/services/groups/state/share/share-states.ts',
+    find: 'stored.truncated(validEndOf(stored, request))',
+    replace: 'stored',
+    what: 'new jobs count as finished because lost ones had their offsets',
+    breaks: ['Q1'],
+    scenarios: [],
+    catcher: { test: { file: COPIES, name: 'Q1: delivers new jobs at the offsets' } },
+  },
+  {
+    id: 'share-copy-only-start',
+    file: 'src/services/groups/state/share/share-states.ts',
+    find: 'state.replace(delivery, leaderEpoch)',
+    replace: 'state.reset(startOffset, leaderEpoch)',
+    what: 'a copy of a queue gets only its start offset',
+    breaks: ['Q3'],
+    scenarios: [],
+    catcher: { test: { file: COPIES, name: 'Q3: a ' } },
+  },
+  {
+    id: 'share-copy-skips-added-partition',
+    file: 'src/services/groups/state/share/share-group.ts',
+    find: 'partition >= firstNew ? 0 : NO_OFFSET',
+    replace: 'NO_OFFSET',
+    what: 'a copy of a queue has no position in an added partition',
+    breaks: ['Q1'],
+    scenarios: [],
+    catcher: { test: { file: COPIES, name: 'Q1: reports offset 0' } },
+  },
   {
     id: 'share-archived-without-copy',
     file: 'src/services/groups/share/dead-letters.ts',

@@ -6,6 +6,7 @@
  * @see docs/development/share-design.md
  */
 import { delaySpans, recordRanges } from '../../../../protocol/messages/share-state.ts'
+import { OWN_TAG_FIRST } from '../../../../protocol/schema/check.ts'
 import {
   array,
   int16,
@@ -61,4 +62,5 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   deadLetterError: string({ nullable: '0+' }),
   ranges: recordRanges,
   spans: delaySpans,
+  resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // of a state without an owner: the leader epoch in which it was set
 })

@@ -92,6 +92,35 @@ export class ShareGroup {
     return [...new Set([...assigned, ...(this.#states.get(topicId)?.keys() ?? [])])].sort((a, b) => a - b)
   }
 
+  /** The topics that the group has subscribed to, including those that were created since its last heartbeat. */
+  subscribedTopics({
+    topicsById,
+    topicsByName,
+  }: Pick<ClusterImage, 'topicsById' | 'topicsByName'>): TopicImage[] {
+    const names = [
+      ...this.#lastTopicNames,
+      ...[...this.#members.values()].flatMap(({ topicNames }) => topicNames),
+    ]
+    const topics = [
+      ...Array.from(this.#topics.keys(), (id) => topicsById.get(id)),
+      ...names.map((name) => topicsByName.get(name)),
+    ]
+    return [...new Set(topics)].filter((topic) => topic !== undefined)
+  }
+
+  /** The state with which each partition continues when a member joins. */
+  statesIn(topic: TopicImage): StoredState[] {
+    const firstNew = firstNewPartition(this.#entryOf(topic, topic.partitions.length))
+    return topic.partitions.map(
+      (_, partition) =>
+        this.#states.get(topic.id)?.get(partition) ??
+        new StoredState(
+          { groupId: this.groupId, topicId: topic.id, partition },
+          partition >= firstNew ? 0 : NO_OFFSET,
+        ),
+    )
+  }
+
   assignmentOf(memberId: string, image: ClusterImage): AssignedTopic[] {
     if (this.#assignment?.epoch !== this.#epoch) {
       const topics = [...this.#topics].flatMap(([topicId, { partitionCount }]) => {
@@ -133,7 +162,7 @@ export class ShareGroup {
     ]
   }
 
-  /** Lets the group, which has no members, have state for these topics. */
+  /** Lets the group have state for these topics. */
   addTopicsRecord(topics: readonly TopicImage[]): ShareRecord {
     const added = topics.map((topic) => this.#topics.get(topic.id) ?? this.#entryOf(topic, 0))
     return this.#groupRecord(this.#epoch, this.#topicsWith(added), this.#lastTopicNames)

@@ -4,12 +4,15 @@
  * Invariants:
  * - A state has one owner, the leader that opened it last. Opening, resetting or deleting it fences the previous owner.
  * - A leader cannot open a state in an older leader epoch than its owner's.
+ * - An owner gets no state for offsets that the log has reused since that state was stored.
  * - A write that was overtaken by a later one of the same owner changes nothing.
  *
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import type { TopicImage } from '../../../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../../../metadata/features.ts'
+import { findDeliveryProblem } from '../../../../protocol/messages/queue-delivery.ts'
 import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
 import { errorCode } from '../../../../protocol/errors.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
@@ -20,10 +23,11 @@ import type { RecordRange } from '../delivery/record-ranges.ts'
 import { ShareGroup } from './share-group.ts'
 import type { ShareRecord } from './share-group.ts'
 import type { ShareGroups } from './share-groups.ts'
-import { NO_OFFSET } from './stored-state.ts'
+import { NO_EPOCH, NO_OFFSET } from './stored-state.ts'
 import type { StoredState } from './stored-state.ts'
 
 type OffsetsQuery = RequestOf<'DescribeShareGroupOffsets'>['groups'][number]
+type AlterResult = ResponseInputOf<'AlterShareGroupOffsets'>['responses'][number]['partitions'][number]
 
 export interface TopicStates {
   readonly topicName: string
@@ -45,13 +49,22 @@ export class ShareStates {
     const { groupId, topicId, partition, ownerId, leaderEpoch } = request
     const group = this.#groups.get(groupId)
     if (!group.topics.has(topicId)) throw stateFailure('GROUP_ID_NOT_FOUND')
-    const state = group.stateOf(topicId, partition)
+    const stored = group.stateOf(topicId, partition)
+    const state = stored.truncated(validEndOf(stored, request))
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
     const { nextOffset, deadLetteredCount } = state.head
     const ranges = [...state.ranges.all]
     const { spans } = state
     await this.#context.write([
-      state.update({ ...state.head, ownerId, leaderEpoch, sequence: 0, ranges: [], spans: [] }),
+      state.update({
+        ...state.head,
+        ownerId,
+        leaderEpoch,
+        resetEpoch: NO_EPOCH,
+        sequence: 0,
+        ranges: [],
+        spans: [],
+      }),
     ])
     return { errorCode: errorCode('NONE'), nextOffset, deadLetteredCount, ranges, spans }
   }
@@ -69,14 +82,18 @@ export class ShareStates {
       update.nextOffset !== head.nextOffset ||
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
-    await this.#context.write(isNew ? [state.update({ ...update, leaderEpoch: head.leaderEpoch })] : [])
+    await this.#context.write(isNew ? [state.update({ ...head, ...update })] : [])
   }
 
   /** As in Kafka, an unknown group, topic or partition has no start offset and is no error. */
-  async describe({ groupId, topics }: OffsetsQuery): Promise<TopicStates[]> {
+  async describe({ groupId, topics, includeDelivery }: OffsetsQuery): Promise<TopicStates[]> {
     await this.#context.read()
     const { topicsById, topicsByName } = this.#context.image()
     const group = this.#groups.find(groupId) ?? new ShareGroup(groupId)
+    if (includeDelivery && topics === null)
+      return group
+        .subscribedTopics({ topicsById, topicsByName })
+        .map((topic) => ({ topicName: topic.name, topicId: topic.id, states: group.statesIn(topic) }))
     const requested =
       topics ??
       [...group.topics.keys()].flatMap((topicId) => {
@@ -93,24 +110,48 @@ export class ShareStates {
   async alter(
     request: RequestOf<'AlterShareGroupOffsets'>,
   ): Promise<ResponseInputOf<'AlterShareGroupOffsets'>> {
-    const group = checkEmpty(this.#groups.getOrBlank(request.groupId))
+    const group = this.#groups.getOrBlank(request.groupId)
     const { topicsByName } = this.#context.image()
+    // Workers may be waiting for a topic that is being restored.
+    const usedIds = new Set(Array.from(group.states(), ({ key }) => `${key.topicId} ${key.partition}`))
+    const isFirstState = request.topics.flatMap(({ topicName, partitions }) =>
+      partitions.map(
+        ({ partitionIndex, delivery }) =>
+          delivery.nextOffset !== NO_OFFSET &&
+          !usedIds.has(`${topicsByName.get(topicName)?.id} ${partitionIndex}`),
+      ),
+    )
+    if (isFirstState.length === 0 || isFirstState.includes(false)) checkEmpty(group)
+    const allowsDelivery = isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_STATE)
+    let storesDelivery = false
     const resets: ShareRecord[] = []
     const topics: TopicImage[] = []
     const responses = request.topics.map(({ topicName, partitions }) => {
       const topic = topicsByName.get(topicName)
       if (topic !== undefined) topics.push(topic)
-      const results = partitions.map(({ partitionIndex, startOffset }) => {
-        let error: ErrorName = 'NONE'
-        if (topic?.partitions[partitionIndex] === undefined) error = 'UNKNOWN_TOPIC_OR_PARTITION'
-        else if (!Number.isSafeInteger(startOffset) || startOffset < NO_OFFSET) error = 'INVALID_REQUEST'
-        else resets.push(group.stateOf(topic.id, partitionIndex).reset(startOffset))
-        return { partitionIndex, errorCode: errorCode(error) }
+      const results = partitions.map(({ partitionIndex, startOffset, delivery }) => {
+        const result = (error: ErrorName, errorMessage: string | null = null): AlterResult => ({
+          partitionIndex,
+          errorCode: errorCode(error),
+          errorMessage,
+        })
+        const leaderEpoch = topic?.partitions[partitionIndex]?.leaderEpoch
+        if (topic === undefined || leaderEpoch === undefined) return result('UNKNOWN_TOPIC_OR_PARTITION')
+        if (!Number.isSafeInteger(startOffset) || startOffset < NO_OFFSET) return result('INVALID_REQUEST')
+        const state = group.stateOf(topic.id, partitionIndex)
+        const hasDelivery = allowsDelivery && delivery.nextOffset !== NO_OFFSET
+        const problem = hasDelivery ? findDeliveryProblem(delivery) : null
+        if (problem !== null) return result('INVALID_REQUEST', `Cannot store the delivery state: ${problem}`)
+        resets.push(
+          hasDelivery ? state.replace(delivery, leaderEpoch) : state.reset(startOffset, leaderEpoch),
+        )
+        storesDelivery ||= hasDelivery
+        return result('NONE')
       })
       return { topicName, topicId: topic?.id ?? ZERO_UUID, partitions: results }
     })
     await this.#context.write([group.addTopicsRecord(topics), ...resets])
-    return { errorCode: errorCode('NONE'), responses }
+    return { errorCode: errorCode('NONE'), responses, storesDelivery }
   }
 
   async delete(
@@ -138,6 +179,13 @@ export class ShareStates {
     )
     return { errorCode: errorCode('NONE'), responses }
   }
+}
+
+/** The records from the start of the next leader epoch on were written after the state, even if it covers their offsets. */
+function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenShareState'>): number {
+  // A reset may name records of a later epoch: the coordinator's metadata can lag, and an operator can seek beyond the end.
+  if (state.head.ownerId === ZERO_UUID && !state.predatesLoss(lossEpoch)) return Infinity
+  return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
 }
 
 function checkEmpty(group: ShareGroup): ShareGroup {

@@ -6,6 +6,8 @@
  * survive. Older ones may survive too, but they precede that snapshot in the log, and it replaces their effect.
  */
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
+import { moveBounds, moveSpans } from '../../../../protocol/messages/queue-delivery.ts'
+import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
 import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
@@ -16,6 +18,7 @@ export type StateHead = Omit<StateValue, 'ranges' | 'spans'>
 export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
 
 export const NO_OFFSET = -1
+export const NO_EPOCH = -1
 const SNAPSHOT_SLOT = 0
 /** Spreads the cost of the largest snapshot to a few KiB per write. */
 const UPDATES_MAX = 127
@@ -31,6 +34,7 @@ export class StoredState {
     nextOffset: NO_OFFSET,
     deadLetteredCount: 0,
     deadLetterError: null,
+    resetEpoch: NO_EPOCH,
   }
   #ranges = new RecordRanges()
   /** By start offset. */
@@ -70,6 +74,57 @@ export class StoredState {
     return this.#ranges.recordCount + this.#countInSpans()
   }
 
+  /** The leader epoch of the log that the offsets refer to; `NO_EPOCH` if it is unknown. */
+  get logEpoch(): number {
+    const { ownerId, leaderEpoch, resetEpoch } = this.#head
+    return ownerId === ZERO_UUID ? resetEpoch : leaderEpoch
+  }
+
+  /** Whether the log may have lost records since the state was stored. */
+  predatesLoss(lossEpoch: number): boolean {
+    return this.logEpoch !== NO_EPOCH && this.logEpoch < lossEpoch
+  }
+
+  /** The state without the offsets from `endOffset` on. This object does not change. */
+  truncated(endOffset: number): StoredState {
+    if (endOffset >= this.#head.nextOffset) return this
+    const clamp = (offset: number): number => Math.min(offset, endOffset)
+    const copy = new StoredState(this.key)
+    const [ranges, spans] = [moveBounds(this.#ranges.all, clamp), moveSpans(this.spans, clamp)]
+    copy.replay(SNAPSHOT_SLOT, { ...this.#head, nextOffset: endOffset, ranges, spans })
+    // An update would apply to the state before the truncation, so the next record must be a snapshot.
+    copy.#lastSlot = UPDATES_MAX
+    return copy
+  }
+
+  /** For another cluster. A locked record is available there, and its interrupted delivery does not count. */
+  toDelivery(): QueueDelivery {
+    const { nextOffset, deadLetteredCount } = this.#head
+    const ranges = this.#ranges.all.map(
+      ({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect }) => {
+        const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect }
+        return state === RecordState.ACQUIRED
+          ? { ...range, state: RecordState.AVAILABLE, deliveryCount: deliveryCount - 1 }
+          : range
+      },
+    )
+    const spans = moveSpans(
+      this.spans.sort((a, b) => a.startOffset - b.startOffset),
+      (offset) => Math.min(offset, nextOffset),
+    )
+    return { nextOffset, deadLetteredCount, ranges, spans }
+  }
+
+  /** The record that takes the state of another cluster and fences the owner. */
+  replace(delivery: QueueDelivery, resetEpoch: number): StateRecord {
+    const ranges = delivery.ranges.map((range) => ({ ...range, memberId: '', reason: '' }))
+    return this.#record(SNAPSHOT_SLOT, {
+      ...this.reset(delivery.nextOffset, resetEpoch).value!,
+      ...delivery,
+      ranges,
+    })
+  }
+
   replay(slot: number, { ranges, spans, ...head }: StateValue): void {
     this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map<number, DelaySpan>() : this.#spans, spans)
     if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges()
@@ -90,8 +145,8 @@ export class StoredState {
   }
 
   /** The record that restarts delivery at an offset and fences the owner. */
-  reset(nextOffset: number): StateRecord {
-    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null }
+  reset(nextOffset: number, resetEpoch = NO_EPOCH): StateRecord {
+    const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
     return this.#record(SNAPSHOT_SLOT, { ...head, ranges: [], spans: [] })
   }
 

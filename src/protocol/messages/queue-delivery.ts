@@ -1,0 +1,85 @@
+/** The delivery state of a share partition as one cluster hands it to another. See docs/development/share-design.md. */
+import { array, bool, int16, int64, int8, struct } from '../schema/fields.ts'
+import type { Infer } from '../schema/fields.ts'
+
+/** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. */
+export const delaySpan = struct({
+  startOffset: int64(),
+  endOffset: int64(),
+  recordCount: int64(), // in an update, 0 removes the span that has this start offset
+  dueMs: int64(),
+  cutMs: int64(),
+  cutOffset: int64(),
+})
+
+/** Every offset below `nextOffset` is finished, unless it is in a range or waits in a span. It has no locks. */
+export const deliveryShape = {
+  nextOffset: int64({ fallback: -1 }), // -1: the message has no delivery state
+  deadLetteredCount: int64(),
+  ranges: array(
+    struct({
+      startOffset: int64(),
+      endOffset: int64(),
+      state: int8(),
+      deliveryCount: int16(),
+      dueMs: int64(),
+      isSuspect: bool(),
+    }),
+  ),
+  spans: array(delaySpan),
+}
+
+export type QueueDelivery = Readonly<Infer<{ readonly shape: typeof deliveryShape }>>
+
+/** The states of a range: available, delayed, rejected and exhausted. */
+const COPIED_STATES: readonly number[] = [0, 2, 3, 4]
+const DELIVERY_COUNT_MAX = 32_000
+
+/** @returns Why no share partition can have this state, or null. */
+export function findDeliveryProblem({
+  nextOffset,
+  deadLetteredCount,
+  ranges,
+  spans,
+}: QueueDelivery): string | null {
+  const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
+  const isAscending = (list: typeof ranges | typeof spans): boolean =>
+    list.every(
+      ({ startOffset, endOffset, dueMs }, index) =>
+        [startOffset, endOffset, dueMs].every(isCount) &&
+        startOffset >= (list[index - 1]?.endOffset ?? 0) &&
+        startOffset < endOffset &&
+        endOffset <= nextOffset,
+    )
+  if (!isCount(nextOffset) || !isCount(deadLetteredCount)) return 'an offset or a count is invalid'
+  if (!isAscending(ranges) || !isAscending(spans)) return 'its ranges overlap or exceed the next offset'
+  if (!spans.every(({ recordCount, cutMs, cutOffset }) => [recordCount - 1, cutMs, cutOffset].every(isCount)))
+    return 'a delay span is invalid'
+  const isValid = ranges.every(
+    ({ state, deliveryCount }) =>
+      COPIED_STATES.includes(state) && isCount(deliveryCount) && deliveryCount <= DELIVERY_COUNT_MAX,
+  )
+  return isValid ? null : 'a range has an invalid state or delivery count'
+}
+
+/** Moves the bounds of ranges and spans, and drops those that become empty. @param move - Must keep the order of offsets. */
+export function moveBounds<T extends { readonly startOffset: number; readonly endOffset: number }>(
+  list: readonly T[],
+  move: (offset: number) => number,
+): T[] {
+  return list
+    .map((each) => ({ ...each, startOffset: move(each.startOffset), endOffset: move(each.endOffset) }))
+    .filter(({ startOffset, endOffset }) => startOffset < endOffset)
+}
+
+/** A span that has become shorter may count too many records until its leader reads it. */
+export function moveSpans(
+  spans: Readonly<QueueDelivery['spans']>,
+  move: (offset: number) => number,
+): QueueDelivery['spans'] {
+  return moveBounds(spans, move).map((span) => ({
+    ...span,
+    recordCount: Math.min(span.recordCount, span.endOffset - span.startOffset),
+    cutOffset: move(span.cutOffset),
+  }))
+}

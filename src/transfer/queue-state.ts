@@ -1,0 +1,104 @@
+/** Positions of queues in a copy: what they become when the copied log is shorter, or has other offsets. */
+import { groupBy } from '../base/group-by.ts'
+import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
+import type { Position } from '../client/backup/read-group-positions.ts'
+import { moveBounds, moveSpans } from '../protocol/messages/queue-delivery.ts'
+import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
+
+/** The position, of any type of group, in a log that ends at `endOffset`. */
+export function clampPosition<P extends Position>(position: P, endOffset: number): P {
+  const moved = move(position, (offset) => Math.min(offset, endOffset))
+  // Metadata describes its own offset: some clients list there the records after it that they have handled.
+  return position.offset <= endOffset ? moved : { ...moved, metadata: '' }
+}
+
+/**
+ * The position, of any type of group, in a log whose records have new offsets.
+ *
+ * @param newOffsetOf - The new offset of the first record at or after an offset.
+ */
+export function renumberPosition<P extends Position>(
+  groupId: string,
+  position: P,
+  newOffsetOf: (offset: number) => number,
+): P {
+  const moved = move(position, newOffsetOf)
+  const handled = groupId.endsWith(redriveGroupOf(''))
+    ? decodeHandled(position.offset, position.metadata)
+    : []
+  if (handled.length === 0) return moved
+  const kept = handled.filter((offset) => newOffsetOf(offset) < newOffsetOf(offset + 1))
+  return { ...moved, ...progressOf(moved, moved.offset, new Set(kept.map(newOffsetOf))) }
+}
+
+/** The offsets that `renumberPosition` asks for. */
+export function offsetsIn(groupId: string, position: Position): number[] {
+  const offsets = new Set<number>()
+  renumberPosition(groupId, position, (offset) => {
+    offsets.add(offset)
+    return offset
+  })
+  return [...offsets]
+}
+
+/** Delivery states are compared only if both clusters report one. */
+export function isSamePosition(a: Position, b: Position): boolean {
+  if (a.offset !== b.offset || a.metadata !== b.metadata) return false
+  return a.delivery === undefined || b.delivery === undefined || textOf(a.delivery) === textOf(b.delivery)
+}
+
+/** How many finished jobs run again, at most, if only the start offset of a queue's position is copied. */
+export function countRepeats({ offset, delivery, depth = 0 }: Position, endOffset: number): number {
+  if (delivery === undefined) return Math.max(0, endOffset - offset - depth)
+  const unfinishedCount =
+    delivery.ranges.reduce((sum, range) => sum + range.endOffset - range.startOffset, 0) +
+    delivery.spans.reduce((sum, span) => sum + span.recordCount, 0)
+  return Math.max(0, delivery.nextOffset - offset - unfinishedCount)
+}
+
+/**
+ * A queue starts at offset 0 in a partition that was added after it subscribed. A broker that reports no delivery state leaves such
+ * a partition out until a worker has joined.
+ */
+export function withAddedPartitions(
+  positions: readonly Position[],
+  partitionCountOf: (topic: string) => number,
+): Position[] {
+  return [...groupBy(positions, ({ topic }) => topic)].flatMap(([topic, known]) => {
+    if (known.some(({ delivery }) => delivery !== undefined)) return known
+    const first = known.reduce((max, { partition }) => Math.max(max, partition), 0) + 1
+    const length = Math.max(0, partitionCountOf(topic) - first)
+    return [
+      ...known,
+      ...Array.from({ length }, (_, index) => ({ topic, partition: first + index, offset: 0, metadata: '' })),
+    ]
+  })
+}
+
+function move<P extends Position>(position: P, newOffsetOf: (offset: number) => number): P {
+  const { delivery } = position
+  if (delivery === undefined) return { ...position, offset: newOffsetOf(position.offset) }
+  const nextOffset = newOffsetOf(delivery.nextOffset)
+  const ranges = moveBounds(delivery.ranges, newOffsetOf)
+  const spans = moveSpans(delivery.spans, newOffsetOf)
+  const offset = Math.min(ranges[0]?.startOffset ?? nextOffset, spans[0]?.startOffset ?? nextOffset)
+  return { ...position, offset, delivery: { ...delivery, nextOffset, ranges, spans } }
+}
+
+/** Neighbouring ranges in one state count as one, because a broker merges them. */
+function textOf({ nextOffset, deadLetteredCount, ranges, spans }: QueueDelivery): string {
+  const runs: [state: string, startOffset: number, endOffset: number][] = []
+  for (const { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect } of ranges) {
+    const [last, text] = [runs.at(-1), [state, deliveryCount, dueMs, isSuspect].join()]
+    if (last?.[0] === text && last[2] === startOffset) last[2] = endOffset
+    else runs.push([text, startOffset, endOffset])
+  }
+  const cuts = spans.map((span) => [
+    span.startOffset,
+    span.endOffset,
+    span.recordCount,
+    span.cutMs,
+    span.cutOffset,
+  ])
+  return JSON.stringify([nextOffset, deadLetteredCount, runs, cuts])
+}
