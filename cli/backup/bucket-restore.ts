@@ -9,6 +9,8 @@ import { counted, humanBytes, isoTime } from '../terminal/format.ts'
 import { formatJson, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
+import { restoreBucket } from '../../src/transfer/backup/restore-bucket.ts'
+import { rethrow } from './transfer.ts'
 
 export interface BucketRestoreOptions extends OutputOptions {
   readonly fromBucket?: string | boolean
@@ -22,6 +24,8 @@ export interface BucketRestoreOptions extends OutputOptions {
   readonly replicationFactor?: number
   readonly groups: boolean
   readonly dryRun?: boolean
+  readonly skip?: readonly string[]
+  readonly copySuperUsers?: boolean | undefined
 }
 
 type Topic = BucketRestoreResult['topics'][number]
@@ -47,6 +51,11 @@ const COLUMNS: readonly Column<Row>[] = [
 ]
 
 export function restoreFromBucket(context: Context, options: BucketRestoreOptions): Promise<void> {
+  if (options.skip?.some((name) => name !== 'schemas' || options.topic === undefined) === true)
+    throw new CommandError(
+      EXIT.usage,
+      'Cannot use --skip with --from-bucket, except for the schemas of a --topic',
+    )
   return withClient(context, options, async (client) => {
     const { out, err } = context
     const {
@@ -68,21 +77,22 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
       await err.line(
         'Restoring. If another cluster owns the bucket, this first checks for up to 15 s that it has stopped',
       )
-    const result = await client
-      .admin()
-      .restoreFromBucket({
-        url,
-        topics,
-        prefix,
-        replicationFactor,
-        groups,
-        force,
-        validateOnly,
-        point,
-        atMs,
-        rehearse,
-        allowPartial,
-      })
+    const result = await restoreBucket(client, {
+      skipsSchemas: options.skip !== undefined,
+      copySuperUsers: options.copySuperUsers,
+      url,
+      topics,
+      prefix,
+      replicationFactor,
+      groups,
+      force,
+      validateOnly,
+      point,
+      atMs,
+      rehearse,
+      allowPartial,
+    })
+      .catch(rethrow)
       .catch((error: unknown) => {
         // The usual advice for this code names a flag of `topic create`.
         const { code, message } = error as ClientError

@@ -26,7 +26,7 @@ const BUCKET_ONLY = ['force', 'point', 'at', 'rehearse', 'allowPartial'] as cons
 const BACKUP_ONLY = [
   'clusterConfigs',
   'security',
-  'skip',
+
   'include',
   'config',
   'applyRetention',

@@ -14,7 +14,6 @@ import {
   TOPIC_RESOURCE,
 } from '../metadata/cluster-image.ts'
 import type { ClusterImage, TopicImage } from '../metadata/cluster-image.ts'
-import { explainConfig } from '../metadata/config-resolution.ts'
 import { quote } from '../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
@@ -23,7 +22,6 @@ import type { MetadataRecordInput } from '../metadata/records.ts'
 import { ERA_VERSIONS, newClaim } from '../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
-import { topicConfigs } from '../metadata/topic-config.ts'
 import { isInternalTopic } from '../metadata/topic-name.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
@@ -35,8 +33,8 @@ import { getCandidates, LeaderTally, newPartitionRecord, placeReplicas } from '.
 import { PARTITION_EPOCH_STEP, PRODUCER_ID_STEP } from './recovered-image.ts'
 import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
+import type { Configs } from '../metadata/copied-configs.ts'
 
-const MIN_INSYNC_REPLICAS = 'min.insync.replicas'
 /** Upper bounds of what a batch adds to its records. */
 const FRAMING_BYTES = { batch: 61, record: 16 }
 
@@ -45,6 +43,7 @@ export interface RestoredTopic {
   readonly name: string
   /** Saved group positions refer to the ID. False if this cluster may have deleted a topic with it: IDs are never reused. */
   readonly keepsId: boolean
+  readonly configs: Configs
   /** By partition. Without a directory, the partition continues empty at `endOffset`. */
   readonly logs: readonly RemoteLogImage[]
 }
@@ -53,6 +52,11 @@ export interface BucketRestore {
   readonly saved: ClusterImage
   readonly topics: readonly RestoredTopic[]
   readonly isWholeCluster: boolean
+  readonly pointId: string
+  /** The groups whose configs come with single topics, unless this cluster has configured them. */
+  readonly groupIds: ReadonlySet<string>
+  /** The users whose saved passwords are left out. */
+  readonly withheldUsers: readonly string[]
   /** -1: as saved. */
   readonly replicationFactor: number
   /** Whether existing internal topics are replaced. */
@@ -85,6 +89,7 @@ export function rejectRestore(error: ErrorName, message: string): ResponseOf<'Re
     topics: [],
     positions: [],
     queues: [],
+    schemas: new Uint8Array(0),
   }
   return { ...outcomeOf(error, message), ...nothing }
 }
@@ -121,7 +126,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     const existing = image.topicsByName.get(name)
     if (existing === undefined) names.check(name)
     else if (isInternalTopic(name) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
-    else throw existsAlready(name)
+    else throw existsAlready(name, request)
     names.add(name)
     const replicationFactor = replicationFactorOf(saved, request)
     const { live, offline } = getCandidates(
@@ -132,7 +137,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     )
     const topicId = topic.keepsId && !image.topicsById.has(saved.id) ? saved.id : random.uuid()
     yield { kind: 'topic', name, topicId }
-    for (const [key, value] of topicConfigsOf(request, topic, replicationFactor, image))
+    for (const [key, value] of Object.entries(topic.configs))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
     const start = leaders.pickLeast(live, random)
     const layout = { start, firstIndex: 0, partitionCount: logs.length, replicationFactor }
@@ -150,49 +155,26 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
   if (eras !== null) yield { kind: 'bucketClaim', ...eras.claim }
 }
 
-function existsAlready(name: string): Rejection {
+function existsAlready(name: string, { isWholeCluster, pointId }: BucketRestore): Rejection {
   const remedy = isInternalTopic(name)
     ? 'Clients or an earlier restore have used this cluster. Stop the clients; --force replaces the state in internal topics'
-    : 'Delete it, or restore single topics, if necessary under a prefix'
+    : isWholeCluster
+      ? 'Delete it, or restore single topics, if necessary under a prefix'
+      : `Restore it with --prefix. Or stop its producers, delete it, and repeat the restore with --point ${pointId}`
   return new Rejection('TOPIC_ALREADY_EXISTS', `Cannot restore ${quote(name)}: the topic exists. ${remedy}`)
 }
 
-function replicationFactorOf({ partitions }: TopicImage, request: BucketRestore): number {
+export function replicationFactorOf(
+  { partitions }: TopicImage,
+  request: Pick<BucketRestore, 'replicationFactor'>,
+): number {
   const saved = Math.max(1, partitions[0]!.replicas.length - partitions[0]!.addingReplicas.length)
   return request.replicationFactor > 0 ? request.replicationFactor : saved
 }
 
-function topicConfigsOf(
-  { saved: image, isWholeCluster }: BucketRestore,
-  { saved }: RestoredTopic,
-  replicationFactor: number,
-  current: ClusterImage,
-): Map<string, string> {
-  const own = configsOf(image, { type: TOPIC_RESOURCE, name: saved.name })
-  // Throttles name brokers of the lost cluster.
-  const configs = new Map([...own].filter(([key]) => !key.endsWith('.replication.throttled.replicas')))
-  if (Number(configs.get(MIN_INSYNC_REPLICAS)) > replicationFactor)
-    configs.set(MIN_INSYNC_REPLICAS, String(replicationFactor))
-  return isWholeCluster ? configs : new Map([...savedRetention(image, current), ...configs])
-}
-
-/** Single topics come without the cluster-wide configs, and under other defaults their history could be deleted at once. */
-function* savedRetention(saved: ClusterImage, current: ClusterImage): Iterable<[string, string]> {
-  const { cleanupPolicy, retentionMs, retentionBytes } = topicConfigs.shape
-  for (const definition of [cleanupPolicy, retentionMs, retentionBytes]) {
-    const defaultIn = (image: ClusterImage): string | null => {
-      const entries = configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
-      const { value, source } = explainConfig(definition, [{ source: 'dynamic default broker', entries }])
-      return source === 'default' ? null : value
-    }
-    const value = defaultIn(saved)
-    if (value !== null && value !== defaultIn(current)) yield [definition.name, value]
-  }
-}
-
 /** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out its own user. */
 function* clusterRecords(
-  { saved, isWholeCluster }: BucketRestore,
+  { saved, isWholeCluster, groupIds, withheldUsers }: BucketRestore,
   image: ClusterImage,
 ): Iterable<MetadataRecordInput> {
   // This cluster issued the producer IDs of its own restore points. A step would count as a recovery, which ends all leases.
@@ -202,6 +184,12 @@ function* clusterRecords(
   const nextProducerId = passed + PRODUCER_ID_STEP
   if (nextProducerId > image.nextProducerId && (isWholeCluster || !isOwn))
     yield { kind: 'producerIds', brokerId: -1, nextProducerId }
+  for (const resourceName of groupIds) {
+    const group = { type: GROUP_RESOURCE, name: resourceName } as const
+    if (configsOf(image, group).size > 0) continue
+    for (const [name, value] of configsOf(saved, group))
+      yield { kind: 'config', resourceType: GROUP_RESOURCE, resourceName, name, value }
+  }
   if (!isWholeCluster) return
   const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
   const isWanted = (record: MetadataRecordInput): boolean => {
@@ -213,7 +201,8 @@ function* clusterRecords(
     if (record.kind === 'accessControlEntry')
       return !image.acls.byId.has(record.id) && !acls.has(JSON.stringify(saved.acls.byId.get(record.id)))
     if (record.kind === 'clientQuota') return !image.quotas.has(entityKey(record.entity))
-    if (record.kind === 'userScramCredential') return !image.scramCredentials.has(record.name)
+    if (record.kind === 'userScramCredential')
+      return !image.scramCredentials.has(record.name) && !withheldUsers.includes(record.name)
     return record.kind === 'tokenRevocation'
   }
   for (const record of snapshotRecords(saved)) if (isWanted(record)) yield record

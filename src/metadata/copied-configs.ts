@@ -2,6 +2,7 @@
 import { explainConfig } from './config-resolution.ts'
 import type { ConfigLayer } from './config-resolution.ts'
 import { isValidConfig } from './config-table.ts'
+import type { ConfigEntries } from './config-table.ts'
 import type { TopicConfigUse } from './topic-config-use.ts'
 import { TOPIC_CONFIGS } from './topic-config.ts'
 
@@ -35,6 +36,18 @@ export function copyRuleOf(name: string): TopicConfigUse['copy'] | undefined {
 export function effectiveConfigs(layers: readonly ConfigLayer[]): Configs {
   const definitions = TOPIC_CONFIGS.filter(({ use }) => use.copy === 'effective')
   return Object.fromEntries(definitions.map((each) => [each.name, explainConfig(each, layers).value]))
+}
+
+/** Those of them that cluster-wide configs set. */
+export function clusterDefaults(entries: ConfigEntries): Configs {
+  const explained = TOPIC_CONFIGS.map((each) =>
+    explainConfig(each, [{ source: 'dynamic default broker', entries }]),
+  )
+  return Object.fromEntries(
+    explained.flatMap(({ definition: { name }, value, source }) =>
+      source !== 'default' && copyRuleOf(name) === 'effective' ? [[name, value]] : [],
+    ),
+  )
 }
 
 /** A value of another product that could delete records, such as `delete.retention.ms=-1`, becomes the one that deletes none. */

@@ -3,6 +3,8 @@ import type { ConfigEntry } from '../client/admin/admin-types.ts'
 import { acceptConfigs, copyRuleOf, describeRefused } from '../metadata/copied-configs.ts'
 import { sourceConfigsOf } from '../transfer/described-configs.ts'
 
+const MINIMUM = 'min.insync.replicas'
+
 export interface ConfigPlan {
   /** Null removes the target's value. */
   readonly changes: readonly (readonly [string, string | null])[]
@@ -11,6 +13,12 @@ export interface ConfigPlan {
   /** Set at the source, and not copied. */
   readonly leftOut: readonly string[]
   readonly isCompacted: boolean
+}
+
+/** The source's `delete.retention.ms`, as Millrace reads it. */
+export function tombstoneMsOf(source: readonly ConfigEntry[]): number {
+  const { own, inherited } = acceptConfigs(sourceConfigsOf(source), 1)
+  return Number({ ...inherited, ...own }['delete.retention.ms'] ?? Infinity)
 }
 
 export function planConfigs(
@@ -42,5 +50,9 @@ export function planConfigs(
   const isCompacted = [source, target].some((entries) =>
     entries.some(({ name, value }) => name === 'cleanup.policy' && value?.includes('compact') === true),
   )
+  const minimumIn = (entries: readonly ConfigEntry[]): number =>
+    Number(entries.find(({ name }) => name === MINIMUM)?.value)
+  const minimum = Number(new Map(changes).get(MINIMUM) ?? minimumIn(target))
+  if (minimum < minimumIn(source)) leftOut.push(`${MINIMUM}=${minimumIn(source)} (it has ${minimum} instead)`)
   return { changes, tiering, leftOut, isCompacted }
 }

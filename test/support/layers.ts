@@ -194,7 +194,12 @@ export const LAYERS: readonly Layer[] = [
   service('keys', 'keys, leases and locks', ['keys/state']),
   service('registry', 'the schema registry, and validation against it', ['registry/state']),
   service('cuts', 'consistent cuts, and the writes of a restore', ['transactions']),
-  service('tiered', 'uploads, restore points and restores', ['tiered/store', 'cuts', 'groups/state']),
+  service('tiered', 'uploads, restore points and restores', [
+    'tiered/store',
+    'cuts',
+    'groups/state',
+    'registry/state',
+  ]),
   service('mirrors', 'the state of mirrored topics, and the writes of a mirror', ['cuts']),
   service('scrub', 'finds and repairs corrupt segments', []),
   {
@@ -255,7 +260,7 @@ export const LAYERS: readonly Layer[] = [
     level: 10,
     folders: ['internal.ts'],
     purpose: 'what the command needs and the package does not export',
-    mayImport: ['metadata', 'protocol', 'records'],
+    mayImport: ['records'],
   },
   {
     level: 11,
@@ -267,7 +272,7 @@ export const LAYERS: readonly Layer[] = [
     level: 12,
     folders: ['transfer'],
     purpose: 'copies a cluster: the kinds of state, backups and restores',
-    mayImport: ['client', 'health', 'metadata', 'schemas', 'records', 'protocol', ...BASE],
+    mayImport: ['client', 'health', 'metadata', 'security', 'schemas', 'records', 'protocol', ...BASE],
   },
   {
     level: 12,

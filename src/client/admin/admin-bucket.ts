@@ -37,6 +37,8 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly rehearse?: boolean | undefined
   /** Takes the newest records of every partition, even if transactions are then partial or positions ahead of their output. */
   readonly allowPartial?: boolean | undefined
+  /** Also restores the passwords of this cluster's super users and bootstrap users. */
+  readonly copySuperUsers?: boolean | undefined
   readonly validateOnly?: boolean | undefined
 }
 
@@ -134,9 +136,11 @@ export async function createRestorePoint(
   }
 }
 
+/** @param onSchemas - In a dry run, gets the schemas that the topics need. */
 export async function restoreFromBucket(
   requests: AdminRequests,
   options: BucketRestoreOptions,
+  onSchemas?: (json: Uint8Array) => void,
 ): Promise<BucketRestoreResult> {
   const attempted = 'Cannot restore from the bucket'
   const call = { ...options, timeoutMs: options.timeoutMs ?? RESTORE_TIMEOUT_MS }
@@ -154,6 +158,7 @@ export async function restoreFromBucket(
     errorMessage,
     pointId,
     queues,
+    schemas,
     ...result
   } = await requests.change(
     'RestoreFromBucket',
@@ -166,6 +171,8 @@ export async function restoreFromBucket(
       replicationFactor: options.replicationFactor ?? -1,
       withGroups: options.groups ?? true,
       isForced: options.force ?? false,
+      copiesSuperUsers: options.copySuperUsers,
+      withSchemas: onSchemas !== undefined,
       validateOnly: options.validateOnly ?? false,
       timeoutMs,
       ...{ pointId: point, atMs: Math.floor(atMs ?? -1), isRehearsal: rehearse, allowsPartial: allowPartial },
@@ -173,6 +180,7 @@ export async function restoreFromBucket(
     TAKEOVER_MS,
   )
   checkOutcome(attempted, code, errorMessage)
+  onSchemas?.(schemas)
   const topics = result.topics.map((topic) => ({
     ...topic,
     partitions: topic.partitions.map((each) => ({

@@ -119,6 +119,8 @@ export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, 
   atMs: int64({ tag: OWN_TAG_FIRST + 1, fallback: -1 }), // the newest point up to this time
   isRehearsal: bool({ tag: OWN_TAG_FIRST + 2 }),
   allowsPartial: bool({ tag: OWN_TAG_FIRST + 3 }),
+  copiesSuperUsers: bool({ tag: OWN_TAG_FIRST + 4 }),
+  withSchemas: bool({ tag: OWN_TAG_FIRST + 5 }), // in a dry run, which then does not wait to see that the owner has stopped
 })
 export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0, {
   ...outcome,
@@ -159,6 +161,7 @@ export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
+  schemas: bytes({ tag: OWN_TAG_FIRST + 2 }), // JSON: the versions that single topics need, as in a backup
 })
 
 export const BucketAction = { LIST: 0, PIN: 1, UNPIN: 2, CLAIM: 3, RELEASE: 4 } as const

@@ -111,6 +111,7 @@ export class RemoteStorage {
       nowMs: () => logs.maintenance.nowMs(),
     })
     this.#restorer = new Restorer({
+      config,
       clock,
       logger,
       random: env.random,

@@ -4,7 +4,7 @@ import type { Clock } from '../../env/index.ts'
 import type { Tick } from '../../controller/remote-logs.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
+import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { remoteLogKey } from '../../metadata/remote-logs.ts'
 import { encodeSnapshot } from '../../metadata/snapshot.ts'
@@ -28,6 +28,7 @@ import { emptyCopy, holdBack } from './consistent-copies.ts'
 import type { CutEntry } from './consistent-copies.ts'
 import { copyKindOf, mayBeCompacted } from './copy-kind.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
+import { effectiveConfigs } from '../../metadata/copied-configs.ts'
 
 const POLL_MS = { first: 20, max: 1000 }
 /** Uploads get at least this long, however short the interval is. A backlog gets no longer. */
@@ -117,10 +118,14 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   const content = { ...holdBack(entries, previous, image), place: placeOf(tick.claim) }
   const key = restorePointKey(generation, tick.offset, timestampMs)
   const metadata = [...encodeSnapshot(image)]
+  const defaults = isVersionFinalized(image, VersionLevel.COPIED_DEFAULTS)
+    ? effectiveConfigs(brokerLayers(image, config.nodeId, config.given))
+    : {}
   await writeRestorePoint(bucket.store, key, {
     clusterId,
     metadataOffset: image.endOffset,
     metadata,
+    topicDefaults: Object.entries(defaults).map(([name, value]) => ({ name, value })),
     ...content,
   })
   return { ...content, key, generation, timestampMs }

@@ -13,6 +13,7 @@ import type { Part } from './store/manifests.ts'
 import { isObjectLost, unlessLost } from './store/object-format.ts'
 import { imageOf, listRestorePoints, readRestorePoint } from './store/restore-points.ts'
 import type { BehindPartition, PartitionCopy } from './store/restore-points.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
 
 const NAMED_MAX = 10
 
@@ -40,6 +41,8 @@ export interface RestoreSource extends RestorePointName {
   /** Whether the generation has records that this restore does not use. */
   readonly leavesNewer: boolean
   readonly image: ClusterImage
+  /** Empty in a point of a cluster below level 5. */
+  readonly topicDefaults: Configs
   /** All topics of the restore point. */
   readonly all: readonly SavedTopic[]
   readonly topics: readonly SavedTopic[]
@@ -53,7 +56,8 @@ export interface Target {
 
 /**
  * A whole cluster comes from the newest restore point of an earlier owner that has topics left to restore. Single topics come
- * from the newest point that has them all, which may be this cluster's own if they were deleted.
+ * from the newest point that has them all, which may be this cluster's own if they were deleted. A producer may have recreated a
+ * deleted topic, so among its own points an earlier topic with records is preferred to a later one without.
  *
  * @param before - Only earlier points of its generation count. @throws {Rejection | ObjectStoreError}
  */
@@ -87,6 +91,7 @@ export async function findSource(
   const seen = new Set<number>()
   /** An older point can show a restored topic without the objects by which it is recognized. */
   const restoredIds = new Set<string>()
+  let withoutRecords = null as RestoreSource | null
   let withoutUserTopics: RestoreSource | null = null
   for (const name of names) {
     if (request.topics === null && seen.has(name.generation)) continue
@@ -125,11 +130,20 @@ export async function findSource(
       if (
         topics.length === wanted.size &&
         (isChosen || !topics.some(({ saved }) => restoredIds.has(saved.id)))
-      )
-        return { ...source, topics }
+      ) {
+        if (withoutRecords === null) {
+          if (isChosen || !isOwn || topics.every(hasRecords)) return { ...source, topics }
+          withoutRecords = { ...source, topics }
+        } else if (isOwn) {
+          const replaced = findReplaced(topics, withoutRecords.topics)
+          const note = `${listNames(replaced)}: restoring an earlier topic of this name, because the last one has no records in the bucket. --point ${withoutRecords.id} restores that one`
+          if (replaced.length > 0) return { ...source, topics, notes: [...notes, note] }
+        }
+      }
     }
     if (isChosen) break
   }
+  if (withoutRecords !== null) return withoutRecords
   if (withoutUserTopics !== null) return withoutUserTopics
   const named = request.topics?.slice(0, NAMED_MAX).map(quote).join(' and ')
   const cause =
@@ -172,20 +186,20 @@ export async function listRemaining(
 
 /** Notes on the points that have more of the named topics than `source`, which the request did not choose. @throws {ObjectStoreError} */
 export async function listAlternatives(store: ObjectStore, source: RestoreSource): Promise<string[]> {
-  const hasRecords = ({ copies }: SavedTopic): boolean => copies.some(({ log }) => log.sizeBytes > 0)
   const endOf = ({ copies }: SavedTopic): number => copies.reduce((sum, { log }) => sum + log.endOffset, 0)
   const open = new Map(source.topics.map((topic) => [topic.saved.name, topic]))
   const notes: string[] = []
   const { names } = await listRestorePoints(store)
   for (const name of names.filter(({ generation }) => generation === source.generation).reverse()) {
     const isNewer = name.key > source.key
-    if (isNewer ? source.topics.length === 1 : [...open.values()].every(hasRecords)) continue
+    if (isNewer ? source.topics.length === 1 : !source.isOwn && [...open.values()].every(hasRecords)) continue
     const read = await unlessLost(readTopics(store, name, false))
     for (const other of read?.all.filter(hasRecords) ?? []) {
       const topic = open.get(other.saved.name)
       if (topic === undefined) continue
       const isSame = other.saved.id === topic.saved.id
-      if (isNewer ? !isSame || endOf(other) <= endOf(topic) : isSame || hasRecords(topic)) continue
+      if (isNewer ? !isSame || endOf(other) <= endOf(topic) : isSame || (!source.isOwn && hasRecords(topic)))
+        continue
       open.delete(other.saved.name)
       const found = isNewer
         ? 'a later restore point has newer records'
@@ -194,6 +208,20 @@ export async function listAlternatives(store: ObjectStore, source: RestoreSource
     }
   }
   return notes.slice(0, NAMED_MAX)
+}
+
+function hasRecords({ copies }: SavedTopic): boolean {
+  return copies.some(({ log }) => log.sizeBytes > 0)
+}
+
+/** The names under which `later` has another topic, without records. Both lists have the same names in the same order. */
+function findReplaced(earlier: readonly SavedTopic[], later: readonly SavedTopic[]): string[] {
+  return earlier
+    .filter(
+      (topic, index) =>
+        hasRecords(topic) && !hasRecords(later[index]!) && topic.saved.id !== later[index]!.saved.id,
+    )
+    .map(({ saved }) => saved.name)
 }
 
 export function listNames(names: readonly string[]): string {
@@ -223,7 +251,7 @@ async function readTopics(
   store: ObjectStore,
   { key, timestampMs }: RestorePointName,
   allowsPartial: boolean,
-): Promise<Pick<RestoreSource, 'image' | 'all'>> {
+): Promise<Pick<RestoreSource, 'image' | 'all' | 'topicDefaults'>> {
   const point = await readRestorePoint(store, key)
   const image = imageOf(point, `${store.url}/${key}`)
   const behindByKey = new Map(point.behind.map((each) => [remoteLogKey(each.topicId, each.partition), each]))
@@ -239,5 +267,6 @@ async function readTopics(
     const saved = image.topicsById.get(topicId)
     return saved?.partitions.length === copies.length ? [{ saved, copies }] : []
   })
-  return { image, all: all.sort((a, b) => (a.saved.name < b.saved.name ? -1 : 1)) }
+  const topicDefaults = Object.fromEntries(point.topicDefaults.map(({ name, value }) => [name, value]))
+  return { image, topicDefaults, all: all.sort((a, b) => (a.saved.name < b.saved.name ? -1 : 1)) }
 }

@@ -24,21 +24,35 @@ import type { BucketKeeper } from './bucket-keeper.ts'
 import { silenceMsFor } from './bucket.ts'
 import type { Bucket } from './bucket.ts'
 import { chooseSource, storeManifests } from './restore-damage.ts'
-import { listAlternatives, listRemaining } from './restore-source.ts'
+import { listAlternatives, listNames, listRemaining } from './restore-source.ts'
 import type { RestoreSource, SavedTopic } from './restore-source.ts'
 import { readSavedPositions } from './saved-positions.ts'
 import type { SavedPositions } from './saved-positions.ts'
+import type { BrokerConfig } from '../../broker/config/broker-config.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
+import { readSavedSchemas } from './saved-schemas.ts'
+import { planConfigs } from './restored-configs.ts'
+import { configuredUsers } from '../../broker/authentication/configured-users.ts'
 
 type Request = RequestOf<'RestoreFromBucket'>
 type Response = ResponseOf<'RestoreFromBucket'>
 
 export interface RestorerParts {
+  readonly config: BrokerConfig
   readonly clock: Clock
   readonly logger: Logger
   readonly random: Random
   readonly controller: Controller
   readonly bucket: Bucket
   readonly keeper: BucketKeeper
+}
+
+/** What a dry run and the restore both derive from a restore point. */
+interface Plan extends Pick<BucketRestore, 'groupIds' | 'withheldUsers'> {
+  /** By saved topic ID. */
+  readonly configs: ReadonlyMap<string, Configs>
+  readonly positions: SavedPositions
+  readonly notes: readonly string[]
 }
 
 export class Restorer {
@@ -93,13 +107,18 @@ export class Restorer {
         checked,
       )
     let source = await choose()
-    await this.#decide(source, { ...request, validateOnly: true })
+    let plan = await this.#plan(source, request)
+    await this.#decide(source, plan, { ...request, validateOnly: true })
+    const isProbe = request.validateOnly && request.withSchemas
+    if (!isOwner && !request.isRehearsal && !request.isForced && !isProbe) await this.#checkStopped(owner)
     if (!request.validateOnly && !isOwner) {
       await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
       // The previous owner may have stored a newer restore point, and deleted what the older one used.
+      const checked = source
       source = await choose(source)
+      if (source !== checked) plan = await this.#plan(source, request)
     }
-    const notes = [...source.notes]
+    const notes = [...source.notes, ...plan.notes]
     const keepsRest = source.leavesNewer && !source.isOwn && !request.isRehearsal
     if (keepsRest)
       notes.push(
@@ -113,18 +132,20 @@ export class Restorer {
       notes.push(...(await listAlternatives(bucket.store, source)))
     if (request.topics === null && !request.isRehearsal)
       notes.push(...(await listRemaining(bucket.store, source, controller.image)))
-    const positions = await this.#readPositions(source, request)
+    const schemas = isProbe ? await readSavedSchemas(bucket.manifests, source) : new Uint8Array(0)
     if (!request.validateOnly) {
       if (keepsRest) await keepBranch(bucket.store, source.generation, clock.wallTimeMs())
       source = await storeManifests(bucket.manifests, source, { nowMs: clock.wallTimeMs(), random })
-      await this.#decide(source, request)
+      await this.#decide(source, plan, request)
       for (const { saved } of source.topics) this.#restoredIds.add(saved.id)
       const fields = { url, timestampMs: source.timestampMs, topics: source.topics.length }
       logger.info('Restored topics from the bucket', { event: 'remote.restored', ...fields })
     }
     const { image, timestampMs, id: pointId, topics } = source
     const [userCount, aclCount] =
-      request.topics === null ? [image.scramCredentials.size, image.acls.byId.size] : [0, 0]
+      request.topics === null
+        ? [image.scramCredentials.size - plan.withheldUsers.length, image.acls.byId.size]
+        : [0, 0]
     const described = topics.map((topic) => describe(topic, request.prefix))
     return {
       ...SUCCESS,
@@ -134,7 +155,8 @@ export class Restorer {
       notes,
       userCount,
       aclCount,
-      ...positions,
+      ...plan.positions,
+      schemas,
       topics: described,
     }
   }
@@ -176,15 +198,51 @@ export class Restorer {
       )
   }
 
-  async #decide({ image: saved, topics, mayHaveUsedIds }: RestoreSource, request: Request): Promise<void> {
+  async #plan(source: RestoreSource, request: Request): Promise<Plan> {
+    const { bucket, clock, config, controller } = this.#parts
+    const { image } = controller
+    const { configs, notes } = await planConfigs(bucket.manifests, source, request, {
+      image,
+      config,
+      nowMs: clock.wallTimeMs(),
+    })
+    const positions = await this.#readPositions(source, request)
+    // A restore beside the original topics must not reconfigure the groups that read them.
+    const positioned =
+      request.prefix === '' && !source.isOwn ? [...positions.positions, ...positions.queues] : []
+    const withheldUsers =
+      request.topics !== null || request.copiesSuperUsers
+        ? []
+        : configuredUsers(config).filter(
+            (name) => source.image.scramCredentials.has(name) && !image.scramCredentials.has(name),
+          )
+    const onUsers = `Skipping the passwords of ${listNames(withheldUsers.map(quote))}, because the settings have a super user or a login of that name. Restore with --copy-super-users, or run "millrace user set" afterwards`
+    return {
+      configs,
+      positions,
+      withheldUsers,
+      groupIds: new Set(positioned.map(({ groupId }) => groupId)),
+      notes: withheldUsers.length === 0 ? notes : [...notes, onUsers],
+    }
+  }
+
+  async #decide(
+    { image: saved, id: pointId, topics, mayHaveUsedIds }: RestoreSource,
+    { configs, groupIds, withheldUsers }: Plan,
+    request: Request,
+  ): Promise<void> {
     const restore: BucketRestore = {
       ...request,
       saved,
+      pointId,
+      groupIds,
+      withheldUsers,
       isWholeCluster: request.topics === null,
       topics: topics.map((topic) => ({
         saved: topic.saved,
         name: request.prefix + topic.saved.name,
         keepsId: !mayHaveUsedIds && request.prefix === '' && !this.#restoredIds.has(topic.saved.id),
+        configs: configs.get(topic.saved.id)!,
         logs: topic.copies.map(({ log }) => log),
       })),
     }
@@ -192,19 +250,22 @@ export class Restorer {
     if (errorCode !== 0) throw new Rejection(errorByCode(errorCode).name, errorMessage ?? 'Cannot restore')
   }
 
+  async #checkStopped(owner: Owner | null): Promise<void> {
+    const { bucket, clock } = this.#parts
+    const { url } = bucket.store
+    const heartbeat = await readHeartbeat(bucket.store)
+    await pause(clock, silenceMsFor(heartbeat))
+    if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
+      throw new Rejection(
+        'INVALID_REQUEST',
+        `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it for good`,
+      )
+  }
+
   async #takeOver(owner: Owner | null, isForced: boolean): Promise<void> {
     const { bucket, clock, keeper } = this.#parts
     const { url } = bucket.store
-    const heartbeat = await readHeartbeat(bucket.store)
-    const leaseMs = silenceMsFor(heartbeat)
-    if (!isForced) {
-      await pause(clock, leaseMs)
-      if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
-        throw new Rejection(
-          'INVALID_REQUEST',
-          `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it for good`,
-        )
-    }
+    const leaseMs = isForced ? silenceMsFor(await readHeartbeat(bucket.store)) : 0
     // Without an owner object, the restore points still show which generations were used.
     const generation = Math.max(owner?.generation ?? 0, await keeper.claimant.lastGeneration()) + 1
     if (!(await keeper.claimant.takeOver(generation)))

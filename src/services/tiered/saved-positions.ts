@@ -6,13 +6,9 @@ import { NO_OFFSET } from '../groups/state/share/stored-state.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { forEachInParallel } from '../../log/fs/parallel.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
-import { attributesAt, isControl } from '../../records/batch-header.ts'
-import { CodecSet } from '../../records/compression/codec-set.ts'
-import { droppedBatchTest } from '../../records/dropped-transactions.ts'
-import { decodeRecords } from '../../records/record-reader.ts'
 import type { Manifests } from './store/manifests.ts'
-import { batchesIn, blocksOf } from './store/remote-lookup.ts'
 import type { PartitionCopy } from './store/restore-points.ts'
+import { readSavedRecords } from './saved-records.ts'
 
 export type SavedPositions = Pick<ResponseOf<'RestoreFromBucket'>, 'positions' | 'queues'>
 type Position = SavedPositions['positions'][number]
@@ -28,7 +24,7 @@ export async function readSavedPositions(
 ): Promise<SavedPositions> {
   const shareGroups = new Map<string, ShareGroup>()
   const positions = new Map<string, Position>()
-  const codecs = new CodecSet()
+
   const apply = (key: Uint8Array, value: Uint8Array | null): void => {
     const record = decodeCoordinatorRecord(key, value)
     if (record !== null && isShareRecord(record)) {
@@ -45,16 +41,8 @@ export async function readSavedPositions(
       positions.set(id, { groupId, topic, partition, offset: commit.offset, metadata: commit.metadata })
   }
   const read = async ({ log }: PartitionCopy): Promise<void> => {
-    for await (const block of blocksOf(manifests, log)) {
-      const { bytes, aborted } = await block.read()
-      const isAborted = droppedBatchTest(aborted)
-      for (const batch of batchesIn(bytes)) {
-        if (isControl(attributesAt(batch, 0)) || isAborted(batch)) continue
-        const missing = codecs.findMissing(attributesAt(batch, 0))
-        if (missing !== null) await codecs.load(missing)
-        for (const { key, value } of decodeRecords(batch, codecs)) if (key !== null) apply(key, value)
-      }
-    }
+    for await (const records of readSavedRecords(manifests, log))
+      for (const { key, value } of records) if (key !== null) apply(key, value)
   }
   await forEachInParallel(offsetsTopic, read, PARALLEL_MAX)
   const queues = [...shareGroups].flatMap(([groupId, group]) =>

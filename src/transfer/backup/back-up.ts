@@ -2,7 +2,8 @@
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
-import { clockOf } from '../cluster-queries.ts'
+import { VersionLevel } from '../../metadata/features.ts'
+import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Reporter } from '../reporter.ts'
 import { codeOf, TransferError } from '../transfer-error.ts'
@@ -11,7 +12,7 @@ import { BackupWriter } from './backup-writer.ts'
 import { checkSameTopics, choosePoint, findNewlyCompacted, snapshotCluster } from './cluster-snapshot.ts'
 import type { ClusterSnapshot } from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
-import { BASE_FORMAT_VERSION, FORMAT, recordFileName } from './manifest.ts'
+import { BASE_FORMAT_VERSION, FORMAT, FORMAT_VERSION, needsFormat4, recordFileName } from './manifest.ts'
 import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
 import { saveSections } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
@@ -78,8 +79,12 @@ async function backUpOnce(
     const compacted = snapshot.isExact ? await findNewlyCompacted(client, snapshot, call) : null
     if (compacted !== null) throw new CutLost(`${compacted} became a compacted topic`)
     const values = Object.fromEntries(sections.map(({ section, saved }) => [section.name, saved]))
+    // Until the upgrade is finalized, the previous release must be able to restore the backup.
+    const isFormat4 =
+      needsFormat4({ topics, groups: snapshot.groups }) &&
+      (await readFeatureLevel(client, call)) >= VersionLevel.COPIED_DEFAULTS
     const version = Math.max(
-      BASE_FORMAT_VERSION,
+      isFormat4 ? FORMAT_VERSION : BASE_FORMAT_VERSION,
       ...sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0),
     )
     await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
@@ -128,7 +133,7 @@ async function saveTopics(
   const saved = new Map<CutRange, SavedPartition>()
 
   async function save({ name, range }: (typeof files)[number], aborted: AbortSignal): Promise<void> {
-    const { startOffset, endOffset } = range
+    const { startOffset, endOffset, leaderEpoch } = range
     const counts = { recordCount: 0, missedCount: 0 }
     async function* encode(): AsyncGenerator<Buffer> {
       for await (const chunk of backups.readBatches(range, { timeoutMs, signal: aborted })) {
@@ -141,7 +146,7 @@ async function saveTopics(
     }
     const file =
       startOffset === endOffset ? { fileBytes: 0, sha256: null } : await writer.writeRecords(name, encode())
-    saved.set(range, { startOffset, endOffset, ...counts, ...file })
+    saved.set(range, { startOffset, endOffset, leaderEpoch, ...counts, ...file })
   }
 
   const saveAll = (isPinned: boolean): Promise<unknown> =>

@@ -6,7 +6,7 @@ import type { Cut, CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
 import { clockOf } from '../cluster-queries.ts'
-import { configsFrom } from '../described-configs.ts'
+import { configsFrom, sourceConfigsOf } from '../described-configs.ts'
 import type { Reporter } from '../reporter.ts'
 import { offsetKind, queueKind } from '../state/positions.ts'
 import type { GroupPositions } from '../state/positions.ts'
@@ -92,11 +92,13 @@ export async function snapshotCluster(
   const clusterConfigs = await readClusterConfigs(client, call)
   if (clusterConfigs === null)
     await reporter.note('Cannot save cluster-wide configs: this user lacks DESCRIBE_CONFIGS on the cluster')
-  const topics = described.map(({ name, partitions }, index) => ({
+  const topics = described.map(({ name, topicId, partitions }, index) => ({
     name,
     // A reassignment in progress lists both old and new replicas.
     replicationFactor: partitions.reduce((least, { replicas }) => Math.min(least, replicas.length), Infinity),
     configs: configsFrom(configs[index]!, 'topic'),
+    inheritedConfigs: sourceConfigsOf(configs[index]!.configs).inherited,
+    topicId: topicId ?? undefined,
     ranges: rangesByTopic.get(name)!.sort((a, b) => a.partition - b.partition),
   }))
   const partitionCounts = new Map(topics.map(({ name, ranges }) => [name, ranges.length]))

@@ -3,15 +3,18 @@
  *
  * Invariant: no text of a manifest becomes part of a path. File names are derived from array indexes.
  */
+import type { Position } from '../../client/backup/read-group-positions.ts'
+import { effectiveConfigs } from '../../metadata/copied-configs.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
 import { configs, count, InvalidField, list, object, string } from '../state/fields.ts'
-import type { GroupPositions, SavedOffset } from '../state/positions.ts'
+import { parseDelivery } from '../state/positions.ts'
+import type { GroupPositions } from '../state/positions.ts'
 import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
-export const FORMAT_VERSION = 3
-/** What a backup is written as unless a section needs more, so that release 0.2.0 can restore it. */
+export const FORMAT_VERSION = 4
+/** What a backup is written as unless its contents need more, so that release 0.2.0 can restore it. */
 export const BASE_FORMAT_VERSION = 2
 
 export interface Manifest {
@@ -35,6 +38,9 @@ export interface SavedTopic {
   readonly replicationFactor: number
   /** The topic's own overrides. */
   readonly configs: Configs
+  /** The values that it inherits and that a copy keeps. Empty in backups of earlier releases, which also lack `topicId` and `leaderEpoch`. */
+  readonly inheritedConfigs: Configs
+  readonly topicId?: string | undefined
   readonly partitions: readonly SavedPartition[]
 }
 
@@ -42,6 +48,7 @@ export interface SavedTopic {
 export interface SavedPartition {
   readonly startOffset: number
   readonly endOffset: number
+  readonly leaderEpoch?: number | undefined
   readonly recordCount: number
   /** Offsets of the range that the broker deleted before the backup reached them. */
   readonly missedCount: number
@@ -55,6 +62,8 @@ export interface SavedGroup extends GroupPositions {
 }
 
 const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
+const CONFIG_NAME = /^[\w.-]+$/
+const TOPIC_ID = /^[\w-]{21}[AQgw]$/
 const SHA_256 = /^[0-9a-f]{64}$/
 /** A restore that wrote to these would bypass the coordinators. */
 const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
@@ -66,6 +75,19 @@ const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL_TOPICS.has(name)
+}
+
+/** Whether a restore of release 0.3.0 would lose something without a word: an inherited config, or which jobs are finished. */
+export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'groups'>): boolean {
+  const builtIn = effectiveConfigs([])
+  return (
+    topics.some(({ inheritedConfigs }) =>
+      Object.entries(inheritedConfigs).some(([name, value]) => builtIn[name] !== value),
+    ) ||
+    groups.some(({ offsets }) =>
+      offsets.some(({ offset, delivery }) => (delivery?.nextOffset ?? offset) > offset),
+    )
+  )
 }
 
 export function recordFileName(topicIndex: number, partition: number): string {
@@ -121,10 +143,17 @@ function parseTopic(value: unknown, at: string): SavedTopic {
     throw new InvalidField(`${at}.name`, 'the name of a user topic')
   const partitions = list(topic['partitions'], `${at}.partitions`, parsePartition)
   if (partitions.length === 0) throw new InvalidField(`${at}.partitions`, 'a partition')
+  const own = configs(topic['configs'], `${at}.configs`)
+  if (!Object.keys(own).every((key) => CONFIG_NAME.test(key)))
+    throw new InvalidField(`the configs of ${name}`, 'the names of configs')
+  const topicId = topic['topicId'] === undefined ? undefined : string(topic['topicId'], `${at}.topicId`)
+  if (topicId !== undefined && !TOPIC_ID.test(topicId)) throw new InvalidField(`${at}.topicId`, 'a topic ID')
   return {
     name,
     replicationFactor: count(topic['replicationFactor'], `${at}.replicationFactor`, 1, 32_767),
-    configs: configs(topic['configs'], `${at}.configs`),
+    configs: own,
+    inheritedConfigs: configs(topic['inheritedConfigs'] ?? {}, `${at}.inheritedConfigs`),
+    topicId,
     partitions,
   }
 }
@@ -138,6 +167,10 @@ function parsePartition(value: unknown, at: string): SavedPartition {
   return {
     startOffset,
     endOffset,
+    leaderEpoch:
+      partition['leaderEpoch'] === undefined
+        ? undefined
+        : count(partition['leaderEpoch'], `${at}.leaderEpoch`, -1, 2 ** 31 - 1),
     recordCount: count(partition['recordCount'], `${at}.recordCount`, 0, endOffset - startOffset),
     missedCount: count(partition['missedCount'], `${at}.missedCount`),
     fileBytes: count(partition['fileBytes'], `${at}.fileBytes`),
@@ -147,7 +180,7 @@ function parsePartition(value: unknown, at: string): SavedPartition {
 
 function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<string, number>): SavedGroup {
   const group = object(value, at)
-  const offsets = list(group['offsets'], `${at}.offsets`, (item, path): SavedOffset => {
+  const offsets = list(group['offsets'], `${at}.offsets`, (item, path): Position => {
     const position = object(item, path)
     const topic = string(position['topic'], `${path}.topic`)
     const partitionCount = partitionCounts.get(topic)
@@ -157,6 +190,10 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
       partition: count(position['partition'], `${path}.partition`, 0, partitionCount - 1),
       offset: count(position['offset'], `${path}.offset`),
       metadata: string(position['metadata'], `${path}.metadata`),
+      ...(position['depth'] !== undefined && { depth: count(position['depth'], `${path}.depth`) }),
+      ...(position['delivery'] !== undefined && {
+        delivery: parseDelivery(position['delivery'], `${path}.delivery`),
+      }),
     }
   })
   const type = group['type']
@@ -169,6 +206,9 @@ function parseGroup(value: unknown, at: string, partitionCounts: ReadonlyMap<str
   }
 }
 
-export function total(topics: readonly SavedTopic[], field: Exclude<keyof SavedPartition, 'sha256'>): number {
+export function total(
+  topics: readonly SavedTopic[],
+  field: Exclude<keyof SavedPartition, 'sha256' | 'leaderEpoch'>,
+): number {
   return topics.flatMap(({ partitions }) => partitions).reduce((sum, partition) => sum + partition[field], 0)
 }

@@ -5,12 +5,22 @@
 import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
+import {
+  acceptConfigs,
+  clusterDefaults,
+  describeRefused,
+  liftRetention,
+  withInherited,
+} from '../../metadata/copied-configs.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
+import { VersionLevel } from '../../metadata/features.ts'
 import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
+import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
 import { readGroupConfigs } from '../described-configs.ts'
 import { inParallel } from '../in-parallel.ts'
 import { listRanges } from '../partition-ranges.ts'
 import type { PartitionRange } from '../partition-ranges.ts'
+import { countRepeats } from '../queue-state.ts'
 import { counted } from '../reporter.ts'
 import type { Reporter } from '../reporter.ts'
 import { alterGroups, groupConfigsOf } from '../state/group-configs.ts'
@@ -18,10 +28,11 @@ import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readBatchRecords } from './batch-records.ts'
 import { isInternalTopic } from './manifest.ts'
-import type { SavedGroup, SavedTopic } from './manifest.ts'
+import type { Manifest, SavedGroup, SavedTopic } from './manifest.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
-import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs.ts'
+import { loadingConfigs, withoutTiering, withOverrides } from './restored-configs.ts'
+import { readTargetDefaults } from './target-defaults.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
 
@@ -35,6 +46,9 @@ export interface PlanOptions {
   readonly groups: boolean
   readonly resume?: boolean
   readonly keepOffsets?: boolean
+  readonly applyRetention?: boolean
+  readonly clusterConfigs?: boolean
+  readonly dryRun?: boolean
 }
 
 export interface TopicPlan extends VerifiedTopic {
@@ -42,6 +56,8 @@ export interface TopicPlan extends VerifiedTopic {
   readonly name: string
   readonly replicationFactor: number
   readonly configs: Configs
+  /** The retention limits that stay lifted. */
+  readonly lifted: Configs
   readonly exists: boolean
   /** By partition: the end offset that an earlier attempt has reached. */
   readonly restoredEnds: readonly number[]
@@ -51,6 +67,8 @@ export interface RestorePlan {
   /** Omits topics that an earlier attempt has finished. */
   readonly topics: readonly TopicPlan[]
   readonly groups: readonly SavedGroup[]
+  /** How the result differs from the original. A dry run has the same. */
+  readonly notes: readonly string[]
 }
 
 export async function planRestore(
@@ -67,6 +85,9 @@ export async function planRestore(
   const brokerCount = (await admin.describeCluster({ signal })).brokers.length
   const topics: TopicPlan[] = []
   const untiered: string[] = []
+  const notes: string[] = []
+  const clusterConfigs = options.clusterConfigs === true ? reader.manifest.clusterConfigs : {}
+  let defaults: Configs | undefined
   for (const topic of backup.topics) {
     const name = prefix + topic.saved.name
     const found = existing.get(name)
@@ -80,7 +101,12 @@ export async function planRestore(
         'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
       )
     }
-    const wanted = savedConfigs(topic, replicationFactor, options.config ?? new Map())
+    defaults ??= await readTargetDefaults(client, name, found !== undefined, clusterConfigs, signal)
+    const accepted = acceptConfigs(
+      { own: topic.saved.configs, inherited: inheritedBy(topic.saved, reader.manifest) },
+      replicationFactor,
+    )
+    const wanted = withOverrides(withInherited(accepted, defaults), options.config ?? new Map())
     const probe = { name, partitions: 1, replicationFactor, configs: wanted }
     const isUntiered =
       options.config?.has(TIERED) !== true && (await lacksBucket(client, probe, found !== undefined, signal))
@@ -98,7 +124,30 @@ export async function planRestore(
             signal,
           )
     if (restoredEnds === null) continue
-    topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredEnds })
+    const extent = {
+      ageMs: clockOf(client).wallTimeMs() - topic.oldestTimestampMs,
+      sizeBytes: topic.partitionBytesMax,
+    }
+    const limits = options.applyRetention === true ? {} : { ...defaults, ...configs }
+    const { lifted, notes: onRetention } = liftRetention(name, limits, extent, options.dryRun ?? false)
+    notes.push(...onRetention)
+    if (accepted.refused.size > 0)
+      notes.push(
+        `${name} lacks the saved ${describeRefused(accepted).join(', ')}, which Millrace does not accept`,
+      )
+    if (topic.invalidTimestampCount > 0)
+      notes.push(
+        `${name} gets ${counted(topic.invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
+      )
+    topics.push({
+      ...topic,
+      lifted,
+      name,
+      replicationFactor,
+      configs,
+      exists: found !== undefined,
+      restoredEnds,
+    })
   }
   const missing = topics.filter(({ exists }) => !exists)
   for (const configsOf of missing.length === 0 ? [] : [() => ({}), loadingConfigs]) {
@@ -124,7 +173,50 @@ export async function planRestore(
   if (groups.length > 0) await checkGroups(client, groups, signal)
   const unstarted =
     options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
-  return { topics, groups: [...groups, ...(await planUnstartedGroups(reporter, client, unstarted, signal))] }
+  notes.push(...(await describeRepeats(client, topics, groups, options.keepOffsets ?? false, signal)))
+  return {
+    topics,
+    notes,
+    groups: [...groups, ...(await planUnstartedGroups(reporter, client, unstarted, signal))],
+  }
+}
+
+/** A backup of an earlier release shows only what the topic inherited from cluster-wide configs. */
+function inheritedBy({ inheritedConfigs }: SavedTopic, { clusterConfigs }: Manifest): Configs {
+  return { ...clusterDefaults(new Map(Object.entries(clusterConfigs))), ...inheritedConfigs }
+}
+
+/** Notes on the queues whose delivery state the backup lacks, or the cluster may not store. */
+async function describeRepeats(
+  client: Client,
+  topics: readonly TopicPlan[],
+  groups: readonly SavedGroup[],
+  keepsOffsets: boolean,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const queues = groups.filter(({ type }) => type === 'share')
+  if (queues.length === 0) return []
+  const storesDelivery = (await readFeatureLevel(client, { signal })) >= VersionLevel.QUEUE_TRUNCATION
+  const byName = new Map(topics.map(({ name, saved }) => [name, saved.partitions]))
+  return queues.flatMap(({ groupId, offsets }) => {
+    const repeatCount = offsets
+      .filter(({ delivery }) => !storesDelivery || delivery === undefined)
+      .reduce(
+        (sum, one) =>
+          sum +
+          countRepeats(
+            one,
+            byName.get(one.topic)![one.partition]![keepsOffsets ? 'endOffset' : 'recordCount'],
+          ),
+        0,
+      )
+    const cause = storesDelivery
+      ? 'the backup has only its start offsets'
+      : 'brokers before 0.4.0 store only its start offsets'
+    return repeatCount === 0
+      ? []
+      : `Queue ${JSON.stringify(groupId)} may repeat up to ${counted(repeatCount, 'finished job')}: ${cause}`
+  })
 }
 
 /** Whether the topic is tiered, and the cluster refuses tiering. */

@@ -6,27 +6,24 @@ import type { ConfigChange } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
 import type { Producer } from '../../client/producer/producer.ts'
-import { liftedLocalLimit } from '../../metadata/copied-configs.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
-import { clockOf } from '../cluster-queries.ts'
 import { inParallel } from '../in-parallel.ts'
-import { counted } from '../reporter.ts'
 import type { Progress, Reporter } from '../reporter.ts'
 import { groupConfigKind, groupConfigsOf } from '../state/group-configs.ts'
 import { writeGroup } from '../state/positions.ts'
-import { codeOf, TransferError } from '../transfer-error.ts'
+import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { writeAtOffsets } from './kept-offsets.ts'
 import { total } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
 import { newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
-import { exceededLimits, loadingConfigs } from './restored-configs.ts'
+import { loadingConfigs } from './restored-configs.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 export interface StepOptions {
   readonly compression: CodecName | 'none'
-  readonly applyRetention?: boolean
+
   readonly keepOffsets?: boolean
 }
 
@@ -74,41 +71,7 @@ export async function runRestore(
     signal,
     (group) => writeGroup(client, group, { signal }),
   )
-  if (topics.length > 0) await applyConfigs(reporter, client, topics, options, signal)
-}
-
-/** For a dry run. Any topic shows the cluster's defaults; without one, only the saved limits count. */
-export async function noteRetention(
-  reporter: Reporter,
-  client: Client,
-  { topics }: RestorePlan,
-  { applyRetention = false }: StepOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  if (applyRetention) return
-  const admin = client.admin()
-  const samples = (await admin.listTopics({ signal }))
-    .slice(0, 1)
-    .map(({ name }) => ({ type: 'topic' as const, name }))
-  const [described] = await admin
-    .describeConfigs(samples, { includeSynonyms: true, signal })
-    .catch((error: unknown) => {
-      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return []
-      throw error
-    })
-  for (const topic of topics) {
-    const configs = described === undefined ? { 'cleanup.policy': 'delete', ...topic.configs } : topic.configs
-    for (const { key, limit } of exceededLimits(
-      { ...topic, configs },
-      described?.configs ?? [],
-      clockOf(client).wallTimeMs(),
-    ))
-      await reporter.note(describeLifted(topic.name, 'would have', key, limit))
-  }
-}
-
-function describeLifted(name: string, verb: string, key: string, limit: string): string {
-  return `${name} ${verb} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`
+  if (topics.length > 0) await admin.alterConfigs(topics.map(finalConfigs), { signal })
 }
 
 async function writePartition(
@@ -155,33 +118,7 @@ async function writePartition(
   }
 }
 
-async function applyConfigs(
-  reporter: Reporter,
-  client: Client,
-  topics: readonly TopicPlan[],
-  { applyRetention = false }: StepOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  const admin = client.admin()
-  const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }))
-  const described = await admin.describeConfigs(resources, { includeSynonyms: true, signal })
-  const notes: string[] = []
-  const changes = topics.map((topic, index): ConfigChange => {
-    const { name, configs, invalidTimestampCount } = topic
-    const set = new Map(Object.keys(loadingConfigs(topic)).map((key) => [key, configs[key] ?? null]))
-    for (const { key, limit } of applyRetention
-      ? []
-      : exceededLimits(topic, described[index]!.configs, clockOf(client).wallTimeMs())) {
-      set.set(key, '-1')
-      for (const [local, value] of Object.entries(liftedLocalLimit(configs, key))) set.set(local, value)
-      notes.push(describeLifted(name, 'has', key, limit))
-    }
-    if (invalidTimestampCount > 0)
-      notes.push(
-        `${name}: restored ${counted(invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
-      )
-    return { type: 'topic', name, set: Object.fromEntries(set) }
-  })
-  await admin.alterConfigs(changes, { signal })
-  for (const note of notes) await reporter.note(note)
+function finalConfigs(topic: TopicPlan): ConfigChange {
+  const own = Object.keys(loadingConfigs(topic)).map((key) => [key, topic.configs[key] ?? null] as const)
+  return { type: 'topic', name: topic.name, set: { ...Object.fromEntries(own), ...topic.lifted } }
 }

@@ -1,23 +1,30 @@
 /** Verifies a backup, checks it against the target cluster, and only then writes to it. */
+import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { Client } from '../../client/client.ts'
+import type { SchemaExport } from '../../client/schemas/schema-types.ts'
+import { withReferences } from '../../schemas/core/used-schemas.ts'
 import { counted } from '../reporter.ts'
 import type { Reporter } from '../reporter.ts'
+import { describeNeeded, planNeededSchemas } from '../state/needed-schemas.ts'
+import { schemaKind } from '../state/schemas.ts'
+import { emptyIfAbsent } from '../state/state-kind.ts'
+import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { readClusterConfigs } from './cluster-snapshot.ts'
 import { checkKeptOffsets } from './kept-offsets.ts'
+import { total } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { planRestore } from './restore-plan.ts'
-import type { PlanOptions } from './restore-plan.ts'
-import { noteRetention, runRestore } from './restore-steps.ts'
+import type { PlanOptions, RestorePlan } from './restore-plan.ts'
+import { runRestore } from './restore-steps.ts'
 import type { StepOptions } from './restore-steps.ts'
 import { planSections, readSections, restoreSections } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
 import { verifyBackup } from './verification.ts'
 
-export interface RestoreOptions extends PlanOptions, SectionOptions, StepOptions {
-  readonly clusterConfigs?: boolean
-  readonly dryRun?: boolean
-}
+const PERMISSIONS_PER_REQUEST = 500
+
+export type RestoreOptions = PlanOptions & SectionOptions & StepOptions
 
 export interface RestoreOutcome {
   readonly topics: readonly SavedTopic[]
@@ -49,27 +56,86 @@ export async function restore(
   await client.connect({ signal })
   if (options.keepOffsets === true) await checkKeptOffsets(client, reader.manifest, selected, options, signal)
   const saved = await readSections(reporter, reader, options)
-  const verified = await verifyBackup(reporter, reader, selected, options.keepOffsets ?? false, signal)
+  const schemas = saved.find(({ section }) => section.name === schemaKind.name)
+  const versions = (schemas?.saved as SchemaExport | undefined)?.versions ?? []
+  const verified = await verifyBackup(
+    reporter,
+    reader,
+    selected,
+    options.keepOffsets ?? false,
+    signal,
+    new Set(versions.map(({ id }) => id)),
+  )
   const plan = await planRestore(reporter, client, reader, verified, options, signal)
   const sections = await planSections(reporter, client, saved, options, { signal })
+  const used = sections.some(({ section }) => section === schemas?.section)
+    ? []
+    : withReferences(versions, ({ id }) => verified.usedSchemaIds.has(id))
+  const needed = await planNeededSchemas(client, used, { signal })
+  if (needed.length > 0) await reporter.note(describeNeeded(needed))
   const { dryRun = false } = options
+  if (dryRun) await checkPermissions(client, plan, sections, signal)
   await restoreClusterConfigs(reporter, client, reader.manifest, options, signal)
   try {
-    if (dryRun) await noteRetention(reporter, client, plan, options, signal)
-    else {
+    if (!dryRun) {
+      if (needed.length > 0) await schemaKind.write(client, needed, { signal })
       await restoreSections(client, sections, false, { signal }, options)
       await runRestore(reporter, client, reader, plan, options, signal)
       await restoreSections(client, sections, true, { signal }, options)
     }
   } catch (error) {
-    if (!dryRun)
-      await reporter.note('The restore is incomplete. Continue it by repeating the command with --resume')
+    await reporter.note('The restore is incomplete. Continue it by repeating the command with --resume')
     throw error
   }
+  for (const note of plan.notes) await reporter.note(note)
   return {
     topics: plan.topics.map(({ name, saved }) => ({ ...saved, name })),
     groupCount: plan.groups.length,
     sections,
+  }
+}
+
+/** What the writes of a restore need, and no validation has tried. */
+async function checkPermissions(
+  client: Client,
+  { topics, groups }: RestorePlan,
+  sections: readonly SavedSection[],
+  signal: AbortSignal,
+): Promise<void> {
+  const on = (
+    resourceType: PermissionQuery['resourceType'],
+    resourceName: string,
+    operation: PermissionQuery['operation'],
+  ): PermissionQuery => ({ resourceType, resourceName, operation })
+  const positioned = groups.filter(({ offsets }) => offsets.length > 0)
+  const waiting = [
+    ...topics.map(({ name }) => on('TOPIC', name, 'ALTER_CONFIGS')),
+    ...topics
+      .filter(({ saved }) => total([saved], 'recordCount') > 0)
+      .map(({ name }) => on('TOPIC', name, 'WRITE')),
+    ...positioned.map(({ groupId }) => on('GROUP', groupId, 'READ')),
+    ...Array.from(new Set(positioned.flatMap(({ offsets }) => offsets.map(({ topic }) => topic))), (name) =>
+      on('TOPIC', name, 'READ'),
+    ),
+    ...sections.flatMap(({ section, saved }) => section.permissionsFor?.(saved) ?? []),
+  ]
+  while (waiting.length > 0) {
+    const queries = waiting.splice(0, PERMISSIONS_PER_REQUEST)
+    const allowed: readonly boolean[] = await client
+      .admin()
+      .checkPermissions(queries, { signal })
+      .catch(emptyIfAbsent)
+    const denied = queries[allowed.indexOf(false)]
+    if (denied === undefined) continue
+    const resource =
+      denied.resourceType === 'CLUSTER'
+        ? 'the cluster'
+        : `${denied.resourceType.toLowerCase()} ${JSON.stringify(denied.resourceName)}`
+    throw new TransferError(
+      'notAuthorised',
+      `Cannot restore: this user lacks ${denied.operation} on ${resource}`,
+      'Ask the cluster administrator for permission',
+    )
   }
 }
 

@@ -1,5 +1,4 @@
 /** The configs of a topic while it is restored, and afterwards. Pure. */
-import type { ConfigEntry } from '../../client/admin/admin-types.ts'
 import { liftedLocalLimit } from '../../metadata/copied-configs.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
@@ -12,17 +11,8 @@ const BATCH_BYTES = 1_000_000
 
 const USES = new Map(TOPIC_CONFIGS.map(({ name, use }) => [name, use]))
 
-/** The topic's own configs for the target cluster. @param overrides - An empty value removes a config. */
-export function savedConfigs(
-  { saved }: VerifiedTopic,
-  replicationFactor: number,
-  overrides: ReadonlyMap<string, string>,
-): Configs {
-  const configs = Object.fromEntries(
-    Object.entries(saved.configs).filter(([key]) => USES.get(key)?.copy !== 'never'),
-  )
-  if (Number(configs['min.insync.replicas']) > replicationFactor)
-    configs['min.insync.replicas'] = String(replicationFactor)
+/** @param overrides - An empty value removes a config. */
+export function withOverrides(configs: Configs, overrides: ReadonlyMap<string, string>): Configs {
   const kept = Object.entries(configs).filter(([key]) => !overrides.has(key))
   return Object.fromEntries([...kept, ...[...overrides].filter(([, value]) => value !== '')])
 }
@@ -47,31 +37,4 @@ export function loadingConfigs({ recordBytesMax, configs }: ConfiguredTopic): Co
     // A codec can expand incompressible data by a sixth.
     'max.message.bytes': String(2 * Math.max(recordBytesMax, BATCH_BYTES)),
   }
-}
-
-/**
- * The retention limits that would delete restored records as soon as they apply.
- *
- * @param described - The configs of any topic with their synonyms, which give the target cluster's defaults.
- */
-export function exceededLimits(
-  topic: ConfiguredTopic,
-  described: readonly ConfigEntry[],
-  nowMs: number,
-): { readonly key: string; readonly limit: string }[] {
-  const valueOf = (key: string): string =>
-    topic.configs[key] ?? clusterDefault(described.find(({ name }) => name === key))
-  if (!valueOf('cleanup.policy').includes('delete')) return []
-  const usage = {
-    'retention.ms': nowMs - topic.oldestTimestampMs,
-    'retention.bytes': topic.partitionBytesMax,
-  }
-  return Object.entries(usage).flatMap(([key, used]) => {
-    const limit = valueOf(key)
-    return Number(limit) >= 0 && used > Number(limit) ? { key, limit } : []
-  })
-}
-
-function clusterDefault(entry: ConfigEntry | undefined): string {
-  return entry?.synonyms.find(({ source }) => source !== 'topic')?.value ?? '-1'
 }

@@ -2,7 +2,10 @@
  * The first pass of a restore: reads every record file to its end, before the cluster is changed. It also computes what the
  * second pass needs, including the new offset of each group position if offsets are renumbered.
  */
+import type { TopicPartition } from '../../client/cluster/topic-info.ts'
+import { schemaIdIn } from '../../schemas/core/used-schemas.ts'
 import { inParallel } from '../in-parallel.ts'
+import { clampPosition, offsetsIn, renumberPosition, withAddedPartitions } from '../queue-state.ts'
 import type { Reporter } from '../reporter.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { total } from './manifest.ts'
@@ -28,6 +31,8 @@ export interface VerifiedBackup {
   readonly topics: readonly VerifiedTopic[]
   /** Positions in the selected topics, as offsets of the restored partitions. Includes the groups that only have configs. */
   readonly groups: readonly SavedGroup[]
+  /** Those of the saved schema IDs that a record starts with. */
+  readonly usedSchemaIds: ReadonlySet<number>
 }
 
 type Statistics = { -readonly [K in keyof VerifiedTopic]: VerifiedTopic[K] }
@@ -43,18 +48,31 @@ export async function verifyBackup(
   selected: readonly SavedTopic[],
   keepsOffsets: boolean,
   signal: AbortSignal,
+  savedSchemaIds: ReadonlySet<number> = new Set(),
 ): Promise<VerifiedBackup> {
-  const positions = new Map(
-    selected.map(({ name, partitions }) => [name, partitions.map((): { offset: number }[] => [])]),
-  )
+  const byName = new Map(selected.map((topic) => [topic.name, topic.partitions]))
   const groups = reader.manifest.groups
-    .filter(({ offsets }) => offsets.length === 0 || offsets.some(({ topic }) => positions.has(topic)))
-    .map(({ offsets, ...group }) => ({
-      ...group,
-      offsets: offsets.filter(({ topic }) => positions.has(topic)).map((position) => ({ ...position })),
-    }))
-  for (const position of keepsOffsets ? [] : groups.flatMap(({ offsets }) => offsets))
-    positions.get(position.topic)![position.partition]!.push(position)
+    .filter(({ offsets }) => offsets.length === 0 || offsets.some(({ topic }) => byName.has(topic)))
+    .map((group) => {
+      const offsets = group.offsets.filter(({ topic }) => byName.has(topic))
+      if (group.type !== 'share') return { ...group, offsets }
+      const all = withAddedPartitions(offsets, (topic) => byName.get(topic)!.length)
+      return {
+        ...group,
+        offsets: all.map((one) => clampPosition(one, byName.get(one.topic)![one.partition]!.endOffset)),
+      }
+    })
+  /** By topic and partition: the new offset of each offset that a position names. */
+  const newOffsets = new Map(
+    selected.map(({ name, partitions }) => [name, partitions.map(() => new Map<number, number>())]),
+  )
+  const newOffsetsOf = ({ topic, partition }: TopicPartition): Map<number, number> =>
+    newOffsets.get(topic)![partition]!
+  for (const { groupId, offsets } of keepsOffsets ? [] : groups)
+    for (const position of offsets)
+      for (const offset of offsetsIn(groupId, position)) newOffsetsOf(position).set(offset, 0)
+  const usedSchemaIds = new Set<number>()
+  const noteSchema = (id: number): unknown => id > 0 && savedSchemaIds.has(id) && usedSchemaIds.add(id)
 
   const topics = selected.map((saved): Statistics => ({
     saved,
@@ -69,7 +87,8 @@ export async function verifyBackup(
   )
   await inParallel(partitions, signal, async ({ topic, partition }, aborted) => {
     // A restored partition has no gaps, so a position becomes the number of records before it.
-    const pending = positions.get(topic.saved.name)![partition]!.sort((a, b) => b.offset - a.offset)
+    const renumbered = newOffsetsOf({ topic: topic.saved.name, partition })
+    const pending = [...renumbered.keys()].sort((a, b) => b - a)
     let recordCount = 0
     let bytes = 0
     for await (const { records, batches } of reader.chunks(topic.saved, partition)) {
@@ -80,8 +99,10 @@ export async function verifyBackup(
         topic.recordBytesMax = Math.max(topic.recordBytesMax, length)
       if (keepsOffsets) bytes += (batches ?? records).length * BATCH_OVERHEAD_BYTES
       for (const record of records) {
-        while (pending.length > 0 && pending.at(-1)!.offset <= record.offset)
-          pending.pop()!.offset = recordCount
+        while (pending.length > 0 && pending.at(-1)! <= record.offset)
+          renumbered.set(pending.pop()!, recordCount)
+        noteSchema(schemaIdIn(record.key))
+        noteSchema(schemaIdIn(record.value))
         recordCount++
         const size = encodedSize(record)
         bytes += size
@@ -92,8 +113,14 @@ export async function verifyBackup(
       }
       progress.advance(records.length, records.length, bytes - bytesBefore)
     }
-    for (const position of pending) position.offset = recordCount
+    for (const offset of pending) renumbered.set(offset, recordCount)
     topic.partitionBytesMax = Math.max(topic.partitionBytesMax, bytes)
   })
-  return { topics, groups }
+  const renumber = (group: SavedGroup): SavedGroup => ({
+    ...group,
+    offsets: group.offsets.map((one) =>
+      renumberPosition(group.groupId, one, (offset) => newOffsetsOf(one).get(offset)!),
+    ),
+  })
+  return { topics, groups: keepsOffsets ? groups : groups.map(renumber), usedSchemaIds }
 }

@@ -53,7 +53,7 @@ export const aclKind: FollowedKind<Acl, readonly Acl[]> = {
   },
   backup: {
     isSecurity: true,
-    clusterOperation: 'ALTER',
+    permissionsFor: () => [{ operation: 'ALTER', resourceType: 'CLUSTER' }],
     save: (client, options) => aclKind.list(client, options).then(nullIfEmpty),
     parse: (value, at) =>
       list(value, at, (item, path) => {

@@ -20,7 +20,7 @@ type Target = Pick<Round, 'mirror' | 'target' | 'signal'>
 /** @returns Null if no copy has stored one. */
 export async function findContinuation(round: Target, series: Series): Promise<number | null> {
   const entry = await round.target.keys().get(keyOf(round, series), { signal: round.signal })
-  const stored = Number(entry?.value.toString())
+  const stored = Number(new TextDecoder().decode(entry?.value))
   return Number.isSafeInteger(stored) && stored > 0 && stored <= series.max ? stored : null
 }
 

@@ -5,11 +5,12 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
+import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import { VersionLevel } from '../../metadata/features.ts'
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
+import { KEY_BYTES_MAX, KEY_RESOURCE_PREFIX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
 import { hasKeyStore, readFeatureLevel } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
@@ -35,7 +36,14 @@ const CONFLICTS_NAMED_MAX = 10
 const UNSAVED_PREFIXES = ['status/', 'switched/'].map((part) => MIRROR_KEY_PREFIX + part)
 
 export const keySection: BackupRules<SavedKeys> = {
-  clusterOperation: 'ALTER',
+  permissionsFor: ({ keys }) => [
+    { operation: 'ALTER', resourceType: 'CLUSTER' },
+    ...keys.map(({ key }): PermissionQuery => ({
+      operation: 'WRITE',
+      resourceType: 'TOPIC',
+      resourceName: KEY_RESOURCE_PREFIX + key,
+    })),
+  ],
 
   async save(client, options) {
     if (!(await hasKeyStore(client, options))) return null
@@ -43,7 +51,10 @@ export const keySection: BackupRules<SavedKeys> = {
     const permanent = entries.filter(
       (entry) => isPermanent(entry) && !UNSAVED_PREFIXES.some((prefix) => entry.key.startsWith(prefix)),
     )
-    return { revision, keys: permanent.map(({ key, value }) => ({ key, value: value.toString('base64') })) }
+    return {
+      revision,
+      keys: permanent.map(({ key, value }) => ({ key, value: Buffer.from(value).toString('base64') })),
+    }
   },
 
   parse(value, at) {
@@ -79,7 +90,7 @@ export const keySection: BackupRules<SavedKeys> = {
     const { entries } = await client.keys().list('', callOptions(options))
     const existing = new Map<string, KeyEntry<Buffer>>(entries.map((entry) => [entry.key, entry]))
     const kept = keys.filter(
-      ({ key, value }) => (existing.get(key)?.value.toString('base64') ?? value) !== value,
+      ({ key, value }) => existing.has(key) && !Buffer.from(value, 'base64').equals(existing.get(key)!.value),
     )
     if (kept.length === 0) return []
     const names = kept.slice(0, CONFLICTS_NAMED_MAX).map(({ key }) => JSON.stringify(key))
@@ -114,7 +125,9 @@ export async function writeKeys(
       .compareAndSet([{ key, revision: replaced?.revision ?? 0 }], [{ key, value }], callOptions(options))
     return (
       result.succeeded ||
-      (result.current !== null && isPermanent(result.current) && result.current.value.equals(value))
+      (result.current !== null &&
+        isPermanent(result.current) &&
+        Buffer.compare(result.current.value, value) === 0)
     )
   })
   return !results.includes(false)

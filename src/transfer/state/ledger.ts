@@ -46,7 +46,9 @@ export class Ledger {
     this.#round = round
     this.#section = section
     this.#prefix = prefix
-    this.#stored = new Map(keys.map(({ key, value }) => [key.slice(prefix.length), value.toString()]))
+    this.#stored = new Map(
+      keys.map(({ key, value }) => [key.slice(prefix.length), new TextDecoder().decode(value)]),
+    )
     this.#entries = parseEntries(keys)
     this.#inherited = this.#stored.get(INHERITED)
     this.source = this.#stored.get(SOURCE)
@@ -142,7 +144,7 @@ function parseEntries(keys: readonly KeyEntry<Buffer>[]): Entries {
   for (const { key, value } of keys) {
     if (key.endsWith(`/${INHERITED}`) || key.endsWith(`/${SOURCE}`)) continue
     try {
-      for (const [name, values] of Object.entries(JSON.parse(value.toString()) as object))
+      for (const [name, values] of Object.entries(JSON.parse(new TextDecoder().decode(value)) as object))
         if (Array.isArray(values)) add(entries, name, values.map(String))
     } catch {
       // Items that are equal on both sides are entered again.

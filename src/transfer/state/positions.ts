@@ -1,21 +1,20 @@
 /** The committed offsets of consumer groups and the state of queues, as kinds of state. A group is one item. */
+import { writeQueuePositions } from '../../client/admin/admin-queues.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Position } from '../../client/backup/read-group-positions.ts'
 import type { Client } from '../../client/client.ts'
+import { findDeliveryProblem } from '../../protocol/messages/queue-delivery.ts'
+import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
+import { requestsOf } from '../cluster-queries.ts'
+import { count, InvalidField, list, object } from './fields.ts'
 import type { StateKind } from './state-kind.ts'
-
-export interface SavedOffset {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number
-  readonly metadata: string
-}
 
 export interface GroupPositions {
   readonly groupId: string
   /** The position of a share group is its start offset: the first unfinished record. */
   readonly type: 'consumer' | 'share'
-  readonly offsets: readonly SavedOffset[]
+  readonly offsets: readonly Position[]
 }
 
 export const offsetKind: StateKind<GroupPositions> = {
@@ -24,7 +23,7 @@ export const offsetKind: StateKind<GroupPositions> = {
   idOf: ({ groupId }) => groupId,
   digestOf: ({ offsets }) =>
     offsets
-      .map((one) => JSON.stringify([one.topic, one.partition, one.offset, one.metadata]))
+      .map((one) => JSON.stringify([one.topic, one.partition, one.offset, one.metadata, one.delivery]))
       .sort()
       .join(),
   subjectOf: ({ groupId }) => `group ${JSON.stringify(groupId)}`,
@@ -42,10 +41,40 @@ export const queueKind: StateKind<GroupPositions> = {
   list: (client, options) => new BackupClient(client).readPositions('share', options),
   async write(client, groups, options) {
     for (const { groupId, offsets } of groups)
-      await client.admin().alterQueueOffsets(groupId, offsets, options)
+      await writeQueuePositions(requestsOf(client), groupId, offsets, options)
   },
 }
 
 export function writeGroup(client: Client, group: GroupPositions, options: AdminOptions): Promise<unknown> {
   return (group.type === 'share' ? queueKind : offsetKind).write(client, [group], options)
+}
+
+/** @throws {InvalidField} */
+export function parseDelivery(value: unknown, at: string): QueueDelivery {
+  const { ranges, spans } = object(value, at)
+  const delivery = {
+    ...numbers(value, at, ['nextOffset', 'deadLetteredCount']),
+    ranges: list(ranges, `${at}.ranges`, (item, path) => ({
+      ...numbers(item, path, ['startOffset', 'endOffset', 'state', 'deliveryCount', 'dueMs']),
+      isSuspect: object(item, path)['isSuspect'] === true,
+    })),
+    spans: list(spans, `${at}.spans`, (item, path) =>
+      numbers(item, path, ['startOffset', 'endOffset', 'recordCount', 'dueMs', 'cutMs', 'cutOffset']),
+    ),
+  }
+  const problem = findDeliveryProblem(delivery)
+  if (problem !== null) throw new InvalidField(`${at}, but ${problem}`, 'a delivery state')
+  return delivery
+}
+
+function numbers<const Name extends string>(
+  value: unknown,
+  at: string,
+  names: readonly Name[],
+): Record<Name, number> {
+  const fields = object(value, at)
+  return Object.fromEntries(names.map((name) => [name, count(fields[name], `${at}.${name}`)])) as Record<
+    Name,
+    number
+  >
 }

@@ -18,8 +18,6 @@ const SETTINGS: Readonly<Record<keyof SchemaSettings, RegExp>> = {
 }
 
 export const schemaSection: BackupRules<SchemaExport> = {
-  clusterOperation: 'ALTER',
-
   async save(client, options) {
     try {
       const saved = await client.schemas().export(options)
@@ -100,7 +98,7 @@ function identityOf(item: object): string {
   return JSON.stringify(item, ['subject', 'version', 'id', 'isDeleted', 'settings', ...Object.keys(SETTINGS)])
 }
 
-function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
+export function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
   const fields = object(value, at)
   const { schema, isDeleted, metadata, ruleSet, messageIndexes } = fields
   const type = TYPES.find((one) => one === fields['type'])

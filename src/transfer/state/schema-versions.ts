@@ -6,7 +6,7 @@ import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
 import type { SchemaRegistry } from '../../client/schemas/schema-registry.ts'
 import type { SchemaExport } from '../../client/schemas/schema-types.ts'
-import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
+import { versionIdOf, withReferences } from '../../schemas/core/used-schemas.ts'
 import { applyEach, byId, conflict, isRefusal, refused } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
 import type { Round } from './round.ts'
@@ -80,31 +80,12 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
   }
 }
 
-/** The selected versions, and those that they reference directly or indirectly. */
-export function withReferences(
-  all: readonly Version[],
-  isSelected: (version: Version) => boolean,
-): Version[] {
-  const index = byId(all, versionIdOf)
-  const found = new Set(all.filter(isSelected))
-  for (const { subject: own, references } of found)
-    for (const { subject, version } of references) {
-      const referenced = index.get(versionIdOf({ subject: inContext(subject, contextOf(own)), version }))
-      if (referenced !== undefined) found.add(referenced)
-    }
-  return [...found]
-}
-
 export function findOrNull<T>(call: Promise<T>): Promise<T | null> {
   return call.catch((error: unknown) => {
     // A bare 404 may come from a proxy.
     if (error instanceof SchemaRegistryError && error.status === 404 && error.errorCode !== 404) return null
     throw error
   })
-}
-
-export function versionIdOf({ subject, version }: Pick<Version, 'subject' | 'version'>): string {
-  return `${version} ${subject}`
 }
 
 export function describeVersion({ subject, version }: Version): string {

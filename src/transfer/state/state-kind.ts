@@ -1,4 +1,5 @@
 /** What every kind of state besides topics must declare in order to be copied. kinds.ts lists the kinds. */
+import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { SchemaRegistryOptions } from '../../client/schemas/schema-types.ts'
@@ -62,8 +63,8 @@ export interface Follower {
 
 /** A backup has the kind as one JSON value under `sections`, and a restore adds what is missing. */
 export interface BackupRules<Saved = unknown> {
-  /** What `restore` needs on the cluster resource. */
-  readonly clusterOperation: 'ALTER' | 'ALTER_CONFIGS'
+  /** What `restore` needs, and `check` does not try. */
+  permissionsFor?(saved: Saved): PermissionQuery[]
   /** Restored only with `--security`, and last: it could lock out or throttle the restore itself. */
   readonly isSecurity?: boolean
   /**

@@ -42,7 +42,6 @@ export const userKind: FollowedKind<SavedCredential, readonly SavedCredential[]>
   write: importCredentials,
   backup: {
     isSecurity: true,
-    clusterOperation: 'ALTER',
     save: (client, options) => userKind.list(client, options).then(nullIfEmpty),
     parse: (value, at) =>
       list(value, at, (item, path) => {

@@ -23,6 +23,8 @@ import { committed, forge, manifestOf, overridesOf, sha256, withoutOffsets } fro
 
 const root = temporaryDirectory('backup')
 const PATIENCE = { timeout: 30_000 }
+/** The source's default, which the target does not share. */
+const INHERITED = { 'retention.ms': '604800000' }
 let sourceBroker, targetBroker, source, target
 
 beforeAll(async () => {
@@ -161,14 +163,14 @@ describe('A restore', () => {
     await fill(topic, [{ key: 'roll', value: 'x'.repeat(1024) }])
     await expect.poll(async () => (await committed(source, topic)).length, PATIENCE).toBe(6)
     await expectSamePositions(topic)
-    expect(await overridesOf(target, topic)).toEqual(await overridesOf(source, topic))
+    expect(await overridesOf(target, topic)).toEqual({ ...INHERITED, ...(await overridesOf(source, topic)) })
   })
 
   it('keeps append times, and a record that fits the topic only when compressed', async () => {
     const configs = { 'message.timestamp.type': 'LogAppendTime', 'max.message.bytes': '20000' }
     await fill('stamped', [{ value: 'x'.repeat(3_000_000) }], { configs }, { compression: 'gzip' })
     await roundTrip('stamped')
-    expect(await overridesOf(target, 'stamped')).toEqual(configs)
+    expect(await overridesOf(target, 'stamped')).toEqual({ ...INHERITED, ...configs })
   })
 
   it('reports a timestamp before 1970, which the producer cannot send', async () => {
@@ -189,10 +191,10 @@ describe('A restore', () => {
     await fill('old', [{ value: 'x', timestamp: Date.UTC(2020, 0, 1) }], {
       configs: { 'retention.bytes': '10' },
     })
-    expect((await roundTrip('old')).err).toContain('millrace topic alter old --config retention.ms=172800000')
+    expect((await roundTrip('old')).err).toContain('millrace topic alter old --config retention.ms=604800000')
     expect(await overridesOf(target, 'old')).toEqual({ 'retention.ms': '-1', 'retention.bytes': '-1' })
     await restore('old', '--prefix new. --apply-retention')
-    expect(await overridesOf(target, 'new.old')).toEqual({ 'retention.bytes': '10' })
+    expect(await overridesOf(target, 'new.old')).toEqual({ ...INHERITED, 'retention.bytes': '10' })
   })
 
   it('applies cluster-wide configs only on request, and adapts to a smaller cluster', async () => {
@@ -211,10 +213,23 @@ describe('A restore', () => {
     expect(await restore('wide', '-r 1 --cluster-configs --dry-run')).toMatchObject({ code: 0 })
     expect(await topicNames()).not.toContain('wide')
     expect((await restore('wide', '-r 1')).err).toContain('Skipping 1 cluster-wide config')
-    expect(await overridesOf(target, 'wide')).toEqual({ 'min.insync.replicas': '1' })
+    expect(await overridesOf(target, 'wide')).toEqual({ ...INHERITED, 'min.insync.replicas': '1' })
     expect(await applied()).not.toContain('123456')
     await restore('wide', '--resume --cluster-configs')
     expect(await applied()).toContain('123456')
+  })
+
+  it('translates or notes the configs of another product', async () => {
+    await fill('foreign', numbered(1))
+    await backup('foreign')
+    forge(join(root, 'foreign'), ({ topics: [topic] }) => {
+      topic.configs = { 'redpanda.remote.write': 'true', 'segment.ms': '-1' }
+      topic.inheritedConfigs = { 'delete.retention.ms': '-1', 'compression.type': 'none' }
+    })
+    expect((await restore('foreign')).err).toContain(
+      'lacks the saved redpanda.remote.write, segment.ms, delete.retention.ms=-1',
+    )
+    expect(await overridesOf(target, 'foreign')).toEqual({ 'delete.retention.ms': '9223372036854775807' })
   })
 
   it('writes nothing if a topic exists or a group has members', async () => {
@@ -426,7 +441,7 @@ describe('A damaged backup is rejected before anything is written', () => {
     ['a changed manifest', flip('manifest.json', 50), 'does not match its checksum'],
     ['changed checksums', flip('SHA256SUMS', -30), 'does not match manifest.json'],
     ['an interrupted backup', (directory) => rmSync(join(directory, 'SHA256SUMS')), 'incomplete'],
-    ['a newer format', forged((manifest) => (manifest.version = 4)), 'format version is 4'],
+    ['a newer format', forged((manifest) => (manifest.version = 5)), 'format version is 5'],
     ['a path as a name', named('../../etc/passwd'), 'the name of a user topic'],
     ['an escape in a name', named('\u001b[2J'), 'the name of a user topic'],
     ['an internal topic', named('__consumer_offsets'), 'the name of a user topic'],
@@ -446,6 +461,15 @@ describe('A damaged backup is rejected before anything is written', () => {
         }),
       ),
       'groups[0].offsets[0].partition',
+    ],
+    [
+      'an invalid delivery state',
+      forged(({ groups }) => {
+        const ranges = [{ startOffset: 0, endOffset: 2, state: 0, deliveryCount: 1, dueMs: 0 }]
+        const delivery = { nextOffset: 1, deadLetteredCount: 0, ranges, spans: [] }
+        groups.push({ offsets: [{ topic: 'harmed', partition: 0, offset: 0, metadata: '', delivery }] })
+      }),
+      'exceed the next offset',
     ],
     [
       'a forged record size',

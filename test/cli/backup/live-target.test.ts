@@ -93,3 +93,30 @@ it('restores a tiered topic whose uploads are disabled', async () => {
     'local.retention.ms': '-2',
   })
 })
+
+it('fails a dry run for the permission that the restore lacks', async () => {
+  const directory = await backUp(await start())
+  const { client, run } = await start({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  })
+  const allow = (...operations) =>
+    client
+      .admin()
+      .createAcls(
+        operations.map((operation) => ({
+          principal: 'User:*',
+          resourceType: 'TOPIC',
+          resourceName: 'orders',
+          operation,
+        })),
+      )
+  const codes = async () => [
+    (await run('restore', directory, '--resume', '--dry-run')).code,
+    (await run('restore', directory, '--resume')).code,
+  ]
+  await allow('CREATE', 'READ', 'ALTER_CONFIGS')
+  expect(await codes()).toEqual([4, 4])
+  await allow('WRITE')
+  expect(await codes()).toEqual([0, 0])
+})

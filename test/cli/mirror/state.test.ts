@@ -21,15 +21,22 @@ async function start(options = { secure: true }) {
 
 const pair = (options) => Promise.all([start(options), start(options)])
 
-function mirror(source, target, { only = STATE_NAMES, registry = null, isSourceMillrace = true } = {}) {
-  const copiers = stateCopiers({ skip: STATE_NAMES.filter((name) => !only.includes(name)), registry })
+function mirror(
+  source,
+  target,
+  { only = STATE_NAMES, registry = null, isSourceMillrace = true, accept } = {},
+) {
+  const copiers = stateCopiers({ skip: STATE_NAMES.filter((name) => !only.includes(name)), registry, accept })
   const round = { mirror: 'dr', source, target, isSourceMillrace, signal: new AbortController().signal }
+  let last
   const each = async (method, change = {}) => {
     const findings = []
     for (const copier of copiers) findings.push(...((await copier[method]({ ...round, ...change })) ?? []))
+    last = findings
     return findings.map(({ severity, code, subject }) => `${severity} ${code} ${subject}`)
   }
   return {
+    last: () => last,
     copy: () => each('copy'),
     compare: () => each('compare'),
     open: (change) => each('beforeOpening', change),
@@ -145,8 +152,7 @@ it("keeps the target's own items and changes, and reports conflicts", async () =
     ]),
   )
   expect((await copy()).sort()).toEqual([
-    'error state-conflict key "alice"',
-    'error state-conflict key "bob"',
+    ...Array(2).fill(expect.stringMatching(/^error state-conflict the key of revision \d+ on the/)),
     'error state-conflict user "bob"',
     'error state-conflict version 1 of subject "alice"',
     'error state-conflict version 2 of subject "alice"',
@@ -338,4 +344,68 @@ it('does not wait for the topic of an unused registry', async () => {
   const sent = recordRequests()
   await copy()
   expect(sent.filter((api) => api === 'Metadata').length).toBeLessThan(6)
+})
+
+it('CP2: holds a mass removal of a source without a founding, also when it has filled up again', async () => {
+  const [source, target] = await pair()
+  const kafka = { only: ['acls'], isSourceMillrace: false }
+  const { copy, compare, last } = mirror(source, target, kafka)
+  const edit = async (added, removed) => {
+    for (const name of added) await source.admin().createAcls([acl(name)])
+    for (const name of removed) await source.admin().deleteAcls([acl(name)])
+  }
+  await edit('abcde', '')
+  await copy()
+  await edit('', 'de')
+  expect(await copy()).toEqual([])
+  await edit('uvwxyz', 'abc')
+  for (const step of [compare, copy, copy])
+    expect(await step(), 'CP2').toContain('error state-removal-held acls')
+  expect((await aclNames(target)).sort().join('')).toBe('abcuvwxyz')
+  const accepting = mirror(source, target, { ...kafka, accept: [last()[0].remedy.split(' ').at(-1)] })
+  expect(await accepting.copy()).toEqual([])
+  await edit('', 'uvwx')
+  expect(await accepting.copy()).toEqual(['error state-removal-held acls'])
+  expect((await aclNames(target)).sort().join('')).toBe('uvwxyz')
+})
+
+it('follows a mass removal of the source that it knows', async () => {
+  const [source, target] = await pair()
+  const { copy } = mirror(source, target, { only: ['acls'] })
+  await source.admin().createAcls([acl('a'), acl('b'), acl('c')])
+  await copy()
+  await source.admin().deleteAcls([acl('a'), acl('b')])
+  expect([await copy(), await aclNames(target)]).toEqual([[], ['c']])
+})
+
+it('CP3: lets applications read its keys, but not change them', async () => {
+  const target = await start()
+  await target.keys().put('__mirror/status/dr', '{}')
+  const application = await target.as('app', everything.slice(0, 2))
+  await application.keys().put('__mirrored', 'own')
+  expect(await valueOf(application, '__mirror/status/dr')).toBe('{}')
+  for (const attempt of [
+    () => application.keys().put('__mirror/copied/x', ''),
+    () => application.keys().delete('__mirror/status/dr'),
+    () => application.lock('__mirror/dr/active', () => undefined),
+  ])
+    await expect(attempt(), 'CP3').rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
+})
+
+it('CP3: names no key in the findings of a copy', async () => {
+  const [source, target] = await pair()
+  const own = await target.as('mirror', [
+    ...everything,
+    acl('@keys/hidden/denied', { operation: 'WRITE', permission: 'DENY' }),
+  ])
+  await source.admin().createAcls([acl('@keys/hidden/acl', { principal: 'User:*', permission: 'DENY' })])
+  await source.keys().put('hidden/session', '', { ttlMs: 60_000 })
+  for (const key of ['hidden/denied', 'hidden/conflict']) await source.keys().put(key, 'one')
+  await target.keys().put('hidden/conflict', 'two')
+  const { copy, last } = mirror(source, own)
+  expect(await source.lock('hidden/lock', copy)).toHaveLength(5)
+  const { entries } = await target.keys().list('__mirror/')
+  expect(JSON.stringify([last(), entries.map(({ key, value }) => key + value)]), 'CP3').not.toContain(
+    'hidden',
+  )
 })

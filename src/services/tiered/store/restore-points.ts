@@ -41,6 +41,8 @@ const RestorePointObject = message('RestorePoint', FORMAT, {
     }),
     { tag: OWN_TAG_FIRST + 1 },
   ),
+  // From level 5 on: what topics inherit on the controller, of the configs that a copy keeps.
+  topicDefaults: array(struct({ name: string(), value: string() }), { tag: OWN_TAG_FIRST + 2 }),
 })
 
 export type RestorePoint = Infer<typeof RestorePointObject>

@@ -29,6 +29,7 @@ import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
 import { TIERED_BUGS } from './tiered.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
+import { COPY_BUGS } from './copies.ts'
 import { MIRROR_BUGS } from './mirror.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -43,6 +44,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CUT_BUGS,
   ...TIERED_BUGS,
   ...MIRROR_BUGS,
+  ...COPY_BUGS,
   ...RAFT_BUGS,
   ...UPGRADE_BUGS,
   ...FOUNDING_BUGS,

@@ -1,0 +1,103 @@
+/** The configs of the topics of a restore from the bucket. Retention deletes from the bucket too, so a limit applies only if it is known to be the original's. */
+import { mapConcurrently } from '../../base/map-concurrently.ts'
+import type { BrokerConfig } from '../../broker/config/broker-config.ts'
+import { replicationFactorOf } from '../../controller/bucket-restore.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { brokerLayers } from '../../metadata/config-resolution.ts'
+import {
+  acceptConfigs,
+  clusterDefaults,
+  effectiveConfigs,
+  liftRetention,
+  withInherited,
+} from '../../metadata/copied-configs.ts'
+import type { Configs, SourceConfigs } from '../../metadata/copied-configs.ts'
+import { isInternalTopic } from '../../metadata/topic-name.ts'
+import type { RequestOf } from '../../protocol/apis.ts'
+import type { RestoreSource, SavedTopic } from './restore-source.ts'
+import type { Manifests } from './store/manifests.ts'
+import { unlessLost } from './store/object-format.ts'
+
+const TOPICS_AT_ONCE = 16
+
+export interface ConfigTarget {
+  readonly image: ClusterImage
+  readonly config: Pick<BrokerConfig, 'nodeId' | 'given'>
+  readonly nowMs: number
+}
+
+/** @returns The configs by saved topic ID. @throws {ObjectStoreError} */
+export async function planConfigs(
+  manifests: Manifests,
+  source: RestoreSource,
+  request: RequestOf<'RestoreFromBucket'>,
+  { image, config, nowMs }: ConfigTarget,
+): Promise<{ readonly configs: ReadonlyMap<string, Configs>; readonly notes: readonly string[] }> {
+  const clusterWide = configsOf(source.image, { type: BROKER_RESOURCE, name: ALL_BROKERS })
+  // A whole cluster comes with its cluster-wide configs.
+  const defaults = effectiveConfigs(
+    brokerLayers(image, config.nodeId, config.given).map((layer) =>
+      request.topics === null && layer.source === 'dynamic default broker'
+        ? { ...layer, entries: new Map([...layer.entries, ...clusterWide]) }
+        : layer,
+    ),
+  )
+  const inherited = { ...clusterDefaults(clusterWide), ...source.topicDefaults }
+  // A dedicated controller may have another settings file than the brokers.
+  const certain = source.image.dedicatedControllers.length > 0 ? clusterDefaults(clusterWide) : inherited
+  const reliable =
+    image.dedicatedControllers.length > 0
+      ? Object.fromEntries(
+          Object.entries(effectiveConfigs([])).filter(([name, value]) => defaults[name] === value),
+        )
+      : defaults
+
+  const plans = await mapConcurrently(source.topics, TOPICS_AT_ONCE, async (topic) => {
+    const { id, name } = topic.saved
+    const own = Object.fromEntries(configsOf(source.image, { type: TOPIC_RESOURCE, name }))
+    const accept = (values: Configs): SourceConfigs =>
+      acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
+    if (isInternalTopic(name)) return { id, configs: accept({}).own, notes: [] }
+    const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
+    const isKnown = (key: string): boolean => key in own || key in certain
+    const extent = {
+      ageMs: isKnown('retention.ms') ? 0 : nowMs - (await readOldestMs(manifests, topic)),
+      sizeBytes: isKnown('retention.bytes')
+        ? 0
+        : topic.copies.reduce((max, { log }) => Math.max(max, log.sizeBytes), 0),
+    }
+    const { lifted, notes } = liftRetention(
+      request.prefix + name,
+      { ...defaults, ...configs },
+      extent,
+      request.validateOnly,
+    )
+    return { id, configs: { ...configs, ...lifted }, notes }
+  })
+  return {
+    configs: new Map(plans.map(({ id, configs }) => [id, configs])),
+    notes: plans.flatMap(({ notes }) => notes),
+  }
+}
+
+/** Only tiered and compacted topics have a copy, and none is both. */
+function policyShownBy({ copies }: SavedTopic): Configs {
+  const copy = copies.find(({ log }) => log.sizeBytes > 0)
+  return copy === undefined ? {} : { 'cleanup.policy': copy.log.isTiered ? 'delete' : 'compact' }
+}
+
+/** The time from which retention counts for the oldest segment. Infinity without one. */
+async function readOldestMs(manifests: Manifests, { copies }: SavedTopic): Promise<number> {
+  let oldestMs = Infinity
+  for (const { log, rebuilt } of copies.filter((copy) => copy.log.sizeBytes > 0)) {
+    const { directory, manifest, startOffset } = log
+    const first =
+      rebuilt?.[0] ??
+      (await unlessLost(
+        manifests.read(directory, manifest).then((read) => manifests.find(directory, read, startOffset)),
+      ))
+    oldestMs = Math.min(oldestMs, first?.retentionTimestampMs ?? 0)
+  }
+  return oldestMs
+}

@@ -1,0 +1,315 @@
+/** Backups, bucket restores and mirrors with every kind of state. The invariants are CP1 to CP3 of docs/development/faults.md. */
+import { describe, expect, it } from 'vitest'
+import {
+  listRestorePoints,
+  readRestorePoint,
+  writeRestorePoint,
+} from '../../../src/services/tiered/store/restore-points.ts'
+import { backUp } from '../../../src/transfer/backup/back-up.ts'
+import { BackupReader } from '../../../src/transfer/backup/backup-reader.ts'
+import { restoreBucket } from '../../../src/transfer/backup/restore-bucket.ts'
+import { restore } from '../../../src/transfer/backup/restore.ts'
+import { copiers, CopyWorld, grant, memoryDirectory, schemaOf, TOPICS } from '../support/copy-world.ts'
+import { NEVER, ROUND_MS } from '../support/mirror-steps.ts'
+
+const FIRST_SEED = Number(process.env.SEED ?? 1)
+const SEEDS = Array.from({ length: Number(process.env.COPY_SEEDS ?? 1) }, (_, index) => FIRST_SEED + index)
+
+async function save(world) {
+  const directory = memoryDirectory()
+  await backUp(world.reporter, world.client(world.east), directory, { groups: true }, NEVER)
+  return BackupReader.open(directory)
+}
+
+const load = (world, reader, options = {}, signal = NEVER) =>
+  restore(
+    world.reporter,
+    world.client(world.west),
+    reader,
+    reader.manifest.topics,
+    { groups: true, security: true, compression: 'none', ...options },
+    signal,
+  )
+const point = (world) => world.admin(world.east).createRestorePoint({ timeoutMs: 40_000 })
+const fromBucket = (world, options = {}, cluster = world.west) =>
+  world.run(restoreBucket(world.client(cluster), options))
+const takeOver = (world, name, options = {}) =>
+  world.command(name, world.east, world.west, { stateCopiers: copiers(), ...options })
+
+async function loseEast(world) {
+  await world.run(point(world))
+  world.killAll(world.east)
+}
+
+async function follow(world, options = {}, state = {}) {
+  const instance = world.follow(world.east, world.west, { stateCopiers: () => copiers(state), ...options })
+  await world.pass(ROUND_MS)
+  return instance
+}
+
+async function mirrorUnderFaults(world, isConsistent) {
+  const { east, west } = world
+  const options = { stateCopiers: copiers, isConsistent }
+  const first = world.follow(east, west, options)
+  await world.underFaults([east, west], () => world.sleep(8000))
+  await first.stop()
+  const second = await follow(world, options)
+  await world.pass(ROUND_MS)
+  expect(second.errors()).toEqual([])
+  await second.stop()
+}
+
+const PATHS = {
+  async backup(world) {
+    const reader = await world.underFaults([world.east], () => save(world))
+    const interruption = new AbortController()
+    void world.sleep(world.simulation.env('operator').random.below(400)).then(() => interruption.abort())
+    await world.run(
+      load(world, reader, { keepOffsets: true }, interruption.signal).catch((error) =>
+        expect(interruption.signal.aborted, error.message).toBe(true),
+      ),
+    )
+    await world.underFaults([world.west], () => load(world, reader, { keepOffsets: true, resume: true }))
+  },
+  async bucket(world) {
+    await world.underFaults([world.east], () => point(world))
+    await loseEast(world)
+    await world.underFaults([world.west], async () => {
+      // The response of an earlier attempt may have been lost.
+      if ((await world.admin(world.west).listTopics()).length === 0)
+        await restoreBucket(world.client(world.west), {})
+    })
+  },
+  async switch(world) {
+    await mirrorUnderFaults(world, false)
+    await takeOver(world, 'switch')
+  },
+  async failover(world) {
+    await mirrorUnderFaults(world, true)
+    world.killAll(world.east)
+    await takeOver(world, 'failover')
+  },
+}
+
+describe.each(SEEDS)('seed %i', (seed) => {
+  for (const [path, copy] of Object.entries(PATHS))
+    it(`CP1: a copy by ${path} equals its source, under faults`, async () => {
+      const world = await CopyWorld.filled({
+        seed: `copies ${seed}`,
+        brokers: 3,
+        hasBucket: path === 'bucket',
+      })
+      const original = await world.viewOf(world.east)
+      for (const [name, items] of Object.entries(original))
+        expect(items, `the source has no ${name}`).not.toEqual([])
+      await copy(world)
+      // Long enough for retention.
+      await world.pass(8000)
+      expect(world.faultCount).toBeGreaterThan(0)
+      expect(await world.viewOf(world.west), 'CP1').toEqual(original)
+      await world.send(world.west, 'jobs', ['new'])
+      expect(await world.run(world.work(world.west)), 'CP1').toEqual(['new'])
+    })
+})
+
+describe('a restore', () => {
+  it('CP1: renumbers a queue, adds the schemas that its records need, and says what its dry run said', async () => {
+    const world = await CopyWorld.filled()
+    await world.run(world.client(world.west).schemas().setSettings(null, { compatibility: 'NONE' }))
+    const reader = await world.run(save(world))
+    expect(reader.manifest.version).toBe(4)
+    const config = new Map([['retention.ms', '']])
+    await world.run(load(world, reader, { config, dryRun: true }))
+    const predicted = world.notes.splice(0).map((note) => note.replace('would have', 'has'))
+    await world.run(load(world, reader, { config }))
+    expect(world.notes).toEqual(predicted)
+    expect(predicted.join()).toMatch(/need 1 schema version.*orders has retention.ms=-1/)
+    expect(await world.run(world.decode(world.west)), 'CP1').toEqual(
+      await world.run(world.decode(world.east)),
+    )
+    await world.send(world.west, 'jobs', ['new'])
+    expect(await world.run(world.work(world.west)), 'CP1').toEqual(['new'])
+    expect(await world.run(world.admin(world.west).describeQueues(['workers'])), 'CP1').toMatchObject([
+      { depth: 1 },
+    ])
+  })
+
+  it('CP1: of single topics from the bucket brings their configs, schemas and groups', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const original = await world.viewOf(world.east)
+    await world.run(point(world))
+    for (const validateOnly of [true, false])
+      await expect(fromBucket(world, { topics: TOPICS, validateOnly })).rejects.toThrow('is running')
+    expect(await world.run(world.admin(world.west).listTopics({ includeInternal: true }))).toEqual([])
+    await loseEast(world)
+    await fromBucket(world, { topics: TOPICS })
+    await world.pass(8000)
+    expect(await world.viewOf(world.west), 'CP1').toEqual({
+      ...original,
+      users: [],
+      acls: [],
+      quotas: [],
+      keys: [],
+    })
+  })
+
+  it('CP1: from a point without defaults keeps its records and its compaction', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const original = await world.viewOf(world.east)
+    await loseEast(world)
+    await world.pass(1000)
+    const store = world.simulation.env('editor').openObjectStore({ url: 's3://bucket/cluster' })
+    const { key } = (await world.run(listRestorePoints(store))).names.at(-1)
+    await world.run(
+      writeRestorePoint(store, key, {
+        ...(await world.run(readRestorePoint(store, key))),
+        topicDefaults: [],
+      }),
+    )
+    const { notes } = await fromBucket(world)
+    await world.pass(8000)
+    const copy = await world.viewOf(world.west)
+    expect(copy.decoded, 'CP1').toEqual(original.decoded)
+    expect(copy['topic table'].configs).toContain('cleanup.policy=compact')
+    expect(copy['topic jobs'].records, 'CP1').toEqual(original['topic jobs'].records)
+    expect(notes.join()).toContain('jobs --config retention.ms=3600000')
+  })
+
+  it('CP1: stops beside another schema of the same ID', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const reader = await world.run(save(world))
+    await loseEast(world)
+    await world.run(
+      world
+        .client(world.west)
+        .schemas()
+        .register('refunds-value', { schema: schemaOf('cents', 'account') }),
+    )
+    await expect(world.run(load(world, reader)), 'CP1').rejects.toThrow('without their schemas')
+    await expect(fromBucket(world, { topics: ['orders'] }), 'CP1').rejects.toThrow('without their schemas')
+    expect(await world.run(world.admin(world.west).listTopics())).toEqual([])
+    await world.run(load(world, reader, { skip: ['schemas'], prefix: 'a-' }))
+    await fromBucket(world, { topics: ['jobs'] })
+    await fromBucket(world, { topics: ['orders'], skipsSchemas: true })
+  })
+
+  it.each([false, true])(
+    'CP1: brings back a deleted topic that was recreated (tiered: %s)',
+    async (isTiered) => {
+      const world = await CopyWorld.filled({ hasBucket: true })
+      const { east } = world
+      const original = await world.read(east, 'orders')
+      const undelete = (options = {}) => fromBucket(world, { topics: ['orders'], ...options }, east)
+      await world.run(point(world))
+      await world.run(world.admin(east).deleteTopics(['orders']))
+      await world.run(
+        world
+          .admin(east)
+          .createTopics([
+            { name: 'orders', configs: { 'cleanup.policy': 'delete', 'remote.storage.enable': isTiered } },
+          ]),
+      )
+      await world.send(east, 'orders', ['new'])
+      await world.run(point(world))
+      const [advice, id] = /--point (\S+)/.exec(await undelete().catch(({ message }) => message))
+      await world.run(world.admin(east).deleteTopics(['orders']))
+      if (isTiered) expect((await undelete({ validateOnly: true })).notes.join()).toContain(advice)
+      await undelete(isTiered ? { point: id } : {})
+      expect(await world.read(east, 'orders'), 'CP1').toEqual(original)
+    },
+  )
+})
+
+describe.each([false, true])('with copySuperUsers %s', (copySuperUsers) => {
+  const copies = {
+    backup: async (world) => world.run(load(world, await world.run(save(world)), { copySuperUsers })),
+    bucket: (world) => loseEast(world).then(() => fromBucket(world, { copySuperUsers })),
+    mirror: (world) => follow(world, {}, { copySuperUsers }),
+  }
+  it.each(Object.keys(copies))('CP3: a super user gets a password only on request, by %s', async (path) => {
+    const world = await CopyWorld.filled({ hasBucket: path === 'bucket' })
+    await world.run(world.admin(world.east).setUser('root', { password: 'root', mechanism: 'SCRAM-SHA-256' }))
+    await copies[path](world)
+    const names = (await world.run(world.admin(world.west).listUsers())).map(({ name }) => name)
+    expect(names, 'CP3').toEqual(['alice', 'bob', 'carol', ...(copySuperUsers ? ['root'] : [])])
+  })
+})
+
+describe('a mirror', () => {
+  it('CP1: shows no record of a cut before its schema', async () => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    await follow(world, { isConsistent: true })
+    const value = await world.run(
+      world
+        .client(east)
+        .schemas()
+        .serde({ subject: 'orders-value', schema: schemaOf('account') }),
+    )
+    await world.run(
+      world
+        .client(east)
+        .producer({ value })
+        .send({ topic: 'orders', value: { account: 9 } }),
+    )
+    while ((await world.read(west, 'orders')).flat().length < 5) await world.pass(20)
+    world.killAll(east)
+    await takeOver(world, 'failover')
+    expect(await world.run(world.decode(west)), 'CP1').toContain('{"account":9}')
+  })
+
+  it('CP2: keeps everything when its source restarts empty', async () => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    const instance = await follow(world)
+    const copied = await world.stateOf(west)
+    world.killAll(east)
+    for (const host of east.hosts) east.wipe(host)
+    await world.reviveAll(east)
+    const application = east.client('application')
+    for (const user of ['alice', 'bob']) await world.run(application.keys().put(`config/${user}`, 'initial'))
+    await world.pass(2 * ROUND_MS)
+    expect(await world.stateOf(west), 'CP2').toEqual(copied)
+    const { remedy } = instance.status.findings.find(({ code }) => code === 'state-other-source')
+    await instance.stop()
+    const accepted = await follow(world, {}, { accept: [remedy.split(' ').at(-1)] })
+    const state = await world.stateOf(west)
+    expect([state.keys.length, state.users]).toEqual([2, copied.users])
+    expect(accepted.errors()).toContain('state-source-empty users')
+  })
+
+  it('CP2: leaves to the target what a switched topic uses, and follows the rest', async () => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    const admin = world.admin(east)
+    await world.run(
+      admin.createAcls([
+        grant('alice', 'billing', { resourceType: 'GROUP' }),
+        grant('dave', 'ord', { patternType: 'PREFIXED' }),
+        grant('erin', 'table'),
+      ]),
+    )
+    const instance = await follow(world)
+    await takeOver(world, 'switch', { filter: { topics: ['orders', 'jobs'], excluded: [] } })
+    const before = await world.stateOf(west)
+    for (const user of ['alice', 'carol']) {
+      await world.run(admin.deleteUser(user))
+      await world.run(admin.alterQuotas({ user }, { producerByteRate: null }))
+    }
+    await world.run(
+      admin.deleteAcls(['alice', 'carol', 'dave'].map((user) => ({ principal: `User:${user}` }))),
+    )
+    await world.run(admin.createAcls([grant('*', 'orders', { permission: 'DENY' })]))
+    await world.run(
+      admin.alterConfigs([{ type: 'group', name: 'workers', set: { 'share.not.before.enable': null } }]),
+    )
+    await world.run(world.client(east).schemas().delete('orders-value'))
+    await world.pass(ROUND_MS)
+    for (const kind of ['users', 'quotas', 'acls'])
+      before[kind] = before[kind].filter((item) => !item.includes('carol'))
+    expect(await world.stateOf(west), 'CP2').toEqual(before)
+    expect(await world.run(world.client(west).schemas().listSubjects()), 'CP2').toEqual(['orders-value'])
+    expect(instance.errors()).toEqual([])
+    await takeOver(world, 'switch')
+  })
+})
