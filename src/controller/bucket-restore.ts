@@ -18,7 +18,7 @@ import { quote } from '../metadata/config-table.ts'
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import { PARTITIONS_TOTAL_MAX } from '../metadata/limits.ts'
 import { encodeMetadataRecord } from '../metadata/records.ts'
-import type { MetadataRecordInput } from '../metadata/records.ts'
+import type { MetadataRecordInput, MetadataRecordKind } from '../metadata/records.ts'
 import { ERA_VERSIONS, newClaim } from '../metadata/remote-logs.ts'
 import type { RemoteLogImage } from '../metadata/remote-logs.ts'
 import { snapshotRecords } from '../metadata/snapshot.ts'
@@ -173,10 +173,8 @@ export function replicationFactorOf(
 }
 
 /** Users and quotas that the new cluster already has stay as they are, so that a restore does not lock out its own user. */
-function* clusterRecords(
-  { saved, isWholeCluster, groupIds, withheldUsers }: BucketRestore,
-  image: ClusterImage,
-): Iterable<MetadataRecordInput> {
+function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<MetadataRecordInput> {
+  const { saved, isWholeCluster, groupIds } = request
   // This cluster issued the producer IDs of its own restore points. A step would count as a recovery, which ends all leases.
   const isOwn =
     saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
@@ -191,19 +189,49 @@ function* clusterRecords(
       yield { kind: 'config', resourceType: GROUP_RESOURCE, resourceName, name, value }
   }
   if (!isWholeCluster) return
-  const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
-  const isWanted = (record: MetadataRecordInput): boolean => {
-    if (record.kind === 'config')
-      return (
-        record.resourceType === GROUP_RESOURCE ||
-        (record.resourceType === BROKER_RESOURCE && record.resourceName === ALL_BROKERS)
-      )
-    if (record.kind === 'accessControlEntry')
-      return !image.acls.byId.has(record.id) && !acls.has(JSON.stringify(saved.acls.byId.get(record.id)))
-    if (record.kind === 'clientQuota') return !image.quotas.has(entityKey(record.entity))
-    if (record.kind === 'userScramCredential')
-      return !image.scramCredentials.has(record.name) && !withheldUsers.includes(record.name)
-    return record.kind === 'tokenRevocation'
+  const rules = recordRules(request, image)
+  for (const record of snapshotRecords(saved)) {
+    const rule = rules[record.kind] as RecordRule<MetadataRecordKind>
+    if (typeof rule !== 'string' && rule(record)) yield record
   }
-  for (const record of snapshotRecords(saved)) if (isWanted(record)) yield record
+}
+
+/** Whether a whole restore keeps a saved record. */
+type RecordRule<Kind> =
+  | ((record: Extract<MetadataRecordInput, { kind: Kind }>) => boolean)
+  | 'rebuilt'
+  | 'of the lost cluster'
+  | 'in no snapshot'
+
+function recordRules(
+  { saved, withheldUsers }: BucketRestore,
+  image: ClusterImage,
+): { readonly [Kind in MetadataRecordKind]: RecordRule<Kind> } {
+  const acls = new Set(Array.from(image.acls.byId.values(), (acl) => JSON.stringify(acl)))
+  return {
+    config: ({ resourceType, resourceName }) =>
+      resourceType === GROUP_RESOURCE || (resourceType === BROKER_RESOURCE && resourceName === ALL_BROKERS),
+    accessControlEntry: ({ id }) =>
+      !image.acls.byId.has(id) && !acls.has(JSON.stringify(saved.acls.byId.get(id))),
+    clientQuota: ({ entity }) => !image.quotas.has(entityKey(entity)),
+    userScramCredential: ({ name }) => !image.scramCredentials.has(name) && !withheldUsers.includes(name),
+    tokenRevocation: () => true,
+    topic: 'rebuilt',
+    partition: 'rebuilt',
+    remoteLog: 'rebuilt',
+    producerIds: 'rebuilt',
+    bucketClaim: 'rebuilt',
+    registerBroker: 'of the lost cluster',
+    dedicatedController: 'of the lost cluster',
+    featureLevel: 'of the lost cluster',
+    balanceRun: 'of the lost cluster',
+    mirroredTopic: 'of the lost cluster',
+    removeTopic: 'of the lost cluster',
+    unregisterBroker: 'in no snapshot',
+    brokerRegistrationChange: 'in no snapshot',
+    partitionChange: 'in no snapshot',
+    removeAccessControlEntry: 'in no snapshot',
+    removeUserScramCredential: 'in no snapshot',
+    noOp: 'in no snapshot',
+  }
 }

@@ -57,10 +57,13 @@ export async function readAuthorizer(client: Client, options: AdminOptions): Pro
   const admin = client.admin()
   const keys = ['super.users', 'allow.everyone.if.no.acl.found']
   const { brokers } = await admin.describeCluster(options)
-  const [described] = await admin.describeConfigs([{ type: 'broker', name: String(brokers[0]!.id) }], {
-    ...options,
-    keys,
-  })
+  const [described] = await admin.describeConfigs(
+    [{ type: 'broker', name: String((brokers.find(({ isFenced }) => !isFenced) ?? brokers[0]!).id) }],
+    {
+      ...options,
+      keys,
+    },
+  )
   const [superUsers, isOpen] = keys.map((key) => described?.configs.find(({ name }) => name === key)?.value)
   return {
     superUsers: (superUsers ?? '').split(';').map((name) => name.trim()),

@@ -191,13 +191,10 @@ async function readEvidence<Item>(
   const isSuccessor = inherits && (await ledger.inherit())
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null
-  // A source that has copied the target since continues its history, whatever was at that address before.
-  return {
-    section: items.section,
-    founding,
-    accepted,
-    known: isSuccessor ? (founding ?? undefined) : ledger.source,
-  }
+  // A source that has copied the target since continues its history. If it replaces another one, that copy may be incomplete.
+  const isFirstOrSame = (ledger.source ?? founding) === founding
+  const known = !isSuccessor || founding === null ? ledger.source : isFirstOrSame ? founding : undefined
+  return { section: items.section, founding, accepted, known }
 }
 
 /** Without the items that only the target ever had. */
