@@ -105,8 +105,14 @@ describe('kept points', () => {
     await world.cluster.createTopic('t')
     await deleteAfterPoint('t')
     const [note] = await notesOf('t')
-    expect(note).toMatch(/^t: an earlier topic/)
-    await restore(world, { topics: ['t'], point: /--point (\S+)/.exec(note)[1] })
+    expect(note).toMatch(/^t: restoring an earlier topic/)
+    const last = await restore(world, {
+      topics: ['t'],
+      prefix: 'last-',
+      point: /--point (\S+)/.exec(note)[1],
+    })
+    expect(last.topics).toMatchObject([{ isCopied: false }])
+    await restore(world, { topics: ['t'] })
     expect(await world.offsetsIn('t')).toEqual(range(0, 35))
   })
 
