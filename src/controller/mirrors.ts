@@ -22,7 +22,8 @@ import type { DecisionContext, Operation } from './operation.ts'
 const { NONE, FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, READ_ONLY, RETURNING } = MirrorState
 
 const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
-  [NONE, [FOLLOWING, READ_ONLY]],
+  // A restore stays in NONE, and only takes over the leader epochs.
+  [NONE, [NONE, FOLLOWING, READ_ONLY]],
   [FOLLOWING, [FOLLOWING, SEALED]],
   [SEALED, [FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, RETURNING]],
   [REWINDING, [ABORTING]],
@@ -32,6 +33,10 @@ const NEXT_STATES: ReadonlyMap<number, readonly number[]> = new Map([
   [RETURNING, [FOLLOWING]],
 ])
 
+/** More elections than a source holds unseen. Leader epochs have room for 20,000 such steps. */
+const EPOCH_STEP = 100_000
+/** No step leads beyond it, which leaves room for elections and recoveries. */
+const STEPPED_EPOCH_MAX = 2_000_000_000
 const TEXT_LENGTH_MAX = 128
 /** A chain of eight, and a successor. */
 const CLUSTER_IDS_MAX = 9
@@ -48,18 +53,27 @@ export const manageMirrors: Operation<RequestOf<'ManageMirrors'>, ResponseOf<'Ma
       if (changes.reduce((sum, { partitions }) => sum + partitions.length, 0) > PARTITIONS_TOTAL_MAX)
         throw new Rejection('INVALID_REQUEST', `it names more than ${PARTITIONS_TOTAL_MAX} partitions`)
       const records: MetadataRecordInput[] = []
+      const revision = changes.length > 0 ? '' : revisionOf(context)
+      if (revision !== '' && revision === request.knownRevision)
+        return { records, response: { ...SUCCESS, topics: [], revision } }
       const changed = changes.map((change) => decideOne(change, context, records))
       const topics = (changes.length > 0 ? changed : [...image.mirrors.values()]).map((topic) => ({
         name: image.topicsById.get(topic.topicId)!.name,
         ...topic,
       }))
-      return { records, response: { ...SUCCESS, topics } }
+      return { records, response: { ...SUCCESS, topics, revision } }
     } catch (error) {
       if (!(error instanceof Rejection)) throw error
       return { records: [], response: manageMirrors.reject(request, error.error, error.message) }
     }
   },
-  reject: (_request, error, message) => ({ ...outcomeOf(error, message), topics: [] }),
+  reject: (_request, error, message) => ({ ...outcomeOf(error, message), topics: [], revision: '' }),
+}
+
+/** The incarnation tells apart two clusters that appear at one address. */
+function revisionOf({ image, nextOffset }: DecisionContext): string {
+  const [broker] = image.brokers.values()
+  return `${broker?.incarnationId ?? ''} ${nextOffset}`
 }
 
 function decideOne(
@@ -81,7 +95,32 @@ function decideOne(
   const { generation, enteredMs } = entry
   const next = { ...change, version: nextOffset, generation, enteredMs, partitions }
   records.push({ kind: 'mirroredTopic', ...next })
+  if (isVersionFinalized(image, VersionLevel.COPY_ORIGINS))
+    for (const record of originRecords(change, current, topic)) records.push(record)
   return next
+}
+
+/** A copy continues above its source's leader epochs when it is linked, and again when it opens (MR9). */
+function originRecords(
+  change: MirroredTopic,
+  current: MirroredTopic | undefined,
+  { id: topicId, partitions }: TopicImage,
+): MetadataRecordInput[] {
+  const isDue =
+    current === undefined
+      ? change.state !== READ_ONLY
+      : change.state === SWITCHED && change.term > current.term
+  if (!isDue) return []
+  return partitions.map(({ leaderEpoch }, partitionId) => {
+    // The lost successor of a read-only topic was one step above it.
+    const sourceEpoch =
+      current?.state === READ_ONLY
+        ? leaderEpoch + EPOCH_STEP
+        : (change.partitions[partitionId]?.sourceEpoch ?? 0)
+    const firstOwnEpoch = Math.max(leaderEpoch + 1, Math.min(sourceEpoch + EPOCH_STEP, STEPPED_EPOCH_MAX))
+    const origins = [{ topicId: change.sourceTopicId, firstOwnEpoch }]
+    return { kind: 'partitionChange', topicId, partitionId, origins }
+  })
 }
 
 function findProblem(

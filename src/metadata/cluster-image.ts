@@ -16,6 +16,7 @@ import type { BucketClaim, RemoteLogImage } from './remote-logs.ts'
 import { EMPTY_SECURITY } from './security-image.ts'
 import type { SecurityImage } from './security-image.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
+import type { CopyOrigin } from './copy-origin.ts'
 
 export interface ClusterImage extends SecurityImage {
   /** Offset after the last record folded in; 0 before the first. */
@@ -114,6 +115,8 @@ export interface PartitionImage {
   readonly verifiedReplicas?: readonly number[]
   /** From feature level 5: the only replica has lost its log, and no operator has accepted that. @internal */
   readonly hasUnacceptedLoss?: true
+  /** From feature level 5, for a partition that a mirror or a restore has filled. @internal */
+  readonly origin?: CopyOrigin
 }
 
 /** Kinds of resource that have settings, with Kafka's numbers. */

@@ -59,6 +59,8 @@ export const VersionLevel = {
   SCHEMA_EXTENSIONS: 4,
   /** The mirror state of topics. */
   MIRRORS: 4,
+  /** The origin of a copied partition, whose leader epochs continue above its source's. */
+  COPY_ORIGINS: 5,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
   /** The request with which a coordinator learns where the log of a share partition was truncated. */

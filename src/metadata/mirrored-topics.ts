@@ -15,6 +15,7 @@ export interface MirrorRules {
   readonly state: number
   readonly generation: number
   readonly isConsistent: boolean
+  readonly isCopy: boolean
   /** Why clients cannot write, and what to do. */
   readonly refusal: string
   /** Whether a marker may end an open transaction. */
@@ -43,7 +44,7 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   // A source may have been a consistent copy once. Its last cut is older than its own records.
   const isConsistent = topic.isConsistent && !isSource
   return {
-    ...{ state, generation, isConsistent },
+    ...{ state, generation, isConsistent, isCopy: !isSource },
     refusal: isSource
       ? `mirror ${mirror} has made the topic read-only. Write to cluster ${clusterIds[0]}`
       : `the topic is a read-only copy that mirror ${mirror} maintains. Write to cluster ${clusterIds[0]}, or open the topic with "millrace mirror switch"`,

@@ -39,6 +39,7 @@ export function newPartition(topicName: string, record: RecordOfKind<'partition'
     ...(record.commitPoints[0] === undefined ? {} : { commitPoint: record.commitPoints[0] }),
     ...(record.verifiedReplicas.length === 0 ? {} : { verifiedReplicas: record.verifiedReplicas }),
     ...(record.hasUnacceptedLoss ? { hasUnacceptedLoss: true } : {}),
+    ...(record.origins[0] === undefined ? {} : { origin: record.origins[0] }),
   })
 }
 
@@ -64,9 +65,10 @@ export function changePartition(
   const isDisputed = change.leader < 0 && (change.isDisputed || before.isDisputed === true)
   const hasUnacceptedLoss =
     change.unacceptedLoss === 0 ? before.hasUnacceptedLoss === true : change.unacceptedLoss > 0
+  const origin = change.origins[0] ?? before.origin
   return checked(topicName, change.partitionId, {
     leader: changesLeader ? (change.leader === NO_LEADER ? null : change.leader) : before.leader,
-    leaderEpoch: before.leaderEpoch + (changesLeader ? 1 : 0),
+    leaderEpoch: Math.max(before.leaderEpoch + (changesLeader ? 1 : 0), origin?.firstOwnEpoch ?? 0),
     partitionEpoch: before.partitionEpoch + 1,
     replicas,
     isr: change.isr ?? before.isr,
@@ -81,6 +83,7 @@ export function changePartition(
     ...(isDisputed ? { isDisputed } : {}),
     ...proofsAfter(before, change),
     ...(hasUnacceptedLoss ? { hasUnacceptedLoss } : {}),
+    ...(origin === undefined ? {} : { origin }),
   })
 }
 

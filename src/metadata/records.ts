@@ -42,6 +42,7 @@ import {
 } from './security-records.ts'
 import { BalanceRunRecord, DedicatedControllerRecord } from './management-records.ts'
 import { MirroredTopicRecord } from './mirrored-topics.ts'
+import { copyOriginStruct } from './copy-origin.ts'
 
 /** Listeners of a broker, as registered. */
 const endPoint = struct({
@@ -108,6 +109,7 @@ export const PartitionRecord = message(
     commitPoints: array(commitPointStruct, { versions: '2+', tag: OWN_TAG_FIRST + 3 }), // at most one
     hasUnacceptedLoss: bool({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: false }),
     verifiedReplicas: array(int32(), { versions: '2+', tag: OWN_TAG_FIRST + 5 }),
+    origins: array(copyOriginStruct, { versions: '2+', tag: OWN_TAG_FIRST + 6 }), // at most one
   },
 )
 
@@ -151,6 +153,8 @@ export const PartitionChangeRecord = message(
     // A replica joins or leaves the verified ones; -1 none. It also leaves them with the last known ELR, a loss or a dispute.
     verifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 4, fallback: -1 }),
     unverifiedReplica: int32({ versions: '2+', tag: OWN_TAG_FIRST + 5, fallback: -1 }),
+    // One entry sets the origin, and raises the leader epoch to its first own epoch.
+    origins: array(copyOriginStruct, { versions: '2+', tag: OWN_TAG_FIRST + 6 }),
   },
 )
 

@@ -151,5 +151,6 @@ function partitionRecord(
     commitPoints: partition.commitPoint === undefined ? [] : [partition.commitPoint],
     verifiedReplicas: partition.verifiedReplicas ?? [],
     hasUnacceptedLoss: partition.hasUnacceptedLoss === true,
+    origins: partition.origin === undefined ? [] : [partition.origin],
   }
 }

@@ -236,9 +236,11 @@ class LinkRound {
     const links = topics.flatMap(({ name, partitionCount }) => {
       const topicId = created.get(name)?.topicId
       const upstream = this.#seen.sourceLinks.get(name)
+      const isCurrent = source.cluster.findTopic(name)?.topicId === this.#seen.sourceTopics.get(name)!.topicId
       // What the source deleted before the mirror began, or never got from its own source, is not missed. An unknown start errs towards a report.
       const stored = starts.splice(0, partitionCount).map((start, index) => ({
         ...NEW_MIRRORED_PARTITION,
+        sourceEpoch: isCurrent ? source.leaderEpochOf({ topic: name, partition: index }) : -1,
         expiredEndOffset: Math.max(
           typeof start === 'number' ? start : 0,
           upstream?.partitions[index]?.expiredEndOffset ?? 0,

@@ -5,6 +5,7 @@
 import type { CommitPoint } from '../metadata/commit-point.ts'
 import type { AlterOutcome, IsrMember } from './isr-state.ts'
 import type { RemotePort } from './remote-part.ts'
+import type { CopyOrigin } from '../metadata/copy-origin.ts'
 
 /** A partition's state in a committed image. `PartitionImage` satisfies it. */
 export interface PartitionState {
@@ -23,6 +24,8 @@ export interface PartitionState {
   readonly lossEpoch?: number
   /** @internal */
   readonly commitPoint?: CommitPoint
+  /** @internal */
+  readonly origin?: CopyOrigin
 }
 
 /** A broker in the current image. */

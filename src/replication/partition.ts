@@ -64,6 +64,8 @@ import type { AckFailure, AckWaiter } from './waiting-acks.ts'
 import type { MoveThrottle } from './move-throttle.ts'
 import type { MirrorRules } from '../metadata/mirrored-topics.ts'
 import { needsMirrorTruncation, truncateForMirror } from './mirror-truncation.ts'
+import { CLIENT, findWriteRefusal, MARKER } from './writer.ts'
+import type { Writer, WriteRefusal } from './writer.ts'
 
 const NO_EPOCH = -1
 
@@ -336,10 +338,36 @@ export class Partition {
     return epoch < this.#leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   }
 
+  /** Where a client's leader epoch ends. Those of a copy's source end with the copied records (MR9). @internal */
+  findEpochEnd(epoch: number): EpochEnd | null {
+    const { log } = this
+    const firstOwnEpoch = this.#state?.origin?.firstOwnEpoch ?? 0
+    const isCopy = this.#mirror?.isCopy === true
+    const isOfSource = epoch < firstOwnEpoch || (isCopy && epoch > this.#leaderEpoch)
+    if (epoch < 0 || !isOfSource) return log.endOffsetForEpoch(epoch)
+    const copied = isCopy ? null : log.endOffsetForEpoch(firstOwnEpoch - 1)
+    return { epoch, endOffset: copied?.endOffset ?? log.logEndOffset }
+  }
+
   // Leader role.
 
-  /** Appends a validated batch synchronously. The log takes ownership of the bytes. */
+  /** Why the topic's mirror state refuses a writer's appends and deletions, or null. @internal */
+  findRefusal(writer: Writer): WriteRefusal | null {
+    return findWriteRefusal(this.#mirror, writer)
+  }
+
+  /** Appends a client's validated batch synchronously. The log takes ownership of the bytes. */
   appendAsLeader(batch: Uint8Array, header: BatchHeader, checksProducer = true): AppendResult {
+    return this.appendAs(CLIENT, batch, header, checksProducer)
+  }
+
+  /** Every append of a leader passes here. A writer that is refused retries, and gets the error of `findRefusal`. @internal */
+  appendAs(writer: Writer, batch: Uint8Array, header: BatchHeader, checksProducer: boolean): AppendResult {
+    const refusal = this.findRefusal(writer)
+    if (refusal !== null) {
+      const message = `Cannot append to ${this.topic}-${this.index}: ${refusal.message}`
+      return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
+    }
     if (this.#role.kind !== 'leader') {
       const message = `Cannot append to ${this.topic}-${this.index}: this broker is not the leader`
       return { kind: 'rejected', error: 'NOT_LEADER_OR_FOLLOWER', message }
@@ -353,6 +381,11 @@ export class Partition {
     return result
   }
 
+  /** The next offset of a mirrored topic is its source's or its successor's, so a marker that ends nothing must not take it. @internal */
+  omitsMarker(producerId: number): boolean {
+    return this.#mirror !== null && (this.log.producers().find(producerId)?.transactionFirstOffset ?? -1) < 0
+  }
+
   /** Appends a transaction marker synchronously, unless it is fenced. */
   appendMarker(marker: TransactionMarker): AppendResult {
     // Fencing is final for the coordinator, so only a leader may report it.
@@ -363,7 +396,7 @@ export class Partition {
       verdict: marker.isCommit ? 'commit' : 'abort',
       timestampMs: Math.floor(this.#ports.clock.wallTimeMs()),
     })
-    return this.appendAsLeader(batch, readBatchHeader(batch))
+    return this.appendAs(MARKER, batch, readBatchHeader(batch), true)
   }
 
   /**
@@ -463,7 +496,13 @@ export class Partition {
    * @returns Null, or why the deletion is unconfirmed.
    * @throws {LogError} As `PartitionLog.deleteRecordsBefore`.
    */
-  async deleteRecordsBefore(offset: number, deadlineMs: number): Promise<AckFailure | null> {
+  deleteRecordsBefore(offset: number, deadlineMs: number): Promise<AckFailure | null> {
+    return this.deleteRecordsAs(CLIENT, offset, deadlineMs)
+  }
+
+  /** As `deleteRecordsBefore`. It refuses as `appendAs` does. @internal */
+  async deleteRecordsAs(writer: Writer, offset: number, deadlineMs: number): Promise<AckFailure | null> {
+    if (this.findRefusal(writer) !== null) return 'NOT_LEADER_OR_FOLLOWER'
     await this.log.deleteRecordsBefore(offset)
     // Leadership may have changed during the await.
     if (this.#role.kind !== 'leader') return this.#stopped ?? 'NOT_LEADER_OR_FOLLOWER'

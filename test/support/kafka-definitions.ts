@@ -76,6 +76,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'FetchRequest.topics.partitions.isFull': 'Whether a follower finds no room; between our brokers only',
   'BrokerRegistrationRequest.isDedicatedController': 'The node has no broker role',
   'DescribeClusterResponse.dedicatedControllerId': 'The active controller, if it is no broker',
+  'MetadataResponse.topics.sourceTopicId': 'A consumer continues on a copy of its topic',
   'MetadataResponse.cutOffNodeId': 'The sender, if its metadata may be stale',
   'ListOffsetsRequest.topics.partitions.partitionCount': 'The count that the leader must enforce',
   'ProduceRequest.topicData.partitionData.partitionCount': 'The count by which new keys were placed',

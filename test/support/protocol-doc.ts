@@ -19,6 +19,7 @@ const DEVIATIONS = [
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
   'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, bit 1 `fencing.lock`, and bit 2 `key.condition.enable`.',
   'Produce and ListOffsets requests have a Millrace-specific tagged field for each partition, `partitionCount` (tags 31 and 30), which [protects key conditions from added partitions](coordination-design.md#added-partitions).',
+  'A mirrored or restored topic names the topic that it was copied from in `sourceTopicId`, a Millrace-specific tagged field of Metadata responses (tag 30).',
   'A broker without a live session names itself in `cutOffNodeId`, a Millrace-specific tagged field of Metadata responses (tag 30). If it knows no controller, it names another broker as that.',
   'FindCoordinator key type 100 names the coordinator of the key store, which serves the APIs from 1010 to 1018.',
   'DescribeShareGroupOffsets responses have Millrace-specific tagged fields for each partition: `acquiredCount`, `delayedCount`, `deadLetterPendingCount`, `deadLetteredCount` and `deadLetterError` (tags 30 to 34).',

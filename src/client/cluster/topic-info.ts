@@ -17,6 +17,8 @@ export interface TopicInfo {
   readonly name: string
   /** `ZERO_UUID` when the broker has no ids. */
   readonly topicId: string
+  /** The topic that this one is a copy of, with equal offsets. @internal */
+  readonly sourceTopicId?: string
   readonly isInternal: boolean
   /** By partition number, without gaps. */
   readonly partitions: readonly PartitionInfo[]
@@ -36,7 +38,10 @@ export function topicInfo(name: string, topic: ResponseOf<'Metadata'>['topics'][
     }))
     .sort((a, b) => a.partition - b.partition)
   const isDense = partitions.every(({ partition }, index) => partition === index)
-  return isDense ? { name, topicId: topic.topicId, isInternal: topic.isInternal, partitions } : null
+  const { topicId, sourceTopicId, isInternal } = topic
+  return isDense
+    ? { name, topicId, isInternal, partitions, ...(sourceTopicId !== ZERO_UUID && { sourceTopicId }) }
+    : null
 }
 
 /**

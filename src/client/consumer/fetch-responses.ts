@@ -94,6 +94,7 @@ export class FetchResponses {
     const { name } = errorByCode(one.errorCode)
     if (!hasTopicId(info) || (name !== 'NONE' && name !== 'OFFSET_OUT_OF_RANGE')) return false
     partition.topicId ??= info.topicId
+    if (partition.topicId === info.sourceTopicId) partition.topicId = info.topicId
     if (partition.topicId === info.topicId) return false
     topicRemade(partition, this.#config.onOutOfRange, this.#cluster.ports.logger)
     return true

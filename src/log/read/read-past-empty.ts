@@ -43,7 +43,7 @@ export function readPastEmpty(
     : readToNextRecord(log, slice, endOffset, bytesMax, atLeastOneBatch, lease)
 }
 
-/** The next slice with a record; `empty`, which has none, if there is no such slice. */
+/** The next slice with a record; the last slice, if none has one. */
 async function readToNextRecord(
   log: Readable,
   empty: LogSlice,
@@ -52,11 +52,11 @@ async function readToNextRecord(
   atLeastOneBatch: boolean,
   lease?: BufferLease,
 ): Promise<LogSlice> {
-  for (let { endOffset: offset } = empty; ;) {
-    const slice = await log.read(offset, endOffset, bytesMax, atLeastOneBatch, lease)
-    if (slice.bytes === 0) return withoutEmpty(empty)
+  for (let last = empty; ;) {
+    const slice = await log.read(last.endOffset, endOffset, bytesMax, atLeastOneBatch, lease)
+    if (slice.bytes === 0) return withoutEmpty(last)
     if (hasRecord(slice)) return withoutEmpty(slice)
-    offset = slice.endOffset
+    last = slice
   }
 }
 

@@ -66,6 +66,7 @@ export const MetadataResponse = message(
           }),
         ),
         topicAuthorizedOperations: int32({ versions: '8+', fallback: OPERATIONS_NOT_ASKED }), // a bit set
+        sourceTopicId: uuid({ versions: '10+', tag: OWN_TAG_FIRST, ignorable: true, fallback: ZERO_UUID }), // ours: what a copy continues
       }),
     ),
     clusterAuthorizedOperations: int32({ versions: '8-10', fallback: OPERATIONS_NOT_ASKED }),

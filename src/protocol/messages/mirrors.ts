@@ -93,12 +93,16 @@ export const NEW_MIRRORED_PARTITION: MirroredPartition = {
 /** ManageMirrors (API key 1100): applies all changes or none. Without a change, it lists the topics that have a mirror state. */
 export const ManageMirrorsRequest = message('ManageMirrorsRequest', V0, {
   changes: array(struct(mirrorShape)),
+  /** The `revision` of an earlier listing. While it is current, the response lists no topics. */
+  knownRevision: string({ tag: 0, fallback: '' }),
 })
 
 export const ManageMirrorsResponse = message('ManageMirrorsResponse', V0, {
   errorCode: int16(),
   errorMessage: string({ nullable: '0+' }),
   topics: array(struct({ name: string(), ...mirrorShape })),
+  /** In a listing. Any change of the cluster's metadata changes it. Empty before 0.4.0. */
+  revision: string({ tag: 0, fallback: '' }),
 })
 
 /** As `startOffset`: append nothing, and describe the end of the log once every in-sync replica has all of it. */

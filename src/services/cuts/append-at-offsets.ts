@@ -25,6 +25,7 @@ import { withFillers } from '../../records/restored-batches.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { AckFailure } from '../../replication/waiting-acks.ts'
 import type { BrokerServices, RequestContext } from '../../broker/services.ts'
+import type { Writer } from '../../replication/writer.ts'
 
 type Request = Omit<RequestOf<'RestoreBatches'>, 'timeoutMs'>
 
@@ -34,33 +35,26 @@ const READ_BYTES = 2 ** 20
 const LOG_APPEND_TIME = attributesOf({ isLogAppendTime: true })
 const CHANGED = outcomeOf('NOT_LEADER_OR_FOLLOWER', 'the partition changed during the request')
 
-interface Writer {
-  readonly deadlineMs: number
-  /** A mirror copies whatever the source holds: batches above the size limit, records without keys, and transactions. */
-  readonly isMirror: boolean
-  /** Called again in the turn of the append. */
-  readonly findRefusal: (partition: Partition) => Outcome | null
-}
-
 /** @throws {LogError} */
 export async function appendAtOffsets(
   services: BrokerServices,
   context: RequestContext,
   request: Request,
-  { deadlineMs, isMirror, findRefusal }: Writer,
+  writer: Writer,
+  deadlineMs: number,
 ): Promise<Outcome> {
   const { topic, startOffset, endOffset, logStartOffset } = request
   const rejection = findRejection(services, request)
   if (rejection !== null) return rejection
   const partition = services.partitions.lookup(topic, request.partition)
   if (typeof partition === 'string') return outcomeOf(partition, null)
-  const refusal = findRefusal(partition)
-  if (refusal !== null) return refusal
+  const refusal = partition.findRefusal(writer)
+  if (refusal !== null) return outcomeOf(refusal.error, refusal.message)
   const { leaderEpoch, log } = partition
   const { logEndOffset } = log
   const batches = withFillers(request.records, startOffset, endOffset, partition.mirror)
   if (typeof batches === 'string') return outcomeOf('INVALID_RECORD', batches)
-  const invalid = await validate(services, topic, batches, isMirror)
+  const invalid = await validate(services, topic, batches, writer.kind === 'mirror')
   if (invalid !== null) return invalid
   const isContinuation =
     logEndOffset >= startOffset &&
@@ -70,7 +64,7 @@ export async function appendAtOffsets(
   // From here to the last append there is no await.
   if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || log.logEndOffset !== logEndOffset)
     return CHANGED
-  if (findRefusal(partition) !== null) return CHANGED
+  if (partition.findRefusal(writer) !== null) return CHANGED
   if (!isContinuation) {
     const cause = `the log ends at offset ${logEndOffset} and does not continue the restore from offset ${startOffset}`
     return outcomeOf('OFFSET_OUT_OF_RANGE', cause)
@@ -81,7 +75,7 @@ export async function appendAtOffsets(
     const header = readBatchHeader(batch)
     const limit = services.limits.findAppendLimit(context, partition, header.producerId)
     if (limit !== null) return outcomeOf('POLICY_VIOLATION', limit)
-    const result = partition.appendAsLeader(batch, header, false)
+    const result = partition.appendAs(writer, batch, header, false)
     if (result.kind === 'rejected') return outcomeOf(result.error, result.message)
     services.counters.producedBytes += batch.length
     services.limits.chargeAppend(context, partition, header.producerId)
@@ -94,11 +88,11 @@ export async function appendAtOffsets(
   // The records of the last complete cut stay until the next one.
   const offset = Math.min(logStartOffset, partition.visibleEndOffset)
   if (offset <= 0) return SUCCESS
-  if (findRefusal(partition) !== null) return CHANGED
+  if (partition.findRefusal(writer) !== null) return CHANGED
   const untrimmed = partition.remoteLog && (await services.remote.deleteRecordsBefore(partition, offset))
   if (untrimmed !== null) return outcomeOf(untrimmed, null)
-  if (partition.leaderState === null || findRefusal(partition) !== null) return CHANGED
-  return outcomeOf((await partition.deleteRecordsBefore(offset, deadlineMs)) ?? 'NONE', null)
+  if (partition.leaderState === null) return CHANGED
+  return outcomeOf((await partition.deleteRecordsAs(writer, offset, deadlineMs)) ?? 'NONE', null)
 }
 
 function findRejection({ image }: BrokerServices, request: Request): Outcome | null {
@@ -115,7 +109,7 @@ function findRejection({ image }: BrokerServices, request: Request): Outcome | n
   return outcomeOf('INVALID_REQUEST', `expected ascending offsets from 0 to ${RESTORED_OFFSET_MAX}`)
 }
 
-/** Checks every record, and corrects the largest timestamp of each batch in place. */
+/** Checks every record, and corrects the largest timestamp of each batch in place. A mirror may exceed the size limit and omit keys. */
 async function validate(
   { partitions, validation }: BrokerServices,
   topic: string,

@@ -18,11 +18,13 @@ export const restoreBatchesApi: ApiDeclaration<'RestoreBatches'> = {
       ? next(request)
       : TOPIC_DENIED,
   handle: (services, request, context) =>
-    appendAtOffsets(services, context, request, {
-      deadlineMs: services.clock.monotonicMs() + timeoutOf(request),
-      isMirror: false,
-      findRefusal: ({ mirror }) => (mirror === null ? null : outcomeOf('POLICY_VIOLATION', mirror.refusal)),
-    }).catch((error: unknown) => outcomeOf(storageErrorOf(services.logger, error), null)),
+    appendAtOffsets(
+      services,
+      context,
+      request,
+      { kind: 'restore' },
+      services.clock.monotonicMs() + timeoutOf(request),
+    ).catch((error: unknown) => outcomeOf(storageErrorOf(services.logger, error), null)),
   pipelining: 'none',
   limits: FIXED,
   retryError: 'REQUEST_TIMED_OUT',

@@ -13,17 +13,16 @@ import { outcomeOf, SUCCESS } from '../../controller/operation.ts'
 import type { Outcome } from '../../controller/operation.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
-import { DESCRIBE_END, MirrorState } from '../../protocol/messages/mirrors.ts'
+import { DESCRIBE_END } from '../../protocol/messages/mirrors.ts'
 import { attributesAt, baseOffsetAt, isControl, recordCountAt } from '../../records/batch-header.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { summarizeBatch } from '../../records/mirrored-batches.ts'
-import type { Partition } from '../../replication/partition.ts'
+import { checkGeneration } from '../../replication/writer.ts'
 import { appendAtOffsets, timeoutOf } from '../cuts/append-at-offsets.ts'
 
 type Entry = RequestOf<'MirrorBatches'>['partitions'][number]
 type Result = Omit<ResponseInputOf<'MirrorBatches'>['partitions'][number], 'topic' | 'partition'>
 
-const WRITTEN_STATES: readonly number[] = [MirrorState.FOLLOWING, MirrorState.SEALED]
 /** Markers and fillers that are passed in search of the last batch with data. */
 const TAIL_BATCHES_MAX = 64
 /** Each reads one batch of any size. */
@@ -78,14 +77,8 @@ async function handleMirrorBatches(
   const results = request.partitions.map((entry): Promise<Result> => {
     const failed = (error: unknown): Outcome => outcomeOf(storageErrorOf(services.logger, error), null)
     if (entry.startOffset !== DESCRIBE_END) {
-      const findRefusal = (partition: Partition): Outcome | null =>
-        checkGeneration(partition, entry) ??
-        (WRITTEN_STATES.includes(partition.mirror!.state)
-          ? null
-          : outcomeOf('POLICY_VIOLATION', 'the topic does not follow a source'))
-      return appendAtOffsets(services, context, entry, { deadlineMs, isMirror: true, findRefusal }).catch(
-        failed,
-      )
+      const writer = { kind: 'mirror', generation: entry.generation } as const
+      return appendAtOffsets(services, context, entry, writer, deadlineMs).catch(failed)
     }
     const turn = descriptions.at(-DESCRIPTIONS_AT_ONCE) ?? Promise.resolve()
     descriptions.push(turn.then(() => describeEnd(services, entry)).catch(failed))
@@ -101,21 +94,14 @@ async function handleMirrorBatches(
   }
 }
 
-/** Either side may be the one that is behind, so the error is retriable. */
-function checkGeneration({ mirror }: Partition, { generation }: Entry): Outcome | null {
-  return mirror?.generation === generation
-    ? null
-    : outcomeOf('UNKNOWN_LEADER_EPOCH', 'the mirror state of the topic has changed')
-}
-
 async function describeEnd({ partitions }: BrokerServices, entry: Entry): Promise<Result> {
   const partition = partitions.lookup(entry.topic, entry.partition)
   if (typeof partition === 'string') return outcomeOf(partition, null)
   const { log, leaderEpoch } = partition
   const { logEndOffset: endOffset } = log
   const tail = await findTail(log, endOffset)
-  const refusal = checkGeneration(partition, entry)
-  if (refusal !== null) return refusal
+  const refusal = checkGeneration(partition.mirror, entry.generation)
+  if (refusal !== null) return outcomeOf(refusal.error, refusal.message)
   const isUnchanged = partition.leaderEpoch === leaderEpoch && log.logEndOffset === endOffset
   if (!isUnchanged || !partition.isFullyReplicated)
     return outcomeOf('NOT_ENOUGH_REPLICAS', 'not enough in-sync replicas have the whole log')

@@ -10,6 +10,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { GroupCoordination } from '../groups/group-coordination.ts'
 import type { PartitionRegistry } from '../../broker/partitions/partition-registry.ts'
+import { MARKER } from '../../replication/writer.ts'
 
 /** How long a marker or a coordinator record may take to be committed. */
 export const WRITE_TIMEOUT_MS = 5000
@@ -62,13 +63,11 @@ async function writeMarker(
       : error
   }
   if (isInternalIn(image(), topic)) return 'INVALID_TOPIC_EXCEPTION'
-  if (partition.mirror !== null) {
-    // The next offset of a mirrored topic is the source's, so a late or repeated marker must not take it.
-    const isOpen = (partition.log.producers().find(producerId)?.transactionFirstOffset ?? -1) >= 0
-    if (!partition.mirror.acceptsMarkers) return isOpen ? 'POLICY_VIOLATION' : 'NONE'
-    // An earlier copy of the marker counts only once it is committed.
-    if (!isOpen) return partition.isFullyReplicated ? 'NONE' : 'NOT_ENOUGH_REPLICAS'
-  }
+  const refusal = partition.findRefusal(MARKER)
+  // An earlier copy of the marker counts only once it is committed.
+  if (partition.omitsMarker(producerId))
+    return refusal !== null || partition.isFullyReplicated ? 'NONE' : 'NOT_ENOUGH_REPLICAS'
+  if (refusal !== null) return refusal.error
   const result = partition.appendMarker(marker)
   if (result.kind === 'rejected') return result.error
   const deadlineMs = clock.monotonicMs() + WRITE_TIMEOUT_MS

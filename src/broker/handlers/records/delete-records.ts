@@ -16,6 +16,7 @@ import { toLeader } from '../routes.ts'
 import { failPartitions, perItem, TOPIC_DENIED } from '../rule.ts'
 import { BY_REQUEST } from '../api-limits.ts'
 import { partitionChanges } from '../change-audit.ts'
+import { CLIENT } from '../../../replication/writer.ts'
 
 type Request = RequestOf<'DeleteRecords'>
 type Response = ResponseInputOf<'DeleteRecords'>
@@ -96,7 +97,10 @@ async function deleteBefore(
   if (isInternalIn(services.image(), topic)) return reply(wanted.partitionIndex, 'INVALID_TOPIC_EXCEPTION')
   const partition = services.partitions.lookup(topic, wanted.partitionIndex)
   if (typeof partition === 'string') return reply(wanted.partitionIndex, partition)
-  if (partition.mirror !== null || !services.partitions.topicConfig(topic).cleanupPolicy.includes('delete'))
+  if (
+    partition.findRefusal(CLIENT) !== null ||
+    !services.partitions.topicConfig(topic).cleanupPolicy.includes('delete')
+  )
     return reply(wanted.partitionIndex, 'POLICY_VIOLATION')
   const offset = wanted.offset === HIGH_WATERMARK ? partition.highWatermark : wanted.offset
   if (offset < 0 || offset > partition.highWatermark)

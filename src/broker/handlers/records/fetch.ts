@@ -37,6 +37,7 @@ import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader, toReplica } from '../routes.ts'
 import { UNSENT_RETRY_MS } from '../../limits/unsent-responses.ts'
 import { unrestricted } from '../rule.ts'
+import { withFinalMarker } from '../../../log/read/final-marker.ts'
 
 type Request = RequestOf<'Fetch'>
 type Response = ResponseInputOf<'Fetch'>
@@ -329,7 +330,7 @@ function findDivergence(
   request: PartitionRequest,
 ): { epoch: number; endOffset: number } | null {
   if (request.lastFetchedEpoch < 0) return null
-  const end = partition.log.endOffsetForEpoch(request.lastFetchedEpoch)
+  const end = partition.findEpochEnd(request.lastFetchedEpoch)
   if (end === null) return null
   const diverges = end.epoch < request.lastFetchedEpoch || end.endOffset < request.fetchOffset
   return diverges ? end : null
@@ -470,6 +471,6 @@ function partitionAnswer(
     snapshotId: { endOffset: NONE, epoch: NONE },
     abortedTransactions: isolationLevel === READ_COMMITTED ? (read?.abortedTransactions ?? []) : null,
     preferredReadReplica: target.closerReplica,
-    records: read?.chunks ?? [],
+    records: read === null ? [] : withFinalMarker(read, partition!.lastStableOffset),
   }
 }

@@ -14,10 +14,13 @@ import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { perItem, TOPIC_DENIED } from '../rule.ts'
 import { BY_REQUEST } from '../api-limits.ts'
+import type { EpochEnd } from '../../../replication/follower-state.ts'
+import type { Partition } from '../../../replication/partition.ts'
 
 type Request = RequestOf<'OffsetForLeaderEpoch'>
 type Response = ResponseInputOf<'OffsetForLeaderEpoch'>
 type EpochResponse = Response['topics'][number]['partitions'][number]
+type EndOf = (partition: Partition, epoch: number) => EpochEnd | null
 
 const NONE = -1
 
@@ -32,7 +35,8 @@ export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
       async (topics) => (await next({ ...request, topics })).topics,
     ),
   }),
-  handle: handleOffsetForLeaderEpoch,
+  handle: (services, request) =>
+    respond(services, request, (partition, epoch) => partition.findEpochEnd(epoch)),
   pipelining: 'none',
   limits: BY_REQUEST,
   retryError: 'NOT_LEADER_OR_FOLLOWER',
@@ -53,12 +57,17 @@ export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
   },
 }
 
+/** For other brokers, which never mean the epochs of a copy's source. */
 export function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
+  return respond(services, request, ({ log }, epoch) => log.endOffsetForEpoch(epoch))
+}
+
+function respond(services: BrokerServices, request: Request, endOf: EndOf): Response {
   return {
     throttleTimeMs: 0,
     topics: request.topics.map((topic) => ({
       topic: topic.topic,
-      partitions: topic.partitions.map((wanted) => answer(services, topic.topic, wanted)),
+      partitions: topic.partitions.map((wanted) => answer(services, topic.topic, wanted, endOf)),
     })),
   }
 }
@@ -67,6 +76,7 @@ function answer(
   services: BrokerServices,
   topic: string,
   wanted: Request['topics'][number]['partitions'][number],
+  endOf: EndOf,
 ): EpochResponse {
   const partition = services.partitions.lookup(topic, wanted.partition)
   if (typeof partition === 'string') return reply(wanted.partition, partition)
@@ -76,7 +86,7 @@ function answer(
   const isCurrent = wanted.leaderEpoch === partition.leaderEpoch
   const end = isCurrent
     ? { epoch: partition.leaderEpoch, endOffset: partition.log.logEndOffset }
-    : partition.log.endOffsetForEpoch(wanted.leaderEpoch)
+    : endOf(partition, wanted.leaderEpoch)
   return reply(wanted.partition, 'NONE', end?.epoch, end?.endOffset)
 }
 

@@ -45,6 +45,7 @@ import {
 import { isCountStale, noteCountedAppend } from '../../produce/partition-count-fence.ts'
 import type { ConditionFailure } from '../../produce/conditional-append.ts'
 import { BY_STATE } from '../api-limits.ts'
+import { CLIENT } from '../../../replication/writer.ts'
 
 type Request = RequestOf<'Produce'>
 type Response = ResponseOf<'Produce'>
@@ -256,8 +257,9 @@ function findLeader(
   if (isInternalIn(services.image(), topicName)) return failed(data.index, 'INVALID_TOPIC_EXCEPTION')
   const partition = services.partitions.lookup(topicName, data.index)
   if (typeof partition === 'string') return failed(data.index, partition)
-  if (partition.mirror !== null)
-    return failed(data.index, 'POLICY_VIOLATION', `Cannot append the batch: ${partition.mirror.refusal}`)
+  const refusal = partition.findRefusal(CLIENT)
+  if (refusal !== null)
+    return failed(data.index, refusal.error, `Cannot append the batch: ${refusal.message}`)
   // Before the append: what is rejected here is not in the log (KIP-966, docs/development/faults.md R13).
   if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
   return partition

@@ -23,6 +23,7 @@ import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from '../authorized-operations.t
 import { namedOnce } from '../named-once.ts'
 import { auditChanges, createdTopics, isAudited } from '../change-audit.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
+import { isCopy } from '../../../metadata/mirrored-topics.ts'
 
 type Request = RequestOf<'Metadata'>
 type Response = ResponseInputOf<'Metadata'>
@@ -160,12 +161,18 @@ function missing(name: string | null, topicId: string, code: number): TopicRespo
   return { errorCode: code, name, topicId, isInternal: false, partitions: [] }
 }
 
+function sourceTopicIdOf({ mirrors }: ClusterImage, { id, partitions }: TopicImage): string {
+  const link = mirrors.get(id)
+  return (isCopy(link) ? link?.sourceTopicId : partitions[0]?.origin?.topicId) ?? ZERO_UUID
+}
+
 function describe(services: BrokerServices, image: ClusterImage, topic: TopicImage): TopicResponse {
   return {
     errorCode: 0,
     name: topic.name,
     topicId: topic.id,
     isInternal: isInternalIn(image, topic.name),
+    sourceTopicId: sourceTopicIdOf(image, topic),
     partitions: topic.partitions.map((partition, index) => ({
       partitionIndex: index,
       replicaNodes: [...partition.replicas],

@@ -8,9 +8,9 @@ const scenario = (name: string, file = 'mirror') => ({
 export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     id: 'mirrored-topic-accepts-producers',
-    file: 'src/broker/handlers/records/produce.ts',
-    find: 'if (partition.mirror !== null)',
-    replace: 'if (partition.mirror?.generation === -1)',
+    file: 'src/replication/writer.ts',
+    find: 'mirror === null ? null',
+    replace: 'mirror?.generation !== -1 ? null',
     what: 'producers can write to a copy',
     breaks: ['MR1'],
     scenarios: [],
@@ -19,16 +19,16 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     id: 'late-marker-takes-mirrored-offset',
     file: 'src/services/transactions/marker-writes.ts',
-    find: 'if (partition.mirror !== null) {',
-    replace: 'if (partition.mirror?.generation === -1) {',
-    what: 'a late marker is appended to a copy',
+    find: 'partition.omitsMarker(producerId)',
+    replace: 'partition.omitsMarker(producerId) && producerId < 0',
+    what: 'a late marker is not omitted from a mirrored topic',
     breaks: ['MR1'],
     scenarios: [],
     catcher: scenario('refuses every other writer'),
   },
   {
     id: 'mirror-generation-unchecked',
-    file: 'src/services/mirrors/mirror-batches.ts',
+    file: 'src/replication/writer.ts',
     find: 'mirror?.generation === generation',
     replace: 'mirror !== null && generation >= 0',
     what: 'an instance that has missed a change of state still writes',

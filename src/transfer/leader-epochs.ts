@@ -1,0 +1,56 @@
+/** Lets consumers that have read a topic continue on its restored copy (docs/development/faults.md MR9). Control plane. */
+import { ZERO_UUID } from '../bytes/uuid.ts'
+import { Admin } from '../client/admin/admin.ts'
+import { brokerError } from '../client/client-error.ts'
+import { MILLRACE_VERSION, VersionLevel } from '../metadata/features.ts'
+import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
+
+/** For a backup without leader epochs: above those of a cluster that was recovered nine times. */
+const ASSUMED_EPOCH = 10_000_000
+const RESTORED = {
+  ...{ state: MirrorState.NONE, version: -1, generation: -1, enteredMs: 0, term: 0, cutMs: -1 },
+  ...{ mirror: 'restore', clusterIds: ['backup'], successorTopicId: ZERO_UUID, isConsistent: false },
+}
+
+interface RestoredTopic {
+  readonly name: string
+  readonly sourceTopicId: string | undefined
+  /** The source's, by partition. */
+  readonly leaderEpochs: readonly (number | undefined)[]
+}
+
+/** Call when all records have their original offsets. @returns Notes for the operator. @throws {ClientError} */
+export async function takeOverEpochs(
+  client: { admin(): Admin },
+  topics: readonly RestoredTopic[],
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (topics.length === 0) return []
+  const admin = client.admin()
+  const attempted = 'Cannot continue the saved leader epochs'
+  const noteOf = (need: string): string[] => [
+    `${attempted}: that needs ${need}. Restart the consumers that have read the original topics`,
+  ]
+  const features = await admin.describeFeatures({ signal })
+  const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
+  if (level < VersionLevel.COPY_ORIGINS) return noteOf(`feature level ${VersionLevel.COPY_ORIGINS}`)
+  const ids = new Map((await admin.listTopics({ signal })).map(({ name, topicId }) => [name, topicId]))
+  const changes = topics.map(({ name, sourceTopicId = ZERO_UUID, leaderEpochs }) => ({
+    ...{ ...RESTORED, topicId: ids.get(name) ?? ZERO_UUID, sourceTopicId },
+    partitions: leaderEpochs.map((sourceEpoch = ASSUMED_EPOCH) => ({
+      ...NEW_MIRRORED_PARTITION,
+      sourceEpoch,
+    })),
+  }))
+  // Repeating the change is harmless.
+  const { errorCode, errorMessage } = await Admin.requestsOf(admin).ask(
+    'ManageMirrors',
+    attempted,
+    { signal },
+    () => ({ changes }),
+  )
+  if (errorCode === 0) return []
+  const error = brokerError(attempted, errorCode, errorMessage)
+  if (error.code === 'CLUSTER_AUTHORIZATION_FAILED') return noteOf('ALTER on the cluster')
+  throw error
+}
