@@ -194,7 +194,12 @@ export const LAYERS: readonly Layer[] = [
   service('keys', 'keys, leases and locks', ['keys/state']),
   service('registry', 'the schema registry, and validation against it', ['registry/state']),
   service('cuts', 'consistent cuts, and the writes of a restore', ['transactions']),
-  service('tiered', 'uploads, restore points and restores', ['tiered/store', 'cuts', 'groups/state']),
+  service('tiered', 'uploads, restore points and restores', [
+    'tiered/store',
+    'cuts',
+    'groups/state',
+    'registry/state',
+  ]),
   service('mirrors', 'the state of mirrored topics, and the writes of a mirror', ['cuts']),
   service('scrub', 'finds and repairs corrupt segments', []),
   {
@@ -255,7 +260,7 @@ export const LAYERS: readonly Layer[] = [
     level: 10,
     folders: ['internal.ts'],
     purpose: 'what the command needs and the package does not export',
-    mayImport: ['metadata', 'protocol', 'records'],
+    mayImport: ['records'],
   },
   {
     level: 11,
@@ -265,9 +270,15 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     level: 12,
+    folders: ['transfer'],
+    purpose: 'copies a cluster: the kinds of state, backups and restores',
+    mayImport: ['client', 'health', 'metadata', 'security', 'schemas', 'records', 'protocol', ...BASE],
+  },
+  {
+    level: 12,
     folders: ['mirror'],
     purpose: 'copies another cluster with its offsets, switches to the copy, and returns',
-    mayImport: ['client', 'health', 'metadata', 'records', 'protocol', ...BASE],
+    mayImport: ['transfer', 'client', 'health', 'metadata', 'records', 'protocol', ...BASE],
   },
   {
     level: 12,
@@ -283,6 +294,7 @@ export const LAYERS: readonly Layer[] = [
       'index.ts',
       'internal.ts',
       'health',
+      'transfer',
       'mirror',
       'placement',
       'base',
@@ -315,8 +327,13 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['src/env/node/', 'bench/limits/'],
   'crc-32': ['src/bytes/crc32c.ts', 'bench/limits/'],
   '@node-rs/crc32': ['src/env/node/', 'bench/limits/'],
-  fastq: ['src/base/serial-queue.ts'],
-  '@noble/hashes': ['src/env/sim/sim-crypto.ts', 'src/rpc/peer-proof.ts', 'src/schemas/run-schema-job.ts'],
+  fastq: ['src/base/map-concurrently.ts', 'src/base/serial-queue.ts'],
+  '@noble/hashes': [
+    'src/env/sim/sim-crypto.ts',
+    'src/rpc/peer-proof.ts',
+    'src/schemas/run-schema-job.ts',
+    'src/transfer/state/ledger.ts',
+  ],
   commander: ['cli/', 'bench/main.ts', 'bench/counts/main.ts'],
   jose: ['src/security/', 'src/env/node/'],
   avsc: ['src/schemas/avro/avro-check.ts'],

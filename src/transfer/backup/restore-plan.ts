@@ -2,25 +2,39 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
-import { BackupClient, readBatchRecords } from '../../index.ts'
-import type { Client, ConfigChange, NewTopic, TopicListing } from '../../index.ts'
-import { codeOf, CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import { listRanges } from '../../../cli/offsets.ts'
-import type { PartitionRange } from '../../../cli/offsets.ts'
-import { counted } from '../../../cli/terminal/format.ts'
-import type { Terminal } from '../../../cli/terminal/terminal.ts'
+import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import {
+  acceptConfigs,
+  clusterDefaults,
+  describeRefused,
+  liftRetention,
+  withInherited,
+} from '../../metadata/copied-configs.ts'
+import type { Configs } from '../../metadata/copied-configs.ts'
+import { VersionLevel } from '../../metadata/features.ts'
+import { LEVEL_3_TOPICS } from '../../metadata/topic-name.ts'
+import { clockOf, readFeatureLevel } from '../cluster-queries.ts'
+import { readGroupConfigs } from '../described-configs.ts'
+import { inParallel } from '../in-parallel.ts'
+import { listRanges } from '../partition-ranges.ts'
+import type { PartitionRange } from '../partition-ranges.ts'
+import { countRepeats } from '../queue-state.ts'
+import { counted } from '../reporter.ts'
+import type { Reporter } from '../reporter.ts'
+import { alterGroups, groupConfigsOf } from '../state/group-configs.ts'
+import { codeOf, TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
-import { readGroupConfigs } from './group-snapshot.ts'
+import { readBatchRecords } from './batch-records.ts'
 import { isInternalTopic } from './manifest.ts'
-import type { Configs, SavedGroup, SavedTopic } from './manifest.ts'
+import type { Manifest, SavedGroup, SavedTopic } from './manifest.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
-import { loadingConfigs, savedConfigs, withoutTiering } from './restored-configs.ts'
-import { inParallel } from '../../../cli/backup/transfer.ts'
+import { loadingConfigs, withoutTiering, withOverrides } from './restored-configs.ts'
+import { readTargetDefaults } from './target-defaults.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
-import { LEVEL_3_TOPICS } from '../../internal.ts'
 
 const READ_TIMEOUT_MS = 120_000
 const TIERED = 'remote.storage.enable'
@@ -32,6 +46,9 @@ export interface PlanOptions {
   readonly groups: boolean
   readonly resume?: boolean
   readonly keepOffsets?: boolean
+  readonly applyRetention?: boolean
+  readonly clusterConfigs?: boolean
+  readonly dryRun?: boolean
 }
 
 export interface TopicPlan extends VerifiedTopic {
@@ -39,6 +56,8 @@ export interface TopicPlan extends VerifiedTopic {
   readonly name: string
   readonly replicationFactor: number
   readonly configs: Configs
+  /** The retention limits that stay lifted. */
+  readonly lifted: Configs
   readonly exists: boolean
   /** By partition: the end offset that an earlier attempt has reached. */
   readonly restoredEnds: readonly number[]
@@ -48,10 +67,12 @@ export interface RestorePlan {
   /** Omits topics that an earlier attempt has finished. */
   readonly topics: readonly TopicPlan[]
   readonly groups: readonly SavedGroup[]
+  /** How the result differs from the original. A dry run has the same. */
+  readonly notes: readonly string[]
 }
 
 export async function planRestore(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   reader: BackupReader,
   backup: VerifiedBackup,
@@ -64,6 +85,9 @@ export async function planRestore(
   const brokerCount = (await admin.describeCluster({ signal })).brokers.length
   const topics: TopicPlan[] = []
   const untiered: string[] = []
+  const notes: string[] = []
+  const clusterConfigs = options.clusterConfigs === true ? reader.manifest.clusterConfigs : {}
+  let defaults: Configs | undefined
   for (const topic of backup.topics) {
     const name = prefix + topic.saved.name
     const found = existing.get(name)
@@ -71,13 +95,18 @@ export async function planRestore(
       found?.replicationFactor ?? options.replicationFactor ?? topic.saved.replicationFactor
     checkTarget(name, found === undefined ? replicationFactor : 0, brokerCount)
     if (found !== undefined && options.resume !== true) {
-      throw new CommandError(
-        EXIT.failed,
+      throw new TransferError(
+        'failed',
         `Cannot restore ${name}: the topic exists`,
         'Nothing was written. Use --prefix, select other topics with --topic, or continue an interrupted restore with --resume',
       )
     }
-    const wanted = savedConfigs(topic, replicationFactor, options.config ?? new Map())
+    defaults ??= await readTargetDefaults(client, name, found !== undefined, clusterConfigs, signal)
+    const accepted = acceptConfigs(
+      { own: topic.saved.configs, inherited: inheritedBy(topic.saved, reader.manifest) },
+      replicationFactor,
+    )
+    const wanted = withOverrides(withInherited(accepted, defaults), options.config ?? new Map())
     const probe = { name, partitions: 1, replicationFactor, configs: wanted }
     const isUntiered =
       options.config?.has(TIERED) !== true && (await lacksBucket(client, probe, found !== undefined, signal))
@@ -95,7 +124,30 @@ export async function planRestore(
             signal,
           )
     if (restoredEnds === null) continue
-    topics.push({ ...topic, name, replicationFactor, configs, exists: found !== undefined, restoredEnds })
+    const extent = {
+      ageMs: clockOf(client).wallTimeMs() - topic.oldestTimestampMs,
+      sizeBytes: topic.partitionBytesMax,
+    }
+    const limits = options.applyRetention === true ? {} : { ...defaults, ...configs }
+    const { lifted, notes: onRetention } = liftRetention(name, limits, extent, options.dryRun ?? false)
+    notes.push(...onRetention)
+    if (accepted.refused.size > 0)
+      notes.push(
+        `${name} lacks the saved ${describeRefused(accepted).join(', ')}, which Millrace does not accept`,
+      )
+    if (topic.invalidTimestampCount > 0)
+      notes.push(
+        `${name} gets ${counted(topic.invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
+      )
+    topics.push({
+      ...topic,
+      lifted,
+      name,
+      replicationFactor,
+      configs,
+      exists: found !== undefined,
+      restoredEnds,
+    })
   }
   const missing = topics.filter(({ exists }) => !exists)
   for (const configsOf of missing.length === 0 ? [] : [() => ({}), loadingConfigs]) {
@@ -103,7 +155,9 @@ export async function planRestore(
     await admin.createTopics(created, { validateOnly: true, signal })
   }
   for (const name of untiered)
-    await err.note(`${name} was tiered, but this cluster has no bucket. All its records stay on the disks`)
+    await reporter.note(
+      `${name} was tiered, but this cluster has no bucket. All its records stay on the disks`,
+    )
 
   const names = new Set(topics.map(({ name }) => name))
   const groups = (options.groups ? backup.groups : [])
@@ -119,7 +173,50 @@ export async function planRestore(
   if (groups.length > 0) await checkGroups(client, groups, signal)
   const unstarted =
     options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
-  return { topics, groups: [...groups, ...(await planUnstartedGroups(err, client, unstarted, signal))] }
+  notes.push(...(await describeRepeats(client, topics, groups, options.keepOffsets ?? false, signal)))
+  return {
+    topics,
+    notes,
+    groups: [...groups, ...(await planUnstartedGroups(reporter, client, unstarted, signal))],
+  }
+}
+
+/** A backup of an earlier release shows only what the topic inherited from cluster-wide configs. */
+function inheritedBy({ inheritedConfigs }: SavedTopic, { clusterConfigs }: Manifest): Configs {
+  return { ...clusterDefaults(new Map(Object.entries(clusterConfigs))), ...inheritedConfigs }
+}
+
+/** Notes on the queues whose delivery state the backup lacks, or the cluster may not store. */
+async function describeRepeats(
+  client: Client,
+  topics: readonly TopicPlan[],
+  groups: readonly SavedGroup[],
+  keepsOffsets: boolean,
+  signal: AbortSignal,
+): Promise<string[]> {
+  const queues = groups.filter(({ type }) => type === 'share')
+  if (queues.length === 0) return []
+  const storesDelivery = (await readFeatureLevel(client, { signal })) >= VersionLevel.QUEUE_TRUNCATION
+  const byName = new Map(topics.map(({ name, saved }) => [name, saved.partitions]))
+  return queues.flatMap(({ groupId, offsets }) => {
+    const repeatCount = offsets
+      .filter(({ delivery }) => !storesDelivery || delivery === undefined)
+      .reduce(
+        (sum, one) =>
+          sum +
+          countRepeats(
+            one,
+            byName.get(one.topic)![one.partition]![keepsOffsets ? 'endOffset' : 'recordCount'],
+          ),
+        0,
+      )
+    const cause = storesDelivery
+      ? 'the backup has only its start offsets'
+      : 'brokers before 0.4.0 store only its start offsets'
+    return repeatCount === 0
+      ? []
+      : `Queue ${JSON.stringify(groupId)} may repeat up to ${counted(repeatCount, 'finished job')}: ${cause}`
+  })
 }
 
 /** Whether the topic is tiered, and the cluster refuses tiering. */
@@ -147,14 +244,14 @@ async function lacksBucket(
 
 /** Nothing ties a group without positions to the restored topics, so it must neither block the restore nor replace configs. */
 async function planUnstartedGroups(
-  err: Terminal,
+  reporter: Reporter,
   client: Client,
   groups: readonly SavedGroup[],
   signal: AbortSignal,
 ): Promise<SavedGroup[]> {
   const planned = await inParallel(groups, signal, async (group) => {
     const skip = async (cause: string): Promise<SavedGroup[]> => {
-      await err.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
+      await reporter.note(`Skipping the configs of group ${JSON.stringify(group.groupId)}: ${cause}`)
       return []
     }
     const current = await readGroupConfigs(client, group.groupId, { signal })
@@ -162,7 +259,7 @@ async function planUnstartedGroups(
     if (Object.entries(group.configs).every(([key, value]) => current[key] === value)) return []
     if (Object.keys(current).length > 0) return skip('it has other configs in this cluster')
     try {
-      await client.admin().alterConfigs(groupConfigChanges([group]), { validateOnly: true, signal })
+      await alterGroups(client, groupConfigsOf(group), { validateOnly: true, signal })
       return [group]
     } catch (error) {
       if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return skip('this user lacks the permission')
@@ -178,19 +275,13 @@ export function newTopic({ name, saved, replicationFactor }: TopicPlan, configs:
 
 function checkTarget(name: string, replicationFactor: number, brokerCount: number): void {
   if (isInternalTopic(name) || LEVEL_3_TOPICS.includes(name))
-    throw new CommandError(EXIT.usage, `Cannot restore ${name}: it is an internal topic`)
+    throw new TransferError('usage', `Cannot restore ${name}: it is an internal topic`)
   if (replicationFactor <= brokerCount) return
-  throw new CommandError(
-    EXIT.failed,
+  throw new TransferError(
+    'failed',
     `Cannot restore ${name}: it needs ${replicationFactor} replicas, and the cluster has ${counted(brokerCount, 'broker')}`,
     'Nothing was written. Start more brokers, or set --replication-factor',
   )
-}
-
-export function groupConfigChanges(groups: readonly SavedGroup[]): ConfigChange[] {
-  return groups
-    .filter(({ configs }) => Object.keys(configs).length > 0)
-    .map(({ groupId, configs }) => ({ type: 'group', name: groupId, set: configs }))
 }
 
 async function checkGroups(
@@ -204,14 +295,13 @@ async function checkGroups(
     if (!types.has(groupId)) continue
     const hasMembers = state !== 'Empty' && state !== 'Dead'
     if (!hasMembers && (kind === 'share') === (types.get(groupId) === 'share')) continue
-    throw new CommandError(
-      EXIT.failed,
+    throw new TransferError(
+      'failed',
       `Cannot restore the positions of group ${JSON.stringify(groupId)}: ${hasMembers ? 'it has members' : `it is a ${kind} group here`}`,
       `Nothing was written. ${hasMembers ? 'Stop its consumers' : 'Delete the group'}, or use --no-groups`,
     )
   }
-  const changes = groupConfigChanges(groups)
-  if (changes.length > 0) await admin.alterConfigs(changes, { validateOnly: true, signal })
+  await alterGroups(client, groups.flatMap(groupConfigsOf), { validateOnly: true, signal })
 }
 
 /** @returns Null if the topic is complete and has its final configs. */
@@ -224,9 +314,9 @@ async function findRestoredEnds(
   signal: AbortSignal,
 ): Promise<number[] | null> {
   const { saved } = topic
-  const mismatch = (cause: string): CommandError =>
-    new CommandError(
-      EXIT.failed,
+  const mismatch = (cause: string): TransferError =>
+    new TransferError(
+      'failed',
       `Cannot resume the restore of ${name}: ${cause}`,
       'Nothing was written. Delete the topic, or restore under another name with --prefix',
     )

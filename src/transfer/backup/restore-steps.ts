@@ -2,30 +2,33 @@
  * Carries out a restore: creates topics, writes records, commits group positions, and applies the topics' own configs last.
  * Every step can be repeated, and a topic with its own configs is finished. `--resume` relies on both.
  */
-import { BackupClient } from '../../index.ts'
-import type { Client, CodecName, ConfigChange, Producer } from '../../index.ts'
-import type { Context } from '../../../cli/context.ts'
-import { codeOf, CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { ConfigChange } from '../../client/admin/admin-types.ts'
+import { BackupClient } from '../../client/backup/backup-client.ts'
+import type { Client } from '../../client/client.ts'
+import type { Producer } from '../../client/producer/producer.ts'
+import type { CodecName } from '../../records/compression/codec.ts'
+import { inParallel } from '../in-parallel.ts'
+import type { Progress, Reporter } from '../reporter.ts'
+import { groupConfigKind, groupConfigsOf } from '../state/group-configs.ts'
+import { writeGroup } from '../state/positions.ts'
+import { TransferError } from '../transfer-error.ts'
 import type { BackupReader } from './backup-reader.ts'
 import { writeAtOffsets } from './kept-offsets.ts'
+import { total } from './manifest.ts'
 import { encodedSize } from './record-codec.ts'
-import { groupConfigChanges, newTopic } from './restore-plan.ts'
+import { newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
-import { exceededLimits, liftedLocalLimit, loadingConfigs } from './restored-configs.ts'
-import { total } from '../../../cli/backup/summary.ts'
-import { inParallel, TransferProgress } from '../../../cli/backup/transfer.ts'
+import { loadingConfigs } from './restored-configs.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 export interface StepOptions {
   readonly compression: CodecName | 'none'
-  readonly applyRetention?: boolean
+
   readonly keepOffsets?: boolean
 }
 
 export async function runRestore(
-  context: Context,
+  reporter: Reporter,
   client: Client,
   reader: BackupReader,
   { topics, groups }: RestorePlan,
@@ -44,7 +47,7 @@ export async function runRestore(
     topics.map(({ saved }) => saved),
     'recordCount',
   )
-  const progress = new TransferProgress(context.err, 'Restoring', recordCount)
+  const progress = reporter.progress('Restoring', recordCount)
   const partitions = topics.flatMap((topic) =>
     topic.saved.partitions.map((_, partition) => ({ topic, partition })),
   )
@@ -62,47 +65,13 @@ export async function runRestore(
     // After a failure, closing would wait for records that no longer matter.
     await producer.abort()
   }
-  const groupConfigs = groupConfigChanges(groups)
-  if (groupConfigs.length > 0) await admin.alterConfigs(groupConfigs, { signal })
+  await groupConfigKind.write(client, groups.flatMap(groupConfigsOf), { signal })
   await inParallel(
     groups.filter(({ offsets }) => offsets.length > 0),
     signal,
-    ({ groupId, type, offsets }) =>
-      type === 'share'
-        ? admin.alterQueueOffsets(groupId, offsets, { signal })
-        : admin.alterGroupOffsets(groupId, offsets, { signal }),
+    (group) => writeGroup(client, group, { signal }),
   )
-  if (topics.length > 0) await applyConfigs(context, client, topics, options, signal)
-}
-
-/** For a dry run. Any topic shows the cluster's defaults; without one, only the saved limits count. */
-export async function noteRetention(
-  { err }: Context,
-  client: Client,
-  { topics }: RestorePlan,
-  { applyRetention = false }: StepOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  if (applyRetention) return
-  const admin = client.admin()
-  const samples = (await admin.listTopics({ signal }))
-    .slice(0, 1)
-    .map(({ name }) => ({ type: 'topic' as const, name }))
-  const [described] = await admin
-    .describeConfigs(samples, { includeSynonyms: true, signal })
-    .catch((error: unknown) => {
-      if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return []
-      throw error
-    })
-  for (const topic of topics) {
-    const configs = described === undefined ? { 'cleanup.policy': 'delete', ...topic.configs } : topic.configs
-    for (const { key, limit } of exceededLimits({ ...topic, configs }, described?.configs ?? [], Date.now()))
-      await err.note(describeLifted(topic.name, 'would have', key, limit))
-  }
-}
-
-function describeLifted(name: string, verb: string, key: string, limit: string): string {
-  return `${name} ${verb} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${name} --config ${key}=${limit}`
+  if (topics.length > 0) await admin.alterConfigs(topics.map(finalConfigs), { signal })
 }
 
 async function writePartition(
@@ -110,7 +79,7 @@ async function writePartition(
   reader: BackupReader,
   { name: topic, saved, restoredEnds }: TopicPlan,
   partition: number,
-  progress: TransferProgress,
+  progress: Progress,
   signal: AbortSignal,
 ): Promise<void> {
   let nextOffset = restoredEnds[partition]!
@@ -133,8 +102,8 @@ async function writePartition(
     for (const { baseOffset, count } of ranges.toSorted((a, b) => a.baseOffset - b.baseOffset)) {
       // Group positions were computed for a partition that holds nothing else.
       if (baseOffset >= 0 && baseOffset !== nextOffset) {
-        throw new CommandError(
-          EXIT.failed,
+        throw new TransferError(
+          'failed',
           `Cannot restore ${topic}-${partition}: another producer is writing to it`,
           'Stop that producer, delete the topic, and repeat the restore with --resume',
         )
@@ -149,33 +118,7 @@ async function writePartition(
   }
 }
 
-async function applyConfigs(
-  { err }: Context,
-  client: Client,
-  topics: readonly TopicPlan[],
-  { applyRetention = false }: StepOptions,
-  signal: AbortSignal,
-): Promise<void> {
-  const admin = client.admin()
-  const resources = topics.map(({ name }) => ({ type: 'topic' as const, name }))
-  const described = await admin.describeConfigs(resources, { includeSynonyms: true, signal })
-  const notes: string[] = []
-  const changes = topics.map((topic, index): ConfigChange => {
-    const { name, configs, invalidTimestampCount } = topic
-    const set = new Map(Object.keys(loadingConfigs(topic)).map((key) => [key, configs[key] ?? null]))
-    for (const { key, limit } of applyRetention
-      ? []
-      : exceededLimits(topic, described[index]!.configs, Date.now())) {
-      set.set(key, '-1')
-      for (const [local, value] of Object.entries(liftedLocalLimit(configs, key))) set.set(local, value)
-      notes.push(describeLifted(name, 'has', key, limit))
-    }
-    if (invalidTimestampCount > 0)
-      notes.push(
-        `${name}: restored ${counted(invalidTimestampCount, 'record')} without a timestamp, which was before 1970 or too large`,
-      )
-    return { type: 'topic', name, set: Object.fromEntries(set) }
-  })
-  await admin.alterConfigs(changes, { signal })
-  for (const note of notes) await err.note(note)
+function finalConfigs(topic: TopicPlan): ConfigChange {
+  const own = Object.keys(loadingConfigs(topic)).map((key) => [key, topic.configs[key] ?? null] as const)
+  return { type: 'topic', name: topic.name, set: { ...Object.fromEntries(own), ...topic.lifted } }
 }

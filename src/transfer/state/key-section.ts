@@ -2,16 +2,20 @@
  * The key store in a backup: its permanent keys and its revision. Leases, and with them locks and registrations, belong to
  * running processes and are not saved. Nor are keys with a TTL, which a restore would make permanent.
  */
-import type { AdminOptions, Client, KeyEntry } from '../../index.ts'
-import { CommandError } from '../../../cli/errors.ts'
-import { EXIT } from '../../../cli/exit-codes.ts'
+import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
+import type { AdminOptions } from '../../client/admin/admin-types.ts'
+import type { Client } from '../../client/client.ts'
+import type { KeyEntry } from '../../client/keys/key-types.ts'
+import { VersionLevel } from '../../metadata/features.ts'
+import { KEY_BYTES_MAX, KEY_RESOURCE_PREFIX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
+import { hasKeyStore, readFeatureLevel } from '../cluster-queries.ts'
+import { counted } from '../reporter.ts'
+import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
-import type { BackupSection } from './sections.ts'
-import { inParallel } from '../../../cli/backup/transfer.ts'
-import { KEY_BYTES_MAX, KEYS_TOPIC, VALUE_BYTES_MAX } from '../../internal.ts'
+import type { BackupRules } from './state-kind.ts'
 
 interface SavedKey {
   readonly key: string
@@ -26,21 +30,31 @@ interface SavedKeys {
 
 const REVISION_MAX = 2 ** 52 - REVISION_MARGIN
 /** Puts that share a commit. */
-const PUTS_AT_ONCE = 64
+const PUTS_AT_ONCE = 256
 const CONFLICTS_NAMED_MAX = 10
 /** They describe mirrored topics, which restore as ordinary ones. */
 const UNSAVED_PREFIXES = ['status/', 'switched/'].map((part) => MIRROR_KEY_PREFIX + part)
 
-export const keySection: BackupSection<SavedKeys> = {
-  name: 'keys',
+export const keySection: BackupRules<SavedKeys> = {
+  permissionsFor: ({ keys }) => [
+    { operation: 'ALTER', resourceType: 'CLUSTER' },
+    ...keys.map(({ key }): PermissionQuery => ({
+      operation: 'WRITE',
+      resourceType: 'TOPIC',
+      resourceName: KEY_RESOURCE_PREFIX + key,
+    })),
+  ],
 
   async save(client, options) {
-    if (!(await isInUse(client, options))) return null
+    if (!(await hasKeyStore(client, options))) return null
     const { revision, entries } = await client.keys().list('', callOptions(options))
     const permanent = entries.filter(
       (entry) => isPermanent(entry) && !UNSAVED_PREFIXES.some((prefix) => entry.key.startsWith(prefix)),
     )
-    return { revision, keys: permanent.map(({ key, value }) => ({ key, value: value.toString('base64') })) }
+    return {
+      revision,
+      keys: permanent.map(({ key, value }) => ({ key, value: Buffer.from(value).toString('base64') })),
+    }
   },
 
   parse(value, at) {
@@ -54,17 +68,16 @@ export const keySection: BackupSection<SavedKeys> = {
   describe: ({ keys }) => counted(keys.length, 'key'),
 
   async check(client, _saved, options) {
-    const features = await client.admin().describeFeatures(options)
-    if ((features.find(({ name }) => name === 'millrace.version')?.finalizedLevel ?? 0) >= 3) return
-    throw new CommandError(
-      EXIT.failed,
+    if ((await readFeatureLevel(client, options)) >= VersionLevel.KEYS) return
+    throw new TransferError(
+      'failed',
       'Cannot restore the keys: the cluster has no key store',
       'Run `millrace cluster upgrade`, or leave them out with --skip keys',
     )
   },
 
   async isUsed(client, saved, isResumed, options) {
-    if (!(await isInUse(client, options))) return false
+    if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
     // A restore raises the revision, and then each of its keys adds one.
     const writeCount = revision - saved.revision - REVISION_MARGIN
@@ -73,11 +86,11 @@ export const keySection: BackupSection<SavedKeys> = {
   },
 
   async findConflicts(client, { keys }, options) {
-    if (!(await isInUse(client, options))) return []
+    if (!(await hasKeyStore(client, options))) return []
     const { entries } = await client.keys().list('', callOptions(options))
     const existing = new Map<string, KeyEntry<Buffer>>(entries.map((entry) => [entry.key, entry]))
     const kept = keys.filter(
-      ({ key, value }) => (existing.get(key)?.value.toString('base64') ?? value) !== value,
+      ({ key, value }) => existing.has(key) && !Buffer.from(value, 'base64').equals(existing.get(key)!.value),
     )
     if (kept.length === 0) return []
     const names = kept.slice(0, CONFLICTS_NAMED_MAX).map(({ key }) => JSON.stringify(key))
@@ -91,25 +104,37 @@ export const keySection: BackupSection<SavedKeys> = {
     const call = callOptions(options)
     // The original cluster has issued more tokens since the backup.
     await keys.raiseRevision(saved.revision + REVISION_MARGIN, call)
-    const groups = Array.from({ length: Math.ceil(saved.keys.length / PUTS_AT_ONCE) }, (_, index) =>
-      saved.keys.slice(index * PUTS_AT_ONCE, (index + 1) * PUTS_AT_ONCE),
-    )
-    const create = ({ key, value }: SavedKey): Promise<unknown> =>
-      keys.compareAndSet([{ key, revision: 0 }], [{ key, value: Buffer.from(value, 'base64') }], call)
-    await inParallel(groups, options.signal ?? new AbortController().signal, (group) =>
-      Promise.all(group.map(create)),
+    await writeKeys(
+      client,
+      saved.keys.map(({ key, value }) => ({ key, value: Buffer.from(value, 'base64') })),
+      call,
     )
   },
 }
 
-export function isPermanent({ leaseId, ttlMs }: KeyEntry<unknown>): boolean {
-  return leaseId === null && ttlMs === undefined
+/** @returns Whether all keys have the given values now. A key that is not `replaced` any more, or exists without it, is kept. */
+export async function writeKeys(
+  client: Client,
+  entries: readonly Pick<KeyEntry<Buffer>, 'key' | 'value'>[],
+  options: AdminOptions,
+  replaced?: KeyEntry<Buffer>,
+): Promise<boolean> {
+  const results = await mapConcurrently(entries, PUTS_AT_ONCE, async ({ key, value }) => {
+    const result = await client
+      .keys()
+      .compareAndSet([{ key, revision: replaced?.revision ?? 0 }], [{ key, value }], callOptions(options))
+    return (
+      result.succeeded ||
+      (result.current !== null &&
+        isPermanent(result.current) &&
+        Buffer.compare(result.current.value, value) === 0)
+    )
+  })
+  return !results.includes(false)
 }
 
-/** Reading the store would create its topic. As with any topic, a user who may not describe it does not save it. */
-export async function isInUse(client: Client, options: AdminOptions): Promise<boolean> {
-  const topics = await client.admin().listTopics({ ...options, includeInternal: true })
-  return topics.some(({ name, isInternal }) => name === KEYS_TOPIC && isInternal)
+export function isPermanent({ leaseId, ttlMs }: KeyEntry<unknown>): boolean {
+  return leaseId === null && ttlMs === undefined
 }
 
 function callOptions({ signal, timeoutMs }: AdminOptions): AdminOptions {

@@ -1,9 +1,10 @@
 /** The schema registry in a backup: every version with its ID, the settings, and the highest ID. */
-import type { SchemaExport, SchemaSettings, SchemaType } from '../../index.ts'
-import { codeOf } from '../../../cli/errors.ts'
-import { counted } from '../../../cli/terminal/format.ts'
+import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
+import type { SchemaType } from '../../schemas/core/schema-types.ts'
+import { counted } from '../reporter.ts'
+import { codeOf } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
-import type { BackupSection } from './sections.ts'
+import type { BackupRules } from './state-kind.ts'
 
 const ID_MAX = 2 ** 31 - 1
 const TYPES: readonly SchemaType[] = ['AVRO', 'PROTOBUF', 'JSON']
@@ -16,9 +17,7 @@ const SETTINGS: Readonly<Record<keyof SchemaSettings, RegExp>> = {
   mode: /^"(READWRITE|READONLY(_OVERRIDE)?|IMPORT)"$/,
 }
 
-export const schemaSection: BackupSection<SchemaExport> = {
-  name: 'schemas',
-
+export const schemaSection: BackupRules<SchemaExport> = {
   async save(client, options) {
     try {
       const saved = await client.schemas().export(options)
@@ -99,7 +98,7 @@ function identityOf(item: object): string {
   return JSON.stringify(item, ['subject', 'version', 'id', 'isDeleted', 'settings', ...Object.keys(SETTINGS)])
 }
 
-function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
+export function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
   const fields = object(value, at)
   const { schema, isDeleted, metadata, ruleSet, messageIndexes } = fields
   const type = TYPES.find((one) => one === fields['type'])

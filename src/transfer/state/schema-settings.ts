@@ -1,5 +1,5 @@
 /** The settings of a registry and its subjects as items to follow. A config and a mode are separate items, as they are written. */
-import type { SchemaExport, SchemaSettings } from '../../index.ts'
+import type { SchemaExport, SchemaSettings } from '../../client/schemas/schema-types.ts'
 import { applyEach, byId } from './follow.ts'
 import type { Change, Items, Refusals } from './follow.ts'
 import { digestOf } from './ledger.ts'
@@ -51,6 +51,11 @@ export function settingItems({
   }
   return {
     ...{ section: `schema-settings${suffix}`, source: list(contents), target, subjectOf },
+    isOutsideSource: suffix !== '',
+    isUpToTarget({ from, to }, switched) {
+      const { subject } = (to ?? from)!
+      return subject !== null && switched.decidesOnSubject(subject, to === null)
+    },
     isPartial: unread.size > 0,
     isEmptyTrusted: contents.versions.length > 0,
     digestOf: ({ settings }) => digestOf(textOf(settings)),
