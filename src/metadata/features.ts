@@ -67,6 +67,8 @@ export const VersionLevel = {
   QUEUE_TRUNCATION: 5,
   /** Retention that a second node confirms, and the requests that carry the confirmation. */
   RETENTION_WITNESS: 5,
+  /** Inherited topic configs in restore points, and backups of format 4. */
+  COPIED_DEFAULTS: 5,
   /** The committed intent to renew the vote of a node with a new data directory. */
   VOTE_RENEWAL: 5,
 } as const

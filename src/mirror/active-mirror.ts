@@ -80,7 +80,7 @@ export class ActiveMirror {
     await Promise.all([
       this.#repeat('topics', TOPICS_INTERVAL_MS, () => this.#linkTopics()),
       this.#repeat('positions', POSITIONS_INTERVAL_MS, () =>
-        this.#options.isConsistent ? this.#copyCut() : this.#copyPositions(),
+        this.#options.isConsistent ? this.#copyCut(copiers) : this.#copyPositions(),
       ),
       this.#repeat('state', STATE_INTERVAL_MS, () => this.#copyState(copiers)),
       this.#repeat('coordinators', COORDINATORS_INTERVAL_MS, () => this.#createCoordinators()),
@@ -185,11 +185,11 @@ export class ActiveMirror {
     return [...positions.findings, ...(await exclusively(this.#sides, write, POSITIONS_INTERVAL_MS))]
   }
 
-  async #copyCut(): Promise<readonly MirrorFinding[] | null> {
+  async #copyCut(stateCopiers: readonly StateCopier[]): Promise<readonly MirrorFinding[] | null> {
     if (this.#followed.length === 0) return this.#linked === null ? null : []
     const { filter, copiesPositions } = this.#options
     const cut = await copyCut(this.#sides, {
-      ...{ copier: this.#copier, filter, copiesPositions },
+      ...{ copier: this.#copier, filter, copiesPositions, stateCopiers },
       linked: () => this.#linked!,
       refresh: (held) => this.#followTarget(held),
     })

@@ -19,6 +19,8 @@ import { isSelected } from './topic-filter.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import type { LinkedTopics } from './topic-links.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { copyBeforeCut } from './state-copier.ts'
+import type { StateCopier } from './state-copier.ts'
 
 const POLL_MS = 50
 /** A sixth of the lease of the pins. */
@@ -29,6 +31,7 @@ export interface CutWork {
   readonly copier: Copier
   readonly filter: TopicFilter
   readonly copiesPositions: boolean
+  readonly stateCopiers: readonly StateCopier[]
   /** The latest comparison of topics. */
   readonly linked: () => LinkedTopics
   /** Updates the copier from the target's mirror states. */
@@ -57,6 +60,8 @@ export async function copyCut(
     const stuck = await awaitCopy(sides, work, cut)
     if (stuck === 'overtaken') return null
     if (stuck !== null) return { timestampMs: null, findings: [noCut(`${nameOf(stuck)} is stuck`)] }
+    const obstacle = await copyBeforeCut(sides, work.stateCopiers)
+    if (obstacle !== null) return { timestampMs: null, findings: [noCut(obstacle)] }
     const hasPins = cut.ranges.some(({ isPinned }) => isPinned)
     if (hasPins && (await atSource(renewCut(source.requests, cut, signal))).length > 0) return null
     const findings = await exclusively(sides, (held) => publish(held, work, cut), LOCK_WAIT_MS)

@@ -13,7 +13,7 @@ import { ClientError } from '../client/client-error.ts'
 import type { Client } from '../client/client.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
-import { mapConcurrently } from './map-concurrently.ts'
+import { mapConcurrently } from '../base/map-concurrently.ts'
 import { PositionRenewals } from './position-renewals.ts'
 
 export interface Positions {

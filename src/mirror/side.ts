@@ -26,6 +26,7 @@ const KAFKA_TIERING_TOPIC = '__remote_log_metadata'
 export type Link = MirroredTopic & { readonly name: string }
 
 export interface Topic {
+  readonly replicationFactor: number
   readonly name: string
   /** `ZERO_UUID` if the cluster has no IDs. */
   readonly topicId: string
@@ -85,9 +86,9 @@ export class Side {
     return new Map(
       topics
         .filter(({ name }) => name !== KAFKA_TIERING_TOPIC)
-        .map(({ name, topicId, partitions }) => [
+        .map(({ name, topicId, partitions, replicationFactor }) => [
           name,
-          { name, topicId: topicId ?? ZERO_UUID, partitionCount: partitions },
+          { name, topicId: topicId ?? ZERO_UUID, partitionCount: partitions, replicationFactor },
         ]),
     )
   }

@@ -4,7 +4,7 @@
  */
 import { MIRROR_KEY_PREFIX } from '../base/mirror-keys.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
-import { mapConcurrently } from './map-concurrently.ts'
+import { mapConcurrently } from '../base/map-concurrently.ts'
 import type { Link, Sides } from './side.ts'
 
 const WRITES_AT_ONCE = 64

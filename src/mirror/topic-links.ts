@@ -14,9 +14,10 @@ import { partitionsOf } from './side.ts'
 import type { Link, Side, Sides, Topic } from './side.ts'
 import { newLink, survey } from './survey.ts'
 import type { Survey } from './survey.ts'
-import { planConfigs } from './topic-configs.ts'
+import { planConfigs, tombstoneMsOf } from './topic-configs.ts'
 import { isSelected } from './topic-filter.ts'
 import type { TopicFilter } from './topic-filter.ts'
+import { chooseReplicas, findFewerReplicas } from '../transfer/replicas.ts'
 
 /** Per request, which keeps a response with all configs small and a creation within the controller's bounds. */
 const TOPICS_AT_ONCE = 200
@@ -27,7 +28,7 @@ export interface LinkOptions {
   readonly filter: TopicFilter | null
   /** Null: as each link says. */
   readonly isConsistent: boolean | null
-  /** For new topics. Default: the target's. */
+  /** For new topics. Default: see `chooseReplicas`. */
   readonly replicationFactor?: number | undefined
   readonly isDryRun?: boolean
 }
@@ -100,9 +101,7 @@ class LinkRound {
     const added = await this.#link(configured.filter(({ name }) => !links.has(name)))
     return configured.flatMap(({ name, partitionCount }) => {
       const link = links.get(name) ?? added.get(name)
-      const tombstoneMs = Number(
-        configs.get(name)!.find((entry) => entry.name === 'delete.retention.ms')?.value ?? Infinity,
-      )
+      const tombstoneMs = tombstoneMsOf(configs.get(name)!)
       return link === undefined
         ? []
         : { ...link, partitionCount, isCompacted: compacted.get(name)!, tombstoneMs }
@@ -143,10 +142,14 @@ class LinkRound {
     const small = topics.filter((topic) => countOf(topic) > 0 && countOf(topic) < topic.partitionCount)
     const isInMemory = (name: string): boolean =>
       configs.get(name)!.some((entry) => entry.name === 'durability' && entry.value === 'memory')
+    const replicasFor =
+      replicationFactor === undefined && missing.length > 0
+        ? await chooseReplicas(target.admin, missing[0]!.name, signal)
+        : () => replicationFactor
     const notCreated = await this.#attempt('target', missing, (some) =>
       target.admin.createTopics(
-        some.map(({ name, partitionCount: partitions }) => ({
-          ...{ name, partitions, replicationFactor },
+        some.map(({ name, partitionCount: partitions, replicationFactor: original }) => ({
+          ...{ name, partitions, replicationFactor: replicasFor(original) },
           configs: isInMemory(name) ? { durability: 'memory' } : {},
         })),
         { signal, ifNotExists: true },
@@ -186,6 +189,8 @@ class LinkRound {
     const described = topics.filter(({ name }) => current.has(name))
     const listed = described.length === 0 ? [] : await target.admin.listTopics({ signal })
     const factors = new Map(listed.map(({ name, replicationFactor }) => [name, replicationFactor]))
+    for (const { name, replicationFactor } of described)
+      this.#findings.push(...findFewerReplicas(name, replicationFactor, factors.get(name) ?? Infinity))
     const plans = described.map(({ name }) => ({
       name,
       ...planConfigs(wanted.get(name)!, current.get(name)!, factors.get(name) ?? 1),

@@ -77,6 +77,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'BrokerRegistrationRequest.isDedicatedController': 'The node has no broker role',
   'DescribeClusterResponse.dedicatedControllerId': 'The active controller, if it is no broker',
   'MetadataResponse.topics.sourceTopicId': 'A consumer continues on a copy of its topic',
+  'DescribeClusterResponse.foundingId': 'A mirror recognizes its source',
   'MetadataResponse.cutOffNodeId': 'The sender, if its metadata may be stale',
   'ListOffsetsRequest.topics.partitions.partitionCount': 'The count that the leader must enforce',
   'ProduceRequest.topicData.partitionData.partitionCount': 'The count by which new keys were placed',
