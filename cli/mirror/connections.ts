@@ -6,18 +6,15 @@ import { interruptible } from '../backup/transfer.ts'
 import { addConnectOptions, resolveConnection } from '../connect.ts'
 import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
-import { EXIT } from '../exit-codes.ts'
 import { Notices } from '../terminal/notices.ts'
 import { reportFailure } from './report.ts'
+import { readSource } from './source-connection.ts'
+import type { Connection, SourceFlags } from './source-connection.ts'
 
 /** A site in another region may take this long to accept a connection. */
 const CONNECT_MS_MIN = 5000
 
-export interface MirrorFlags extends OutputOptions {
-  readonly source?: string
-  readonly sourceProfile?: string
-  readonly sourceCommandConfig?: string
+export interface MirrorFlags extends OutputOptions, SourceFlags {
   readonly topic?: readonly string[]
   readonly exclude?: readonly string[]
 }
@@ -65,13 +62,13 @@ export function filterOf({ topic = [], exclude = [] }: MirrorFlags): TopicFilter
 }
 
 /** Runs `work` until it ends or Ctrl-C aborts its signal. */
-export function withTarget<T>(
+export async function withTarget<T>(
   context: Context,
   mirror: string,
   flags: MirrorFlags,
   work: (sides: Omit<Sides, 'source'>) => Promise<T>,
 ): Promise<T> {
-  return withSide(context, flags, (target) =>
+  return withSide(context, flags, await resolveConnection(context, flags, true), (target) =>
     interruptible(context, (signal) =>
       // This fails first, with the remedy, if the target is no Millrace cluster at level 4.
       target
@@ -82,51 +79,27 @@ export function withTarget<T>(
   )
 }
 
-export function withSides<T>(
+export async function withSides<T>(
   context: Context,
   mirror: string,
   flags: MirrorFlags,
   work: (sides: Sides) => Promise<T>,
 ): Promise<T> {
-  const {
-    source: bootstrap,
-    sourceProfile: profile,
-    sourceCommandConfig: commandConfig,
-    connectTimeout,
-  } = flags
-  if ((bootstrap ?? profile ?? commandConfig) === undefined)
-    throw new CommandError(
-      EXIT.usage,
-      'Cannot find the source: it is not named',
-      'Add --source, --source-profile or --source-command-config',
-    )
-  // The target's address and password in the environment must not reach the source.
-  const environment = {
-    ...context.environment,
-    MILLRACE_BOOTSTRAP: undefined,
-    MILLRACE_PASSWORD: context.environment['MILLRACE_SOURCE_PASSWORD'],
-  }
-  const options = {
-    bootstrap,
-    profile,
-    commandConfig,
-    ...(connectTimeout !== undefined && { connectTimeout }),
-  }
-  return withSide({ ...context, environment }, options, (source) =>
+  return withSide(context, flags, await readSource(context, flags, true), (source) =>
     withTarget(context, mirror, flags, (sides) => work({ ...sides, source })),
   )
 }
 
-async function withSide<T>(
+export async function withSide<T>(
   context: Context,
   options: ConnectOptions,
+  { connectTimeoutMs, ...connection }: Connection,
   work: (side: Side) => Promise<T>,
 ): Promise<T> {
   const [{ Client }, { Side }] = await Promise.all([
     import('../../src/index.ts'),
     import('../../src/mirror/side.ts'),
   ])
-  const { connectTimeoutMs, ...connection } = await resolveConnection(context, options, true)
   const timeoutMs = Math.max(connectTimeoutMs, CONNECT_MS_MIN)
   const client = new Client({
     ...connection,

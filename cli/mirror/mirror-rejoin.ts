@@ -20,6 +20,7 @@ interface RejoinFlags extends MirrorFlags, StateFlags {
   readonly yes?: boolean
   readonly consistent?: boolean
   readonly fromStart?: boolean
+  readonly undoSwitch?: boolean
   readonly timeout?: number
 }
 
@@ -63,6 +64,12 @@ export function resyncCommand(context: Context): Command {
     'It also accepts the gaps that were reported as expired.'
   return rejoinCommand('resync', description)
     .option('--from-start', 'copy the topics again in full')
+    .addOption(
+      new Option(
+        '--undo-switch',
+        'make topics that a switch or a failover has opened follow again',
+      ).conflicts('fromStart'),
+    )
     .action((name: string, flags: RejoinFlags) =>
       withSides(context, name, flags, async (sides) => {
         const { resyncTopics } = await import('../../src/mirror/resync-topics.ts')
@@ -72,6 +79,7 @@ export function resyncCommand(context: Context): Command {
           await resyncTopics(sides, {
             ...(await optionsOf(context, flags)),
             isFromStart: flags.fromStart ?? false,
+            undoesSwitch: flags.undoSwitch ?? false,
           }),
         )
       }),

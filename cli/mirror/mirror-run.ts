@@ -9,11 +9,16 @@ import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
 import { printable } from '../terminal/terminal.ts'
 import type { Terminal } from '../terminal/terminal.ts'
-import { addSourceOptions, filterOf, topicsCommand, withSides } from './connections.ts'
+import { addSourceOptions, filterOf, topicsCommand, withSide, withTarget } from './connections.ts'
 import type { MirrorFlags } from './connections.ts'
 import { printFindings } from './report.ts'
 import { addStateOptions, copiersOf, copiesPositions } from './state-flags.ts'
 import type { StateFlags } from './state-flags.ts'
+import { findRotated, readSource } from './source-connection.ts'
+import type { Sides } from '../../src/mirror/side.ts'
+
+/** The findings after which the source's credentials are read again. */
+const LOGIN_CODES = ['source-denied', 'source-failed', 'source-unreachable']
 
 interface RunFlags extends MirrorFlags, StateFlags {
   readonly rate?: number
@@ -33,7 +38,11 @@ export function runCommand(context: Context): Command {
       parseRate,
     )
     .option('--consistent', 'show readers only complete cuts, so that a failover keeps transactions whole')
-    .option('--replication-factor <count>', 'of new topics (default: the target’s)', parseReplicationFactor)
+    .option(
+      '--replication-factor <count>',
+      'of new topics (default: the target’s, or the source’s if that is 1)',
+      parseReplicationFactor,
+    )
     .option('--metrics-port <port>', 'serve /metrics and /healthz', parsePort)
     .option('--metrics-host <host>', 'the address of that port', '127.0.0.1')
     .action((name: string, flags: RunFlags) => run(context, name, flags))
@@ -51,24 +60,50 @@ async function run(context: Context, name: string, flags: RunFlags): Promise<voi
       ? null
       : await (await import('./mirror-metrics.ts')).serveMetrics({ host, port }, () => log.status)
   try {
-    await withSides(context, name, flags, async (sides) => {
+    let connection = await readSource(context, flags, true)
+    /** Runs until it is stopped, or until the source fails and has new credentials. */
+    const follow = async (sides: Sides): Promise<void> => {
+      const rotation = new AbortController()
+      let isReading = false
+      const reread = async (): Promise<void> => {
+        isReading = true
+        const rotated = await findRotated(context, flags, connection)
+        if (rotated === null) {
+          isReading = false
+          return
+        }
+        connection = rotated
+        rotation.abort()
+        await context.err.note('The source’s credentials have changed; connecting again')
+      }
       // An outage of the source is outlasted, but it never stops being the target.
       await survey(sides).catch((error: unknown) => {
         if (!(error instanceof MirrorError) || error.findings[0]?.code === 'loop') throw error
       })
       await context.err.note(`Mirror ${name} is standing by`)
-      await runMirror(sides, {
-        instance: `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`,
-        ...{
-          filter: filterOf(flags),
-          isConsistent,
-          replicationFactor,
-          bytesPerSecond: flags.rate ?? Infinity,
+      await runMirror(
+        { ...sides, signal: AbortSignal.any([sides.signal, rotation.signal]) },
+        {
+          instance: `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`,
+          ...{
+            filter: filterOf(flags),
+            isConsistent,
+            replicationFactor,
+            bytesPerSecond: flags.rate ?? Infinity,
+          },
+          copiesPositions: copiesPositions(flags),
+          stateCopiers: () => copiersOf(context, flags),
+          onStatus: (status) => {
+            log.update(status)
+            if (!isReading && status?.findings.some(({ code }) => LOGIN_CODES.includes(code)) === true)
+              void reread()
+          },
         },
-        copiesPositions: copiesPositions(flags),
-        stateCopiers: () => copiersOf(context, flags),
-        onStatus: (status) => log.update(status),
-      })
+      )
+    }
+    await withTarget(context, name, flags, async (sides) => {
+      while (!sides.signal.aborted)
+        await withSide(context, flags, connection, (source) => follow({ ...sides, source }))
     })
   } finally {
     await server?.close()

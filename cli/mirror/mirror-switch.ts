@@ -121,8 +121,7 @@ function summarizeSwitch(
 }
 
 export function failoverCommand(context: Context): Command {
-  const description =
-    'Open the topics for writes without the source, and report what may be lost. This cannot be undone.'
+  const description = 'Open the topics for writes without the source, and report what may be lost.'
   return addOutputOption(topicsCommand('failover', description))
     .option('--dry-run', 'report what may be lost, and change nothing')
     .option('--keep-all', 'of a consistent mirror, keep the records after the last complete cut too')

@@ -2,6 +2,7 @@
 import { MirrorState, mirrorShape, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { message } from '../protocol/schema/fields.ts'
+import type { ClusterImage } from './cluster-image.ts'
 
 /** Replaces the mirror state of a topic. `MirrorState.NONE` removes it. */
 export const MirroredTopicRecord = message(
@@ -29,6 +30,13 @@ export interface MirrorRules {
 /** Whether the topic gets its records from another cluster. */
 export function isCopy(topic: MirroredTopic | undefined): boolean {
   return topic !== undefined && topic.state !== MirrorState.SWITCHED && topic.state !== MirrorState.READ_ONLY
+}
+
+/** Whether clients may arrive as members of groups that only another cluster knows. */
+export function hasCopies({ mirrors, topicsById }: ClusterImage): boolean {
+  if (mirrors.size > 0) return true
+  for (const { partitions } of topicsById.values()) if (partitions[0]?.origin !== undefined) return true
+  return false
 }
 
 export function isTruncating(state: number): boolean {

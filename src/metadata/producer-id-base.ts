@@ -15,7 +15,11 @@ const SHIFT_MAX = 500_000_000
 
 export function producerIdBase({ mirrors }: ClusterImage, clusterId: string): number {
   if (mirrors.size === 0) return 0
-  const bytes = new TextEncoder().encode(clusterId)
+  // Two clusters with one ID know each other by longer names, which differ.
+  let name = clusterId
+  for (const { clusterIds } of mirrors.values())
+    if (clusterIds[0]!.startsWith(`${clusterId}.`) && clusterIds[0]! > name) name = clusterIds[0]!
+  const bytes = new TextEncoder().encode(name)
   return (
     (1 + ((crc32c(bytes.toReversed()) >>> 0) % RANGE_COUNT)) * RANGE + ((crc32c(bytes) >>> 0) % SHIFT_MAX)
   )

@@ -11,7 +11,7 @@ import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import { copyCut } from './copy-cut.ts'
 import type { FollowedTopic } from './cursor.ts'
-import { atSource, finding, findingsOf, MirrorError } from './findings.ts'
+import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
 import { exclusively } from './locks.ts'
 import { readPositions, UNKNOWN_POSITIONS, writePositions } from './positions.ts'
@@ -24,6 +24,9 @@ import { linkTopics } from './topic-links.ts'
 import type { LinkedTopics } from './topic-links.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { updateSwitchedTopics } from './switched-topics.ts'
+import { IdlePace } from './idle-pace.ts'
+import { identify } from './survey.ts'
+import type { Positions } from './positions.ts'
 
 const TOPICS_INTERVAL_MS = 5000
 const POSITIONS_INTERVAL_MS = 2000
@@ -35,6 +38,8 @@ const COORDINATORS_INTERVAL_MS = 60_000
 const COMMAND_MS = 60_000
 /** Until the first comparison of topics has succeeded. */
 const START_POLL_MS = 200
+/** The longest rests of a large mirror in which nothing changes. Only those that can miss a change delay anything. */
+const REST_MS = { topics: 60_000, positions: 10_000, status: 6000, leaders: 60_000 }
 
 export interface RunOptions {
   readonly instance: string
@@ -64,6 +69,10 @@ export class ActiveMirror {
   #followed: readonly FollowedTopic[] = []
   #status: MirrorStatus | null = null
   #cutMs: number | null = null
+  /** By task. */
+  readonly #paces = new Map(Object.entries(REST_MS).map(([name, restMs]) => [name, new IdlePace(restMs)]))
+  /** The source's positions in the last round, as JSON. */
+  #positions = ''
 
   constructor(sides: Sides, options: RunOptions) {
     this.#sides = { ...sides, signal: AbortSignal.any([sides.signal, this.#stop.signal]) }
@@ -103,11 +112,33 @@ export class ActiveMirror {
           hasCode(error, 'LOCK_BUSY') || hasCode(error, 'LOCK_LOST') ? null : findingsOf(error, name),
         )
         if (findings !== null) this.#findings.set(name, findings)
+        if (findings?.some(isError) !== false) this.#paces.get(name)?.wake()
         await target.pause(findings === null ? START_POLL_MS : intervalMs, signal)
       }
     } catch (error) {
       this.#fail(error)
     }
+  }
+
+  /** @param state - What the task depends on, besides the target's metadata. */
+  #isDue(task: keyof typeof REST_MS, state: unknown): boolean {
+    const { revision, clock } = this.#sides.target
+    const text = revision === '' ? null : JSON.stringify([revision, state])
+    return this.#paces.get(task)!.isDue(text, this.#copier.cursors.length, clock.monotonicMs())
+  }
+
+  #notePositions({ groups }: Positions): void {
+    const text = JSON.stringify(groups.toSorted((a, b) => (a.groupId < b.groupId ? -1 : 1)))
+    if (text !== this.#positions) this.#paces.get('positions')!.wake()
+    this.#positions = text
+  }
+
+  /** Without a revision, as from Kafka, a changed config is noticed only after the rest. */
+  async #readSourceState(): Promise<unknown> {
+    const { source, signal } = this.#sides
+    if (source.revision === '') return [...(await source.listTopics(signal)).values()]
+    await source.listLinks(signal)
+    return source.revision
   }
 
   #fail(error: unknown): void {
@@ -131,7 +162,11 @@ export class ActiveMirror {
   }
 
   async #linkTopics(): Promise<readonly MirrorFinding[]> {
-    const linked = (this.#linked = await linkTopics(this.#sides, this.#options))
+    // After an error, the comparison itself finds out what the source is.
+    const isSound = this.#findings.get('topics')?.some(isError) === false
+    if (!isSound || this.#linked === null || this.#isDue('topics', await atSource(this.#readSourceState())))
+      this.#linked = await linkTopics(this.#sides, this.#options)
+    const linked = this.#linked
     await this.#followTarget()
     if (this.#followed.some(({ name }) => linked.switchedTopics.has(name))) {
       const forget = async (held: Sides): Promise<void> =>
@@ -154,6 +189,7 @@ export class ActiveMirror {
     const { source, signal } = this.#sides
     if (!this.#options.copiesPositions) return []
     if (this.#followed.length === 0) return this.#linked === null ? null : []
+    if (!this.#isDue('positions', this.#copier.copiedBytes)) return this.#findings.get('positions') ?? []
     const topics = new Set(this.#followed.map(({ name }) => name))
     const generations = new Set(this.#followed.map(({ name, generation }) => `${name} ${generation}`))
     const positions = await atSource(
@@ -162,6 +198,7 @@ export class ActiveMirror {
       if (!(error instanceof MirrorError)) throw error
       return { ...UNKNOWN_POSITIONS, findings: error.findings }
     })
+    this.#notePositions(positions)
     const endOf = (topic: string, partition: number): number | null => {
       const cursor = this.#copier.find(topic, partition)
       return cursor !== undefined && generations.has(`${topic} ${cursor.generation}`)
@@ -187,12 +224,14 @@ export class ActiveMirror {
 
   async #copyCut(stateCopiers: readonly StateCopier[]): Promise<readonly MirrorFinding[] | null> {
     if (this.#followed.length === 0) return this.#linked === null ? null : []
+    if (!this.#isDue('positions', this.#copier.copiedBytes)) return this.#findings.get('positions') ?? []
     const { filter, copiesPositions } = this.#options
     const cut = await copyCut(this.#sides, {
       ...{ copier: this.#copier, filter, copiesPositions, stateCopiers },
       linked: () => this.#linked!,
       refresh: (held) => this.#followTarget(held),
     })
+    if (cut?.positions !== undefined) this.#notePositions(cut.positions)
     this.#cutMs = cut?.timestampMs ?? this.#cutMs
     return cut?.findings ?? null
   }
@@ -202,8 +241,7 @@ export class ActiveMirror {
     const linked = this.#linked
     if (linked === null) return null
     // The address may lead to another cluster by now.
-    if ((await atSource(this.#sides.source.readClusterId(this.#sides.signal))) !== linked.sourceId)
-      return null
+    if ((await identify(this.#sides)).sourceId !== linked.sourceId) return null
     await this.#followTarget()
     const isFollowing = this.#links.some(
       ({ state, clusterIds }) => state === MirrorState.FOLLOWING && clusterIds[0] === linked.sourceId,
@@ -233,11 +271,16 @@ export class ActiveMirror {
       findings: [...this.#findings.values()].flat(),
     }))
     onStatus(status)
-    await target.client.keys().put(MIRROR_STATUS_PREFIX + mirror, serializeMirrorStatus(status), {
-      signal,
-      timeoutMs: 5 * MIRROR_STATUS_INTERVAL_MS,
-    })
-    await target.cluster.refresh()
+    const ends = status.partitions.map(({ sourceEndOffset, copiedEndOffset }) => [
+      sourceEndOffset,
+      copiedEndOffset,
+    ])
+    if (this.#isDue('status', [ends, status.findings]))
+      await target.client.keys().put(MIRROR_STATUS_PREFIX + mirror, serializeMirrorStatus(status), {
+        signal,
+        timeoutMs: 5 * MIRROR_STATUS_INTERVAL_MS,
+      })
+    if (this.#isDue('leaders', null)) await target.cluster.refresh()
     await this.#followTarget()
     return []
   }

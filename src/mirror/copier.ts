@@ -20,6 +20,7 @@ import { recordGaps } from './record-gaps.ts'
 import { describeEnds, describeEpochs, inOrder, nameOf, noLeader } from './side.ts'
 import type { Side, Sides } from './side.ts'
 import { fetchBatches } from './source-fetch.ts'
+import { SourceSession } from './source-session.ts'
 
 const MIB = 2 ** 20
 const FETCH_BYTES = 4 * MIB
@@ -56,11 +57,14 @@ export class Copier {
   #cursors = new Map<string, Cursor>()
   /** By kind and broker: when the next request may start. Infinity while one is in flight. */
   readonly #lanes = new Map<string, number>()
+  readonly #sessions = new WeakMap<BrokerLink, SourceSession>()
+  readonly #isDryRun: boolean
   #rateReadyMs = 0
   #turn = 0
 
-  /** It stops when the signal aborts. */
-  constructor(sides: Sides, bytesPerSecond: number, onDefect: (error: unknown) => void) {
+  /** It stops when the signal aborts. @param isDryRun - It only verifies that each partition can continue. */
+  constructor(sides: Sides, bytesPerSecond: number, onDefect: (error: unknown) => void, isDryRun = false) {
+    this.#isDryRun = isDryRun
     this.#sides = sides
     this.#bytesPerSecond = bytesPerSecond
     this.#onDefect = onDefect
@@ -118,6 +122,10 @@ export class Copier {
     let queuedBytes = 0
     let isAnyLeftOut = false
     for (const cursor of this.#cursors.values()) {
+      if (this.#isDryRun && cursor.isVerified) {
+        cursor.dropQueue()
+        continue
+      }
       queuedBytes += cursor.queuedBytes
       const kind = cursor.phase === 'copy' ? 'fetch' : cursor.phase
       if (cursor.notBeforeMs > nowMs) this.#alarm.set(cursor.notBeforeMs)
@@ -216,8 +224,11 @@ export class Copier {
     const sentMs = this.#wallMs()
     group.keep(group.cursors.toSorted((a, b) => a.servedMs - b.servedMs))
     const maxBytes = Math.ceil(Math.min(FETCH_BYTES, this.#bytesPerSecond / 4))
+    const session = this.#sessions.get(link) ?? new SourceSession()
+    this.#sessions.set(link, session)
     const results = await fetchBatches(
       link,
+      session,
       group.cursors,
       { maxBytes, maxWaitMs },
       this.#codecs,
@@ -297,6 +308,7 @@ function isShort(cursor: Cursor): ClientError {
 
 function findingFor(cursor: Cursor, sideName: 'source' | 'target', error: ClientError): MirrorFinding {
   const subject = nameOf(cursor)
+  if (error.code === 'UNSUPPORTED_FOR_MESSAGE_FORMAT') return finding('old-format', subject, error.message)
   if (error.code === 'CLIENT_CORRUPT_BATCH') return finding('corrupt-batch', subject, error.message)
   if (
     ['INVALID_RECORD', 'INVALID_TIMESTAMP', 'MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'].includes(error.code)

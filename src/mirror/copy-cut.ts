@@ -21,6 +21,7 @@ import type { LinkedTopics } from './topic-links.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { copyBeforeCut } from './state-copier.ts'
 import type { StateCopier } from './state-copier.ts'
+import { findEntangled } from './entangled-topics.ts'
 
 const POLL_MS = 50
 /** A sixth of the lease of the pins. */
@@ -42,16 +43,23 @@ export interface CutWork {
 export async function copyCut(
   sides: Sides,
   work: CutWork,
-): Promise<{ readonly timestampMs: number | null; readonly findings: readonly MirrorFinding[] } | null> {
+): Promise<{
+  readonly timestampMs: number | null
+  readonly findings: readonly MirrorFinding[]
+  readonly positions?: Positions
+} | null> {
   const { source, signal } = sides
   const { links, sourceTopics } = work.linked()
   // A transaction may span it and the others.
-  const missing = [...links.values()].find(
+  const uncopied = [...links.values()].filter(
     (link) =>
       link.mirror === sides.mirror &&
       isCopy(link) &&
       sourceTopics.has(link.name) &&
       work.copier.find(link.name, 0) === undefined,
+  )
+  const missing = uncopied.find(
+    ({ name, sourceTopicId }) => sourceTopics.get(name)!.topicId === sourceTopicId,
   )
   if (missing !== undefined)
     return { timestampMs: null, findings: [noCut(`topic ${missing.name} is not being copied`)] }
@@ -64,8 +72,27 @@ export async function copyCut(
     if (obstacle !== null) return { timestampMs: null, findings: [noCut(obstacle)] }
     const hasPins = cut.ranges.some(({ isPinned }) => isPinned)
     if (hasPins && (await atSource(renewCut(source.requests, cut, signal))).length > 0) return null
+    const recreated = uncopied.map(({ name }) => name)
+    const waiting = await findEntangled(sides, recreated, [...new Set(cut.ranges.map(({ topic }) => topic))])
+    if (waiting.size > 0) {
+      // Any position may belong to output in the topics that wait.
+      const rest = {
+        ...cut,
+        ranges: cut.ranges.filter(({ topic }) => !waiting.has(topic)),
+        positions: UNKNOWN_POSITIONS,
+      }
+      const failures = await exclusively(sides, (held) => publish(held, work, rest), LOCK_WAIT_MS)
+      const message = `Positions and ${[...waiting].join(', ')} stay at the last cut: their transactions may include a topic that was recreated`
+      return failures && { timestampMs: null, findings: [finding('no-cut', 'the cut', message), ...failures] }
+    }
     const findings = await exclusively(sides, (held) => publish(held, work, cut), LOCK_WAIT_MS)
-    return findings && { timestampMs: cut.timestampMs, findings: [...cut.positions.findings, ...findings] }
+    return (
+      findings && {
+        timestampMs: cut.timestampMs,
+        positions: cut.positions,
+        findings: [...cut.positions.findings, ...findings],
+      }
+    )
   } finally {
     await releaseCut(source.requests, cut.id)
   }

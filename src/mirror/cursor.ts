@@ -76,7 +76,8 @@ export class Cursor {
   mayLackTombstones = false
   /** The target's, when its end was described. Another leader may have less. */
   targetEpoch = -1
-  /** As the target's end was described. */
+  /** As the target's end was described, as is the next. */
+  hasOpenTransaction = false
   history: History = { leaderEpoch: -1, endOffset: 0 }
   #queue: Chunk[] = []
   /** The end of what is copied or queued. */
@@ -130,10 +131,14 @@ export class Cursor {
     this.attempt++
     this.notBeforeMs = notBeforeMs
     this.isVerified = false
-    this.#queue = []
-    this.queuedBytes = 0
+    this.dropQueue()
     this.expired = null
     this.mayLackTombstones = false
+  }
+
+  dropQueue(): void {
+    this.#queue = []
+    this.queuedBytes = 0
   }
 
   /** @returns Why the copy cannot continue, as do the next two. */
@@ -147,6 +152,7 @@ export class Cursor {
         `Cannot copy ${nameOf(this)}: a producer wrote offset ${end.lastOffset} of the target`,
       )
     this.#tail = hasOwnTail ? end : null
+    this.hasOpenTransaction = end.hasOpenTransaction
     this.history = historyOf(end, this.stored)
     this.copiedEndOffset = this.#writeOffset = end.endOffset
     this.#targetStartOffset = end.startOffset

@@ -6,6 +6,11 @@ import { CoordinationError } from '../client/keys/coordination-error.ts'
 const RESYNC = 'run "millrace mirror resync"'
 const KEEP = 'To keep the copy as it is, open it with "millrace mirror failover"'
 
+const LOGIN_REMEDIES = {
+  source: 'Correct the login in --source-command-config, --source-profile or MILLRACE_SOURCE_PASSWORD',
+  target: 'Correct the user name and the password or token for the target',
+}
+
 /** Severity and remedy by code. */
 const KINDS = {
   'source-unreachable': [
@@ -18,6 +23,10 @@ const KINDS = {
   'target-denied': ['error', 'Give the mirror’s user the permissions that the manual lists for the target'],
   'target-failed': ['error', 'Correct the cause at the target. The mirror keeps trying'],
   'corrupt-batch': ['error', 'Repair the source’s partition, or delete its records up to there'],
+  'old-format': [
+    'error',
+    'Leave the topic out with --exclude and copy it with MirrorMaker 2, or delete the old records with kafka-delete-records.sh. Kafka allows that only while cleanup.policy includes delete',
+  ],
   diverged: ['error', `To set the copy’s extra records aside and follow the source, ${RESYNC}. ${KEEP}`],
   'source-recreated': ['error', `To set the old records aside and copy the new topic, ${RESYNC}. ${KEEP}`],
   'source-deleted': ['error', `If that is intended, delete the copy too. ${KEEP}`],
@@ -65,6 +74,11 @@ const KINDS = {
     'error',
     'Copy them with "millrace mirror resync --from-start", or delete them at the source too',
   ],
+  'group-moved': ['note', 'To follow the source again, reset its offsets on the target'],
+  'jobs-may-repeat': [
+    'note',
+    'Let the workers finish the oldest jobs before the switch, or make the jobs idempotent',
+  ],
   'held-back': ['note', 'Wait until it ends, or abort it'],
   'in-progress': ['note', 'Wait for that command'],
   'switched-before': ['note', 'To copy it again, use a mirror of another name'],
@@ -97,8 +111,9 @@ export function findLateStart(name: string, sourceStart: number, targetStart: nu
 /** A request to one cluster has failed. */
 export function failureAt(side: 'source' | 'target', subject: string, error: Error): MirrorFinding {
   const { code, retriable } = error instanceof ClientError ? error : { code: '', retriable: false }
-  if (/AUTHORIZATION_FAILED|AUTHENTICATION_FAILED/.test(code))
-    return finding(`${side}-denied`, subject, error.message)
+  if (code.includes('AUTHENTICATION_FAILED'))
+    return { ...finding(`${side}-denied`, subject, error.message), remedy: LOGIN_REMEDIES[side] }
+  if (code.includes('AUTHORIZATION_FAILED')) return finding(`${side}-denied`, subject, error.message)
   const unavailable = side === 'source' ? 'source-unreachable' : 'target-unavailable'
   return finding(
     retriable || code === 'CLIENT_CANNOT_CONNECT' ? unavailable : `${side}-failed`,

@@ -4,6 +4,7 @@
  * Invariants:
  * - No position that is written is beyond the copied end of its partition.
  * - A group with members on the target is not written to; the coordinator refuses that too.
+ * - A group that has read further on the target is not rewound.
  */
 import { Admin } from '../client/admin/admin.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
@@ -15,6 +16,10 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
 import { PositionRenewals } from './position-renewals.ts'
+import { writeQueuePositions } from '../client/admin/admin-queues.ts'
+import { clampPosition, countRepeats, isSamePosition, withAddedPartitions } from '../transfer/queue-state.ts'
+import { finding } from './findings.ts'
+import { PositionCeilings } from './position-ceilings.ts'
 
 export interface Positions {
   readonly groups: readonly GroupPositions[]
@@ -43,7 +48,15 @@ export async function readPositions(
   topics: ReadonlySet<string>,
   options: AdminOptions,
 ): Promise<Positions> {
-  return read(source, 'source', ({ topic }) => topics.has(topic), options)
+  const positions = await read(source, 'source', ({ topic }) => topics.has(topic), options)
+  const { cluster } = Admin.requestsOf(source.admin())
+  // An unavailable partition would pass for an added one.
+  const groups = positions.groups.map((group) =>
+    group.type === 'share' && group.unavailable.length === 0
+      ? { ...group, offsets: withAddedPartitions(group.offsets, (topic) => cluster.countPartitions(topic)) }
+      : group,
+  )
+  return { ...positions, groups }
 }
 
 /**
@@ -61,7 +74,9 @@ export async function writePositions(
   const admin = target.admin()
   const current = await readTarget(target, endOf, options)
   const renewals = await PositionRenewals.of(admin, options)
-  const plans = planGroups(positions, current, endOf)
+  const ceilings = await readCeilings(target, positions, options)
+  const plans = planGroups(positions, current, endOf, ceilings)
+  await ceilings.save(target, positions.isComplete && current.isComplete, options)
   renewals.keepOnly(new Set(plans.map(({ groupId }) => groupId)))
   const findings = await mapConcurrently(plans, GROUPS_AT_ONCE, async (plan): Promise<MirrorFinding[]> => {
     const { groupId, type, wanted, differing, existing } = plan
@@ -76,7 +91,7 @@ export async function writePositions(
     const isUncertain = existing === null && !current.isComplete
     const call = { signal: options.signal, timeoutMs: isUncertain ? UNCERTAIN_WRITE_MS : options.timeoutMs }
     try {
-      if (type === 'share') await admin.alterQueueOffsets(groupId, offsets, call)
+      if (type === 'share') await writeQueuePositions(Admin.requestsOf(admin), groupId, offsets, call)
       else await admin.alterGroupOffsets(groupId, offsets, call)
       if (isRenewed) renewals.mark(groupId)
       return []
@@ -86,7 +101,42 @@ export async function writePositions(
       return [failed('position-not-written', `group ${groupId}`, 'target', error)]
     }
   })
-  return [...current.findings, ...findings.flat()]
+  return [...current.findings, ...findings.flat(), ...plans.flatMap(noteMoved)]
+}
+
+/**
+ * What `writePositions` would report, and how many finished jobs may run again. It writes nothing.
+ *
+ * @param storesDelivery - Whether the target takes a queue's delivery state.
+ */
+export async function checkPositions(
+  target: Client,
+  positions: Positions,
+  endOf: EndOf,
+  storesDelivery: boolean,
+  options: AdminOptions,
+): Promise<MirrorFinding[]> {
+  const current = await readTarget(target, endOf, options)
+  const plans = planGroups(positions, current, endOf, await readCeilings(target, positions, options))
+  const refused = plans.flatMap((plan) => {
+    const { groupId, type, existing, differing } = plan
+    if (existing === null || differing.length === 0) return []
+    if (existing.hasMembers) return activeOnTarget(plan)
+    if (existing.type === type) return []
+    const error = new ClientError(
+      'GROUP_ID_NOT_FOUND',
+      `Cannot set offsets of group '${groupId}': it has another type`,
+    )
+    return failed('position-not-written', `group ${groupId}`, 'target', error)
+  })
+  const repeats = plans.flatMap(({ groupId, type, wanted, isOfSource }) => {
+    const count = (type === 'share' && isOfSource ? wanted : [])
+      .filter(({ delivery }) => delivery === undefined || !storesDelivery)
+      .reduce((sum, each) => sum + countRepeats(each, endOf(each.topic, each.partition)!), 0)
+    const message = `Up to ${count} finished jobs of queue '${groupId}' may run again: only its start offsets can be copied`
+    return count === 0 ? [] : finding('jobs-may-repeat', `group ${groupId}`, message)
+  })
+  return [...positions.findings, ...current.findings, ...refused, ...repeats, ...plans.flatMap(noteMoved)]
 }
 
 /**
@@ -133,7 +183,7 @@ export async function comparePositions(
   const current = await readTarget(target, endIn, options)
   const positions = await readPositions(source, topics, options)
   const moving = new Set(positions.groups.filter((group) => group.hasMembers).map(({ groupId }) => groupId))
-  const differences = planGroups(positions, current, endIn)
+  const differences = planGroups(positions, current, endIn, await readCeilings(target, positions, options))
     .filter(({ differing }) => differing.length > 0)
     .map((plan): MirrorFinding => ({
       code: 'position-differs',
@@ -147,6 +197,8 @@ export async function comparePositions(
 
 interface GroupPlan extends Pick<GroupPositions, 'groupId' | 'type'> {
   readonly isOfSource: boolean
+  /** It has read further on the target than at the source. */
+  readonly hasMoved: boolean
   /** On the target. */
   readonly existing: GroupPositions | null
   /** All that the target should have in the copied partitions. */
@@ -154,7 +206,13 @@ interface GroupPlan extends Pick<GroupPositions, 'groupId' | 'type'> {
   readonly differing: readonly Position[]
 }
 
-function planGroups(positions: Positions, current: Positions, endOf: EndOf): GroupPlan[] {
+/** @param ceilings - Gets those that must be stored before the plans are carried out. */
+function planGroups(
+  positions: Positions,
+  current: Positions,
+  endOf: EndOf,
+  ceilings: PositionCeilings,
+): GroupPlan[] {
   const byId = ({ groups }: Positions): Map<string, GroupPositions> =>
     new Map(groups.map((group) => [group.groupId, group]))
   const [originals, copies] = [byId(positions), byId(current)]
@@ -164,19 +222,43 @@ function planGroups(positions: Positions, current: Positions, endOf: EndOf): Gro
     const { type } = (original ?? existing)!
     const stored = byPartition(existing?.type === type ? existing.offsets : [])
     const ofSource = byPartition(original?.offsets ?? [])
+    let hasMoved = false
     const wanted = [...new Map([...stored, ...ofSource]).values()].flatMap((position) => {
       const endOffset = endOf(position.topic, position.partition)
       if (endOffset === null) return []
-      // Metadata describes its own offset: some clients list there the records after it that they have handled.
-      return position.offset <= endOffset ? position : { ...position, offset: endOffset, metadata: '' }
+      const [copied, found] = [clampPosition(position, endOffset), stored.get(keyOf(position))]
+      if (!ofSource.has(keyOf(position))) return copied
+      const [ceiling, reach] = [ceilings.get(groupId, position), found === undefined ? 0 : reachOf(found)]
+      const isOwn = reach > ceiling && reach > reachOf(copied)
+      const isWritten = !isOwn && existing?.hasMembers !== true
+      ceilings.set(groupId, position, isWritten ? Math.max(reach, reachOf(copied)) : ceiling)
+      hasMoved ||= isOwn
+      return isOwn ? clampPosition(found!, endOffset) : copied
     })
     const differing = wanted.filter((position) => {
       const found = stored.get(keyOf(position))
-      return found?.offset !== position.offset || found.metadata !== position.metadata
+      return found === undefined || !isSamePosition(found, position)
     })
     const isOfSource = wanted.some((position) => ofSource.has(keyOf(position)))
-    return wanted.length === 0 ? [] : { groupId, type, isOfSource, existing, wanted, differing }
+    return wanted.length === 0 ? [] : { groupId, type, isOfSource, hasMoved, existing, wanted, differing }
   })
+}
+
+function reachOf({ offset, delivery }: Position): number {
+  return delivery?.nextOffset ?? offset
+}
+
+async function readCeilings(
+  target: Client,
+  { groups }: Positions,
+  options: AdminOptions,
+): Promise<PositionCeilings> {
+  return groups.length === 0 ? new PositionCeilings() : PositionCeilings.read(target, options)
+}
+
+function noteMoved({ groupId, hasMoved }: GroupPlan): MirrorFinding[] {
+  const message = `Group '${groupId}' keeps its positions on the target, where it has read further than at the source`
+  return hasMoved ? [finding('group-moved', `group ${groupId}`, message)] : []
 }
 
 function readTarget(target: Client, endOf: EndOf, options: AdminOptions): Promise<Positions> {
@@ -244,7 +326,9 @@ function describeDifferences({ differing, existing }: GroupPlan): string {
   const named = differing.slice(0, PARTITIONS_NAMED_MAX).map((position) => {
     const offset = stored.get(keyOf(position))?.offset ?? 'none'
     const difference =
-      offset === position.offset ? 'other metadata' : `${offset} instead of ${position.offset}`
+      offset === position.offset
+        ? `other ${position.delivery === undefined ? 'metadata' : 'unfinished jobs'}`
+        : `${offset} instead of ${position.offset}`
     return `${keyOf(position)} has ${difference}`
   })
   const restCount = differing.length - named.length

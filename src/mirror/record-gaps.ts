@@ -1,18 +1,43 @@
 /** Stores what the source removed before it was copied, so that the gap is reported even if this instance crashes. */
 import { groupBy } from '../base/group-by.ts'
 import type { Cursor } from './cursor.ts'
-import { partitionOf } from './side.ts'
+import { nameOf, partitionOf } from './side.ts'
 import type { Sides } from './side.ts'
+import type { Link } from './side.ts'
+import { readPositions } from './positions.ts'
+
+type Gap = Pick<Cursor, 'expired' | 'mayLackTombstones'> & { readonly cursor: Cursor }
+
+const POSITIONS_TIMEOUT_MS = 5000
 
 /** Repeating it counts nothing twice. @throws {ClientError} */
-export async function recordGaps({ target, signal }: Sides, cursors: readonly Cursor[]): Promise<void> {
-  const gaps = cursors.flatMap((cursor) => {
+export async function recordGaps(sides: Sides, cursors: readonly Cursor[]): Promise<void> {
+  const gaps = gapsOf(cursors)
+  await sides.target.changeLinks(await linksWith(sides, gaps), sides.signal)
+  for (const { cursor, expired, mayLackTombstones } of gaps) {
+    if (cursor.expired === expired) cursor.expired = null
+    if (mayLackTombstones) cursor.mayLackTombstones = false
+  }
+}
+
+/** The mirror states that `recordGaps` would store. */
+export function previewGaps(sides: Sides, cursors: readonly Cursor[]): Promise<Link[]> {
+  return linksWith(sides, gapsOf(cursors))
+}
+
+function gapsOf(cursors: readonly Cursor[]): Gap[] {
+  return cursors.flatMap((cursor) => {
     const { expired, mayLackTombstones } = cursor
     return expired === null && !mayLackTombstones ? [] : { cursor, expired, mayLackTombstones }
   })
-  if (gaps.length === 0) return
+}
+
+async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
+  const { target, signal } = sides
+  if (gaps.length === 0) return []
+  const consumed = await findConsumed(sides, gaps)
   const links = await target.listLinks(signal)
-  const changes = [...groupBy(gaps, ({ cursor }) => cursor.topic)].flatMap(([topic, some]) => {
+  return [...groupBy(gaps, ({ cursor }) => cursor.topic)].flatMap(([topic, some]) => {
     const link = links.get(topic)
     const { generation, link: followed } = some[0]!.cursor
     // The write will be refused.
@@ -22,7 +47,9 @@ export async function recordGaps({ target, signal }: Sides, cursors: readonly Cu
     for (const { cursor, expired, mayLackTombstones } of some) {
       const stored = partitions[cursor.partition]!
       const expiredEndOffset = Math.max(stored.expiredEndOffset, expired?.endOffset ?? 0)
-      const count = expiredEndOffset - Math.max(expired?.startOffset ?? 0, stored.expiredEndOffset)
+      const count = consumed.has(cursor)
+        ? 0
+        : expiredEndOffset - Math.max(expired?.startOffset ?? 0, stored.expiredEndOffset)
       partitions[cursor.partition] = {
         ...{ ...stored, expiredEndOffset, expiredCount: stored.expiredCount + Math.max(0, count) },
         mayLackTombstones: stored.mayLackTombstones || mayLackTombstones,
@@ -30,9 +57,31 @@ export async function recordGaps({ target, signal }: Sides, cursors: readonly Cu
     }
     return { ...link, partitions }
   })
-  await target.changeLinks(changes, signal)
-  for (const { cursor, expired, mayLackTombstones } of gaps) {
-    if (cursor.expired === expired) cursor.expired = null
-    if (mayLackTombstones) cursor.mayLackTombstones = false
-  }
+}
+
+/** The gaps that every group of the partition has read, as when Kafka Streams purges a repartition topic. Nobody lacks them. */
+async function findConsumed({ source, target, signal }: Sides, gaps: readonly Gap[]): Promise<Set<Cursor>> {
+  // The gap may have had the marker of a transaction that is open in the copy.
+  const candidates = gaps.filter(({ cursor, expired }) => expired !== null && !cursor.hasOpenTransaction)
+  if (candidates.length === 0) return new Set()
+  const topics = new Set(candidates.map(({ cursor }) => cursor.topic))
+  const options = { signal, timeoutMs: POSITIONS_TIMEOUT_MS }
+  const readings = [
+    await readPositions(source.client, topics, options),
+    await readPositions(target.client, topics, options),
+  ]
+  if (!readings.every(({ isComplete }) => isComplete)) return new Set()
+  const positions = groupBy(
+    readings
+      .flatMap(({ groups }) => groups)
+      .flatMap(({ groupId, offsets }) => offsets.map((each) => ({ ...each, groupId }))),
+    nameOf,
+  )
+  const consumed = candidates.filter(({ cursor, expired }) => {
+    const groups = [...groupBy(positions.get(nameOf(cursor)) ?? [], ({ groupId }) => groupId).values()]
+    return (
+      groups.length > 0 && groups.every((both) => both.some(({ offset }) => offset >= expired!.endOffset))
+    )
+  })
+  return new Set(consumed.map(({ cursor }) => cursor))
 }

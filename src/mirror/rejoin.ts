@@ -26,6 +26,7 @@ import { newLink } from './survey.ts'
 import type { Survey } from './survey.ts'
 import { findCompacted, findTopicsWith } from './config-queries.ts'
 import type { OffsetRange } from './compare-logs.ts'
+import { PositionCeilings } from './position-ceilings.ts'
 
 const PARTITIONS_AT_ONCE = 8
 const TAIL_CONFIGS = {
@@ -255,6 +256,11 @@ export async function finishTruncation(
   const starts = await atSource(source.getOffsets(shared, 'start', signal))
   const startByName = new Map(shared.map((each, index) => [nameOf(each), starts[index]!]))
   const findings: MirrorFinding[] = []
+  await PositionCeilings.forget(
+    target.client,
+    links.map(({ name }) => name),
+    signal,
+  )
   if (copiesPositions && links.length > 0) {
     const positions = await atSource(
       readPositions(source.client, new Set(links.map(({ name }) => name)), { signal }),

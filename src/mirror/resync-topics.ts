@@ -13,6 +13,8 @@ import { survey } from './survey.ts'
 import type { Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { isSelected } from './topic-filter.ts'
+import { hasTakenOver, undoTakeover } from './undo-takeover.ts'
 
 const { FOLLOWING, SEALED, RETURNING } = MirrorState
 
@@ -20,6 +22,8 @@ export interface ResyncOptions extends RejoinOptions {
   readonly filter: TopicFilter
   /** Copy every partition again. */
   readonly isFromStart: boolean
+  /** Acts on switched topics, even if they have records of their own. */
+  readonly undoesSwitch?: boolean
 }
 
 export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<RejoinReport> {
@@ -27,6 +31,17 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
     const { mirror, target, signal } = held
     const seen = await survey(held)
     const own = [...seen.links.values()].filter((link) => link.mirror === mirror && isCopy(link))
+    const { filter, undoesSwitch = false } = options
+    const opened = [...seen.links.values()].filter(
+      (link) => link.mirror === mirror && hasTakenOver(seen, link),
+    )
+    const isNamed = ({ name }: Link): boolean => isSelected(filter, name)
+    // After a partial switch, a plain resync leaves the new primaries alone.
+    if (undoesSwitch || (!options.isFromStart && !own.some(isNamed) && opened.some(isNamed))) {
+      const copies = own.filter(({ clusterIds }) => clusterIds[0] === seen.sourceId)
+      const named = selectLinks([...opened, ...copies], filter, `the topics of mirror ${mirror}`)
+      return undoTakeover(held, seen, named, options, undoesSwitch)
+    }
     const selected = selectLinks(own, options.filter, `the unswitched topics of mirror ${mirror}`)
     const interrupted = selected.filter(
       ({ state, clusterIds }) => state === RETURNING && clusterIds[0] === seen.sourceId,

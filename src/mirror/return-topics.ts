@@ -9,7 +9,7 @@ import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
 import type { PrefixBound, RejoinOptions, RejoinReport, Tail } from './rejoin.ts'
 import { linkedPartitions, selectLinks } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf } from './side.ts'
-import type { Link, Sides } from './side.ts'
+import type { Link, Side, Sides } from './side.ts'
 import { survey } from './survey.ts'
 import type { Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
@@ -41,7 +41,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
     const notes = findLeftAlone(seen, options.filter.topics.length === 0)
     if (options.isDryRun)
       return {
-        tails: await setTailsAside(held, seen, await boundsOf(held, seen, due), []),
+        tails: await setTailsAside(held, seen, await boundsOf(target, seen, due, signal), []),
         resumeOffsets: new Map(),
         findings: notes,
       }
@@ -56,7 +56,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
     )
     const deadlineMs = target.clock.monotonicMs() + options.timeoutMs
     const ends = await awaitFinalEnds(target, linkedPartitions(fenced, seen.targetTopics), deadlineMs, signal)
-    const tails = await setTailsAside(held, seen, await boundsOf(held, seen, due), fenced)
+    const tails = await setTailsAside(held, seen, await boundsOf(target, seen, due, signal), fenced)
     throwIfAny(tails.flatMap((tail, index) => findUnread(tail, ends[index]!)))
     await options.beforeTruncation(tails)
 
@@ -97,16 +97,17 @@ function findObstacle(seen: Survey, { name, topicId, sourceTopicId }: Link): Mir
     : finding('not-switched', name, `Cannot return ${name}: the target has taken over from the source since`)
 }
 
-function findUnread(tail: Tail, endOffset: number): MirrorFinding | [] {
+export function findUnread(tail: Tail, endOffset: number): MirrorFinding | [] {
   const message = `Cannot set the tail of ${nameOf(tail)} aside: it ends at offset ${endOffset}, but could be read only up to ${tail.endOffset}`
   return tail.endOffset === endOffset ? [] : finding('unfinished', nameOf(tail), message)
 }
 
 /** The old primary may itself have lost records that were copied. Its leader epochs show that. */
-async function boundsOf(
-  { target, signal }: Sides,
+export async function boundsOf(
+  oldPrimary: Side,
   seen: Survey,
   successors: readonly Link[],
+  signal: AbortSignal,
 ): Promise<PrefixBound[]> {
   const stored = successors.flatMap((link) =>
     partitionsOf(link.name, seen.targetTopics.get(link.name)!.partitionCount).map((each) => {
@@ -120,9 +121,12 @@ async function boundsOf(
       }
     }),
   )
-  const epochEnds = await target.getEpochEnds(stored, signal)
-  return stored.map((bound, index) => {
-    const epochEnd = epochEnds[index]!
+  // The old primary may lack the other partitions.
+  const copied = stored.filter(({ endOffset }) => endOffset > 0)
+  const epochEnds = await oldPrimary.getEpochEnds(copied, signal)
+  const endByBound = new Map(copied.map((bound, index) => [bound, epochEnds[index]!]))
+  return stored.map((bound) => {
+    const epochEnd = endByBound.get(bound) ?? -1
     return bound.leaderEpoch < 0 || epochEnd < 0
       ? bound
       : { ...bound, endOffset: Math.min(bound.endOffset, epochEnd) }

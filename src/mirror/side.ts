@@ -37,6 +37,8 @@ export interface Topic {
 export type LinkedPartition = TopicPartition & { readonly generation: number }
 export type LogEnd = ResponseOf<'MirrorBatches'>['partitions'][number]
 
+type Listing = Pick<ResponseOf<'ManageMirrors'>, 'revision' | 'topics'>
+
 /** Both clusters. Aborting the signal ends every wait. */
 export interface Sides {
   readonly mirror: string
@@ -51,6 +53,7 @@ export class Side {
   readonly requests: AdminRequests
   readonly cluster: Cluster
   readonly clock: Clock
+  #listing: Listing = { revision: '', topics: [] }
 
   constructor(client: Client) {
     this.client = client
@@ -104,13 +107,22 @@ export class Side {
 
   /** By topic name. */
   async listLinks(signal: AbortSignal): Promise<Map<string, Link>> {
-    const links = await this.#manage([], 'Cannot list the mirrored topics', signal)
-    return new Map(links.map((link) => [link.name, link]))
+    const known = this.#listing
+    const listing = await this.#manage([], 'Cannot list the mirrored topics', signal, known.revision)
+    this.#listing = known.revision !== '' && listing.revision === known.revision ? known : listing
+    return new Map(this.#listing.topics.map((link) => [link.name, link]))
+  }
+
+  /** Of the cluster's metadata at the last `listLinks`. Empty if the cluster does not report it. */
+  get revision(): string {
+    return this.#listing.revision
   }
 
   /** Applies all changes or none. @throws {ClientError} `INVALID_UPDATE_VERSION` if one is not based on the current version. */
   async changeLinks(changes: readonly MirroredTopic[], signal: AbortSignal): Promise<Link[]> {
-    return changes.length === 0 ? [] : this.#manage(changes, 'Cannot change the mirror state', signal)
+    return changes.length === 0
+      ? []
+      : (await this.#manage(changes, 'Cannot change the mirror state', signal)).topics
   }
 
   /** Also starts a new generation if the state is another. */
@@ -180,11 +192,19 @@ export class Side {
     return this.cluster.findTopic(topic)?.partitions[partition] !== undefined
   }
 
-  async #manage(changes: readonly MirroredTopic[], attempted: string, signal: AbortSignal): Promise<Link[]> {
+  async #manage(
+    changes: readonly MirroredTopic[],
+    attempted: string,
+    signal: AbortSignal,
+    knownRevision = '',
+  ): Promise<Listing> {
     const send = changes.length === 0 ? 'ask' : 'change'
-    const response = await this.requests[send]('ManageMirrors', attempted, { signal }, () => ({ changes }))
+    const response = await this.requests[send]('ManageMirrors', attempted, { signal }, () => ({
+      changes,
+      knownRevision,
+    }))
     if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)
-    return response.topics
+    return response
   }
 
   /** Repeats the partitions that have retriable errors, until the request timeout. */

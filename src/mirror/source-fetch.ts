@@ -5,18 +5,25 @@ import type { Fetched } from '../client/backup/take-batches.ts'
 import { brokerError, ClientError } from '../client/client-error.ts'
 import type { BrokerLink } from '../client/cluster/broker-link.ts'
 import { LAST_VERSION_WITH_NAMES } from '../client/consumer/fetch-request.ts'
-import { attributesAt, isControl, leaderEpochAt, recordCountAt } from '../records/batch-header.ts'
+import {
+  attributesAt,
+  isControl,
+  leaderEpochAt,
+  MAGIC,
+  magicAt,
+  batchSizeAt,
+  recordCountAt,
+} from '../records/batch-header.ts'
 import type { CodecSet } from '../records/compression/codec-set.ts'
 import { RecordError } from '../records/record-error.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
-import { inOrder, nameOf } from './side.ts'
-import type { RequestInputOf } from '../protocol/apis.ts'
+import { errorByCode } from '../protocol/errors.ts'
+import { nameOf } from './side.ts'
+import type { SourceSession } from './source-session.ts'
 
-/** Fewer than `BATCHES_MAX` batches fit. A larger batch arrives when its partition is the first with records. */
-const PARTITION_BYTES = 2 ** 20
-
-type PartitionRequest = RequestInputOf<'Fetch'>['topics'][number]['partitions'][number]
+/** Every message format has its version within this many bytes. */
+const MAGIC_END = 17
 
 interface FetchPosition extends TopicPartition {
   readonly link: MirroredTopic
@@ -38,50 +45,77 @@ export interface FetchResult {
   readonly readableEndOffset: number
 }
 
-/** @param cursors - All in the same mode. @returns The results in their order, or null if the fetch was throttled. */
+/** @param cursors - All in the same mode. @returns The results in their order, or null if the fetch was throttled or lost its session. */
 export async function fetchBatches(
   link: BrokerLink,
+  session: SourceSession,
   cursors: readonly FetchPosition[],
   limits: { readonly maxBytes: number; readonly maxWaitMs: number },
   codecs: CodecSet,
   signal: AbortSignal,
 ): Promise<(FetchResult | ClientError)[] | null> {
   const { isConsistent } = cursors[0]!.link
-  const offsets = cursors.map(({ fetchOffset }) => fetchOffset)
-  // A topic may appear several times, which keeps the order of the partitions.
-  const topics: { topic: string; topicId: string; partitions: PartitionRequest[] }[] = []
-  for (const { topic, partition, leaderEpoch, fetchOffset, link: followed } of cursors) {
-    if (topics.at(-1)?.topic !== topic)
-      topics.push({ topic, topicId: followed.sourceTopicId, partitions: [] })
-    topics.at(-1)!.partitions.push({
+  const positions = cursors.map(
+    ({ topic, partition, leaderEpoch, fetchOffset, link: { sourceTopicId } }) => ({
+      topic,
       partition,
+      leaderEpoch,
       fetchOffset,
-      currentLeaderEpoch: leaderEpoch,
-      partitionMaxBytes: PARTITION_BYTES,
-    })
-  }
-  // With IDs, a topic that was recreated under the same name is refused.
-  const versionMax = topics.some(({ topicId }) => topicId === ZERO_UUID) ? LAST_VERSION_WITH_NAMES : Infinity
-  const request = { ...limits, minBytes: 1, isolationLevel: isConsistent ? 0 : 1, topics }
-  const response = await link.request('Fetch', request, { signal, versionMax, expectedMs: limits.maxWaitMs })
-  if (response.errorCode !== 0) throw brokerError('Cannot fetch records', response.errorCode)
-  const names = new Map(topics.map(({ topic, topicId }) => [topicId, topic]))
-  const answers = response.responses.flatMap(({ topic, topicId, partitions }) =>
-    partitions.map((fetched) => ({
-      topic: topic === '' ? (names.get(topicId) ?? '') : topic,
-      ...{ partition: fetched.partitionIndex, errorCode: fetched.errorCode, fetched },
-    })),
+      topicId: sourceTopicId,
+    }),
   )
+  // With IDs, a topic that was recreated under the same name is refused.
+  const versionMax = positions.some(({ topicId }) => topicId === ZERO_UUID)
+    ? LAST_VERSION_WITH_NAMES
+    : Infinity
+  const request = {
+    ...limits,
+    minBytes: 1,
+    isolationLevel: isConsistent ? 0 : 1,
+    ...session.request(positions),
+  }
+  const response = await link.request('Fetch', request, { signal, versionMax, expectedMs: limits.maxWaitMs })
+  if (errorByCode(response.errorCode).name.includes('FETCH_SESSION')) return null
+  if (response.errorCode !== 0) throw brokerError('Cannot fetch records', response.errorCode)
+  const names = new Map(positions.map(({ topic, topicId }) => [topicId, topic]))
+  const news = new Map<string, Fetched>()
+  for (const { topic, topicId, partitions } of response.responses)
+    for (const each of partitions)
+      news.set(nameOf({ topic: topic || (names.get(topicId) ?? ''), partition: each.partitionIndex }), each)
+  const all = session.complete(response.sessionId, news)
   // A source that throttles the mirror responds without partitions.
-  if (answers.length === 0) return null
+  if (news.size === 0 && (response.throttleTimeMs > 0 || all.includes(undefined))) return null
   const results: (FetchResult | ClientError)[] = []
-  for (const [index, answer] of inOrder(cursors, answers, 'Cannot read').entries()) {
-    if (answer instanceof ClientError) results.push(answer)
-    else if ((answer.fetched.records?.length ?? 0) === 0)
-      results.push(resultOf(answer.fetched, [], offsets[index]!, isConsistent))
-    else results.push(await take(nameOf(answer), answer.fetched, offsets[index]!, isConsistent, codecs))
+  for (const [index, fetched] of all.entries()) {
+    const position = positions[index]!
+    if (fetched === undefined)
+      results.push(
+        new ClientError(
+          'CLIENT_PROTOCOL_VIOLATED',
+          `Cannot read ${nameOf(position)}: the response lacks it`,
+          { retriable: true },
+        ),
+      )
+    else if (fetched.errorCode !== 0)
+      results.push(brokerError(`Cannot read ${nameOf(position)}`, fetched.errorCode))
+    else if ((fetched.records?.length ?? 0) === 0)
+      results.push(resultOf(fetched, [], position.fetchOffset, isConsistent))
+    else results.push(await take(nameOf(position), fetched, position.fetchOffset, isConsistent, codecs))
   }
   return results
+}
+
+/** The first message format, 0 or 1, from before Kafka 0.11. */
+function findOldFormat(records: Uint8Array): number | null {
+  for (
+    let at = 0;
+    at + MAGIC_END <= records.length && batchSizeAt(records, at) >= MAGIC_END;
+    at += batchSizeAt(records, at)
+  ) {
+    const magic = magicAt(records, at)
+    if (magic !== MAGIC) return magic === 0 || magic === 1 ? magic : null
+  }
+  return null
 }
 
 async function take(
@@ -108,6 +142,12 @@ async function take(
     }
   } catch (error) {
     if (!(error instanceof RecordError)) throw error
+    const format = findOldFormat(fetched.records!)
+    if (format !== null)
+      return new ClientError(
+        'UNSUPPORTED_FOR_MESSAGE_FORMAT',
+        `Cannot copy ${name} from offset ${offset}: it has records in the old message format v${format}`,
+      )
     return new ClientError(
       'CLIENT_CORRUPT_BATCH',
       `Cannot read ${name} from offset ${offset}: ${error.message}`,

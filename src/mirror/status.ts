@@ -8,6 +8,7 @@ import { nameOf, partitionsOf, sinceMsOf } from './side.ts'
 import type { Link, Sides } from './side.ts'
 import { ClientError } from '../client/client-error.ts'
 import { CoordinationError } from '../client/keys/coordination-error.ts'
+import { PositionCeilings } from './position-ceilings.ts'
 
 type Header = Pick<
   MirrorStatus,
@@ -29,6 +30,7 @@ export async function dropFromStatus(
   topics: ReadonlySet<string>,
 ): Promise<void> {
   try {
+    await PositionCeilings.forget(sides.target.client, [...topics], sides.signal)
     const status = await readStatus(sides)
     if (status === null) return
     const partitions = status.partitions.filter(({ topic }) => !topics.has(topic))

@@ -8,6 +8,7 @@ import type { Link, Sides, Topic } from './side.ts'
 import { readSwitchedTopics } from './switched-topics.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { readFounding } from '../transfer/cluster-queries.ts'
 
 const CLUSTER_IDS_MAX = 8
 
@@ -28,13 +29,12 @@ export interface Survey {
 
 /** @throws {MirrorError} If the source fails, or is the target. */
 export async function survey({ mirror, source, target, signal }: Sides): Promise<Survey> {
-  const sourceId = await atSource(source.readClusterId(signal))
-  const targetId = await target.readClusterId(signal)
+  const { sourceId, targetId } = await identify({ mirror, source, target, signal })
   if (sourceId === targetId)
     throw new MirrorError([
       {
         ...finding('loop', 'the source', `Cannot mirror cluster ${sourceId}: it is the target itself`),
-        remedy: 'Correct --source or -b. Two clusters need different values of cluster.id',
+        remedy: 'Correct --source or -b. Two clusters with one cluster.id must both run 0.4.0 or later',
       },
     ])
   const sourceLevel = await atSource(source.readFeatureLevel(signal))
@@ -54,6 +54,21 @@ export async function survey({ mirror, source, target, signal }: Sides): Promise
     links,
     switchedTopics: await readSwitchedTopics({ mirror, target, signal }),
   }
+}
+
+/** The cluster IDs. If they are equal, as for two installs of the chart with one name, each is followed by a dot and its founding. */
+export async function identify({
+  source,
+  target,
+  signal,
+}: Sides): Promise<Pick<Survey, 'sourceId' | 'targetId'>> {
+  const sourceId = await atSource(source.readClusterId(signal))
+  const targetId = await target.readClusterId(signal)
+  if (sourceId !== targetId) return { sourceId, targetId }
+  const theirs = await atSource(readFounding(source.client, signal))
+  const ours = await readFounding(target.client, signal)
+  if (theirs === null || ours === null || theirs === ours) return { sourceId, targetId }
+  return { sourceId: `${sourceId}.${theirs}`, targetId: `${targetId}.${ours}` }
 }
 
 /** The state of a topic that follows its namesake at the source. */

@@ -39,7 +39,7 @@ export function switchOver(sides: Sides, options: SwitchOptions): Promise<Switch
       return await run.complete(report)
     } catch (error) {
       // Also after Ctrl-C. Each request has a timeout.
-      await undo({ ...sides, signal: new AbortController().signal }, names).catch((cause: unknown) => {
+      await undoSwitch({ ...sides, signal: new AbortController().signal }, names).catch((cause: unknown) => {
         const message = `Cannot undo the switch: ${findingsOf(cause, 'the target')[0]!.message}`
         const remedy = 'Repeat the switch, or undo it with "millrace mirror switch --cancel"'
         throw new MirrorError([
@@ -58,7 +58,7 @@ export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[
     const own = [...(await held.target.listLinks(held.signal)).values()].filter(
       (link) => link.mirror === sides.mirror && isCopy(link),
     )
-    return undo(
+    return undoSwitch(
       held,
       new Set(
         selectLinks(own, filter, `the unswitched topics of mirror ${sides.mirror}`).map(({ name }) => name),
@@ -67,7 +67,8 @@ export function cancelSwitch(sides: Sides, filter: TopicFilter): Promise<string[
   })
 }
 
-async function undo(sides: Sides, names: ReadonlySet<string>): Promise<string[]> {
+/** Lets sealed copies follow again, and opens the read-only sources of those that follow. */
+export async function undoSwitch(sides: Sides, names: ReadonlySet<string>): Promise<string[]> {
   const { source, target, signal } = sides
   const links = [...(await target.listLinks(signal)).values()].filter(({ name }) => names.has(name))
   // The new version also refuses a late request that would open them.

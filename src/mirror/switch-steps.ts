@@ -8,7 +8,7 @@ import { Copier } from './copier.ts'
 import type { Cursor, FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, findLateStart, MirrorError, throwIfAny } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
-import { findActiveGroups, readPositions, writePositions } from './positions.ts'
+import { checkPositions, findActiveGroups, readPositions, writePositions } from './positions.ts'
 import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
 import { linkedPartitions } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf } from './side.ts'
@@ -23,10 +23,13 @@ import type { Positions } from './positions.ts'
 import { findLeftBehind } from './left-behind.ts'
 import { addSwitchedTopics } from './switched-topics.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { probeCopies } from './probe-copies.ts'
 
 /** The ends of a source that cannot be made read-only must stand still for this long. */
 const QUIET_MS = 2000
 const POLL_MS = 20
+/** The notes of the check that still hold after the switch. */
+const LASTING_NOTES = ['not-selected', 'config-left-out', 'jobs-may-repeat', 'group-moved']
 
 export interface SwitchOptions {
   readonly filter: TopicFilter
@@ -75,7 +78,7 @@ export class Switch {
     const status = await readStatus(this.#sides)
     if (this.#names.size > 0) findings.push(...findLeftBehind(this.#linked, status, this.#options.filter))
     findings.push(...this.#topics.flatMap(findGaps))
-    if (this.#options.isDryRun) findings.push(...this.#findStuck(status))
+    if (this.#options.isDryRun) findings.push(...(await this.#findStuck(status)))
     for (const { name } of this.#topics) {
       const upstream = sourceLinks.get(name)
       if (upstream !== undefined && isCopy(upstream))
@@ -100,6 +103,7 @@ export class Switch {
       await source.pause(Math.max(0, startMs + QUIET_MS - source.clock.monotonicMs()), signal)
     findings.push(...(await this.#findActivity(ends)))
     if (this.#topics.length > 0) findings.push(...(await this.#checkState()))
+    findings.push(...(await this.#checkPositions(ends)))
     const partitions = this.#partitions.map((each, index) => ({
       ...each,
       sourceEndOffset: ends[index]!,
@@ -153,7 +157,7 @@ export class Switch {
     const late = await survey(this.#sides)
       .then((seen) => findLateWrites(this.#sides, seen))
       .catch((error: unknown) => findingsOf(error, 'the check for late writes'))
-    const notes = checked.findings.filter(({ code }) => code === 'not-selected' || code === 'config-left-out')
+    const notes = checked.findings.filter(({ code }) => LASTING_NOTES.includes(code))
     const partitions = this.#partitions.map((each, index) => ({
       ...each,
       sourceEndOffset: ends[index]!,
@@ -233,9 +237,44 @@ export class Switch {
     }
   }
 
-  /** A dry run copies nothing, so it relies on what the active instance has met. */
-  #findStuck(status: MirrorStatus | null): MirrorFinding[] {
-    if (status === null || isStale(status, this.#sides.target.clock.wallTimeMs())) return []
+  async #checkPositions(ends: readonly number[]): Promise<MirrorFinding[]> {
+    const { source, target, signal } = this.#sides
+    const { copiesPositions, isDryRun } = this.#options
+    if (!copiesPositions || this.#topics.length === 0) return []
+    const endByName = new Map(this.#partitions.map((each, index) => [nameOf(each), ends[index]!]))
+    const findings = await checkPositions(
+      target.client,
+      await atSource(readPositions(source.client, this.#names, { signal })),
+      (topic, partition) => endByName.get(nameOf({ topic, partition })) ?? null,
+      // Brokers take the delivery state since the release that reports a revision.
+      target.revision !== '',
+      { signal },
+    )
+    // The switch itself judges the last positions.
+    return findings.filter(({ severity }) => isDryRun || severity === 'note')
+  }
+
+  /** A dry run copies nothing. It relies on what the active instance has met, or else checks the end of each copy. */
+  async #findStuck(status: MirrorStatus | null): Promise<MirrorFinding[]> {
+    const isActive = status !== null && !isStale(status, this.#sides.target.clock.wallTimeMs())
+    const findings = isActive ? this.#findReported(status) : []
+    if (findings.length > 0) return findings
+    const topics = this.#topics.map((topic) => ({
+      ...topic,
+      partitionCount: Math.min(
+        topic.partitionCount,
+        this.#linked.targetTopics.get(topic.name)!.partitionCount,
+      ),
+    }))
+    for (const mode of [false, true]) {
+      const some = topics.filter(({ isConsistent }) => isConsistent === mode)
+      findings.push(...(await probeCopies(this.#sides, some, status, this.#options.timeoutMs)))
+    }
+    // The end of a copy cannot be described while the active instance keeps writing to it.
+    return findings.filter(({ code }) => !isActive || code !== 'target-unavailable')
+  }
+
+  #findReported(status: MirrorStatus): MirrorFinding[] {
     const stuck = new Set(
       status.partitions.filter(({ topic, isStuck }) => isStuck && this.#names.has(topic)).map(nameOf),
     )

@@ -7,6 +7,7 @@ import {
   int64,
   int8,
   message,
+  OWN_TAG_FIRST,
   records,
   string,
   struct,
@@ -94,7 +95,7 @@ export const NEW_MIRRORED_PARTITION: MirroredPartition = {
 export const ManageMirrorsRequest = message('ManageMirrorsRequest', V0, {
   changes: array(struct(mirrorShape)),
   /** The `revision` of an earlier listing. While it is current, the response lists no topics. */
-  knownRevision: string({ tag: 0, fallback: '' }),
+  knownRevision: string({ tag: OWN_TAG_FIRST, fallback: '' }),
 })
 
 export const ManageMirrorsResponse = message('ManageMirrorsResponse', V0, {
@@ -102,7 +103,7 @@ export const ManageMirrorsResponse = message('ManageMirrorsResponse', V0, {
   errorMessage: string({ nullable: '0+' }),
   topics: array(struct({ name: string(), ...mirrorShape })),
   /** In a listing. Any change of the cluster's metadata changes it. Empty before 0.4.0. */
-  revision: string({ tag: 0, fallback: '' }),
+  revision: string({ tag: OWN_TAG_FIRST, fallback: '' }),
 })
 
 /** As `startOffset`: append nothing, and describe the end of the log once every in-sync replica has all of it. */

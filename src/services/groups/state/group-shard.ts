@@ -41,6 +41,7 @@ import type { CommittedPlace, FetchedTopic, FetchTopic } from './offset-store.ts
 import { RetentionClock } from '../../../coordinator/retention-clock.ts'
 import type { VisibleTopics } from './consumer/pattern-visibility.ts'
 import { GROUP_BYTES, GroupSizes } from './group-sizes.ts'
+import { hasCopies } from '../../../metadata/mirrored-topics.ts'
 
 /** Who sent a request. */
 export interface GroupClient {
@@ -253,8 +254,9 @@ export class GroupShard {
     if (this.shareGroups.find(groupId) !== null)
       return consumerFault('GROUP_ID_NOT_FOUND', 'Cannot accept the heartbeat: the group is a share group')
     if (isNew && memberEpoch !== JOIN_EPOCH) {
+      // Java's consumer joins again after the first error, and fails for good after Kafka's.
       return consumerFault(
-        'GROUP_ID_NOT_FOUND',
+        hasCopies(this.#context.image()) ? 'UNKNOWN_MEMBER_ID' : 'GROUP_ID_NOT_FOUND',
         'Cannot accept the heartbeat: the consumer group does not exist',
       )
     }
@@ -485,7 +487,7 @@ export class GroupShard {
     if (this.shareGroups.find(groupId) !== null) return 'GROUP_ID_NOT_FOUND'
     // Without a group there can be no member of it; anybody else may commit (tools, and consumers that assign themselves).
     if (member.generationIdOrMemberEpoch < 0) return null
-    if (this.#offsets.has(groupId)) return 'UNKNOWN_MEMBER_ID'
+    if (this.#offsets.has(groupId) || hasCopies(this.#context.image())) return 'UNKNOWN_MEMBER_ID'
     return apiVersion >= COMMIT_GROUP_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'
   }
 

@@ -1,0 +1,32 @@
+/** Finds the topics whose cut must wait for one that the source has recreated (docs/development/faults.md MR5). */
+import { atSource } from './findings.ts'
+import { partitionsOf } from './side.ts'
+import type { Sides } from './side.ts'
+
+/**
+ * Call after taking the cut, so that the source knows the producer of each transaction in it.
+ *
+ * @returns The topics, also of `recreated`, that share a transactional producer with one of those, directly or through others.
+ */
+export async function findEntangled(
+  { source, signal }: Sides,
+  recreated: readonly string[],
+  others: readonly string[],
+): Promise<Set<string>> {
+  if (recreated.length === 0) return new Set()
+  const topics = await atSource(source.listTopics(signal))
+  const producersOf = async (names: readonly string[]): Promise<{ topic: string; producerId: number }[]> => {
+    const partitions = names.flatMap((name) => partitionsOf(name, topics.get(name)?.partitionCount ?? 0))
+    const producers = await atSource(source.admin.describeProducers(partitions, { signal }))
+    return producers.filter((each) => (each.coordinatorEpoch ?? each.transactionStartOffset) !== null)
+  }
+  const first = await producersOf(recreated)
+  const entangled = new Set(first.map(({ topic }) => topic))
+  const all = first.length === 0 ? [] : [...first, ...(await producersOf(others))]
+  // The loop also visits the topics that it adds.
+  for (const name of entangled) {
+    const ids = new Set(all.filter(({ topic }) => topic === name).map(({ producerId }) => producerId))
+    for (const { topic, producerId } of all) if (ids.has(producerId)) entangled.add(topic)
+  }
+  return entangled
+}

@@ -1,0 +1,83 @@
+/**
+ * How far the mirror has set each position at the target. A position above that is the group's own: it has moved to the copy. Without
+ * this record, that looks like a group that was rewound at the source. Control plane.
+ *
+ * Invariant (docs/development/faults.md MR11): a ceiling is stored before its position. Where there is none, the source's position counts.
+ * Each topic has one key, whose JSON maps a hash of the group's ID to its ceilings by partition.
+ */
+import { mapConcurrently } from '../base/map-concurrently.ts'
+import { MIRROR_LEDGER_PREFIX } from '../base/mirror-keys.ts'
+import { crc32c } from '../bytes/crc32c.ts'
+import type { AdminOptions } from '../client/admin/admin-types.ts'
+import type { Client } from '../client/client.ts'
+import type { TopicPartition } from '../client/cluster/topic-info.ts'
+
+const PREFIX = `${MIRROR_LEDGER_PREFIX}@positions/`
+const WRITES_AT_ONCE = 32
+
+type ByGroup = Record<string, unknown[] | undefined>
+
+export class PositionCeilings {
+  readonly #stored: ReadonlyMap<string, ByGroup>
+  readonly #next = new Map<string, ByGroup>()
+
+  constructor(stored: ReadonlyMap<string, ByGroup> = new Map()) {
+    this.#stored = stored
+  }
+
+  static async read(target: Client, options: AdminOptions): Promise<PositionCeilings> {
+    const { entries } = await target.keys().list(PREFIX, options)
+    return new PositionCeilings(
+      new Map(entries.map(({ key, value }) => [key.slice(PREFIX.length), parse(value)])),
+    )
+  }
+
+  static async forget(target: Client, topics: readonly string[], signal: AbortSignal): Promise<void> {
+    await mapConcurrently(topics, WRITES_AT_ONCE, (topic) => target.keys().delete(PREFIX + topic, { signal }))
+  }
+
+  /** Infinity if there is none. */
+  get(groupId: string, { topic, partition }: TopicPartition): number {
+    const ceiling = this.#stored.get(topic)?.[hashOf(groupId)]?.[partition]
+    return typeof ceiling === 'number' ? ceiling : Infinity
+  }
+
+  set(groupId: string, { topic, partition }: TopicPartition, ceiling: number): void {
+    const [groups, hash] = [this.#next.get(topic) ?? {}, hashOf(groupId)]
+    this.#next.set(topic, groups)
+    const ceilings = (groups[hash] ??= [...(this.#stored.get(topic)?.[hash] ?? [])])
+    ceilings[partition] = ceiling
+  }
+
+  /** @param isComplete - Whether the groups that were not `set` are gone. */
+  async save(target: Client, isComplete: boolean, options: AdminOptions): Promise<void> {
+    const textOf = (groups: ByGroup = {}): string => JSON.stringify(groups, Object.keys(groups).sort())
+    await mapConcurrently([...this.#next], WRITES_AT_ONCE, async ([topic, groups]) => {
+      const stored = this.#stored.get(topic)
+      const text = textOf(isComplete ? groups : { ...stored, ...groups })
+      if (text === textOf(stored)) return
+      try {
+        await target.keys().put(PREFIX + topic, text, options)
+      } catch {
+        // A full store or a large value must not stop the positions. Any other cause fails this request too.
+        await target.keys().delete(PREFIX + topic, options)
+      }
+    })
+  }
+}
+
+/** Those who may read the key need not be allowed to list the groups. */
+function hashOf(groupId: string): string {
+  const bytes = new TextEncoder().encode(groupId)
+  return [bytes, bytes.toReversed()].map((each) => (crc32c(each) >>> 0).toString(36)).join('-')
+}
+
+function parse(value: Uint8Array): ByGroup {
+  try {
+    const entries = Object.entries(JSON.parse(new TextDecoder().decode(value)) as ByGroup)
+    return Object.fromEntries(entries.filter(([, ceilings]) => Array.isArray(ceilings)))
+  } catch {
+    // The next round replaces it.
+    return {}
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Makes topics that a switch or a failover has opened follow their source again, from where the copy ended. See rejoin.ts.
+ *
+ * Invariant (docs/development/faults.md MR6): a source that the switch made read-only opens only after the topics follow it.
+ */
+import type { MirrorFinding } from '../health/mirror-status.ts'
+import { isCopy } from '../metadata/mirrored-topics.ts'
+import { MirrorState } from '../protocol/messages/mirrors.ts'
+import { atSource, finding, throwIfAny } from './findings.ts'
+import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
+import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
+import type { RejoinOptions, RejoinReport } from './rejoin.ts'
+import { boundsOf, findUnread } from './return-topics.ts'
+import { linkedPartitions } from './select-links.ts'
+import { nameOf } from './side.ts'
+import type { Link, Sides } from './side.ts'
+import type { Survey } from './survey.ts'
+import { undoSwitch } from './switch-over.ts'
+
+const { SWITCHED, READ_ONLY, RETURNING } = MirrorState
+/** Twice the default timeout of a transaction. */
+const TRANSACTIONS_MS = 120_000
+
+/** Whether the topic took over from the source. An interrupted `undoTakeover` leaves it read-only. */
+export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link): boolean {
+  return (
+    clusterIds[0] === sourceId && (state === SWITCHED || (state === READ_ONLY && clusterIds[1] === sourceId))
+  )
+}
+
+/** @param isForced - Also if the topics have records of their own. */
+export async function undoTakeover(
+  held: Sides,
+  seen: Survey,
+  links: readonly Link[],
+  options: RejoinOptions,
+  isForced: boolean,
+): Promise<RejoinReport> {
+  const { mirror, source, target, signal } = held
+  const due = links.filter((link) => !isCopy(link))
+  throwIfAny(due.flatMap((link) => findObstacle(seen, link)))
+  const bounds = await atSource(boundsOf(source, seen, due, signal))
+  if (options.isDryRun || !isForced) {
+    const tails = await setTailsAside(held, seen, bounds, [])
+    throwIfAny(
+      tails
+        .filter(({ recordCount }) => recordCount > 0 && !isForced)
+        .map((tail) => ({
+          ...finding(
+            'no-topic',
+            nameOf(tail),
+            `Cannot resync ${nameOf(tail)}: it was switched, and has records that the source lacks`,
+          ),
+          remedy: 'To set them aside and follow the source again, add --undo-switch',
+        })),
+    )
+    if (options.isDryRun) return { tails, resumeOffsets: new Map(), findings: [] }
+  }
+  const topics = due.map(({ name }) => seen.targetTopics.get(name)!)
+  const successor = { mirror, successorId: seen.sourceId, successors: seen.sourceTopics }
+  const fenced = await makeReadOnly(target, topics, seen.links, successor, signal)
+  const deadlineMs = target.clock.monotonicMs() + TRANSACTIONS_MS
+  const ends = await awaitFinalEnds(target, linkedPartitions(fenced, seen.targetTopics), deadlineMs, signal)
+  const tails = await setTailsAside(held, seen, bounds, fenced)
+  throwIfAny(tails.flatMap((tail, index) => findUnread(tail, ends[index]!)))
+  await options.beforeTruncation(tails)
+
+  const offsets = new Map(tails.map((tail) => [nameOf(tail), tail.commonEndOffset]))
+  const truncating = await beginTruncation(
+    held,
+    seen,
+    fenced,
+    ({ isConsistent }) => isConsistent,
+    (partition) => offsets.get(nameOf(partition))!,
+    ({ topic }) => seen.links.get(topic)!.enteredMs,
+  )
+  const interrupted = links.filter(({ state }) => state === RETURNING)
+  const report = await finishTruncation(held, seen, [...interrupted, ...truncating], options.copiesPositions)
+  await undoSwitch(held, new Set(links.map(({ name }) => name)))
+  return { tails, ...report }
+}
+
+function findObstacle(seen: Survey, { name, sourceTopicId, term }: Link): MirrorFinding | [] {
+  const attempted = `Cannot undo the switch of ${name}`
+  const upstream = seen.sourceLinks.get(name)
+  if (seen.sourceTopics.get(name)?.topicId !== sourceTopicId)
+    return finding('target-has-data', name, `${attempted}: the source has deleted its topic`)
+  if (upstream === undefined) return []
+  if (isCopy(upstream) && upstream.clusterIds.includes(seen.targetId))
+    return finding('no-topic', name, `${attempted}: the source has returned, and is its copy`)
+  return upstream.term >= term
+    ? finding('needs-return', name, `${attempted}: the source has taken over since`)
+    : []
+}
