@@ -7,13 +7,13 @@ import {
   int64,
   int8,
   message,
-  OWN_TAG_FIRST,
   records,
   string,
   struct,
   uuid,
 } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
 
