@@ -59,12 +59,16 @@ export const VersionLevel = {
   SCHEMA_EXTENSIONS: 4,
   /** The mirror state of topics. */
   MIRRORS: 4,
+  /** The origin of a copied partition, whose leader epochs continue above its source's. */
+  COPY_ORIGINS: 5,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
   /** The request with which a coordinator learns where the log of a share partition was truncated. */
   QUEUE_TRUNCATION: 5,
   /** Retention that a second node confirms, and the requests that carry the confirmation. */
   RETENTION_WITNESS: 5,
+  /** Inherited topic configs in restore points, and backups of format 4. */
+  COPIED_DEFAULTS: 5,
   /** The committed intent to renew the vote of a node with a new data directory. */
   VOTE_RENEWAL: 5,
 } as const

@@ -2,6 +2,7 @@
 import { MirrorState, mirrorShape, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { message } from '../protocol/schema/fields.ts'
+import type { ClusterImage } from './cluster-image.ts'
 
 /** Replaces the mirror state of a topic. `MirrorState.NONE` removes it. */
 export const MirroredTopicRecord = message(
@@ -15,6 +16,7 @@ export interface MirrorRules {
   readonly state: number
   readonly generation: number
   readonly isConsistent: boolean
+  readonly isCopy: boolean
   /** Why clients cannot write, and what to do. */
   readonly refusal: string
   /** Whether a marker may end an open transaction. */
@@ -30,6 +32,13 @@ export function isCopy(topic: MirroredTopic | undefined): boolean {
   return topic !== undefined && topic.state !== MirrorState.SWITCHED && topic.state !== MirrorState.READ_ONLY
 }
 
+/** Whether clients may arrive as members of groups that only another cluster knows. */
+export function hasCopies({ mirrors, topicsById }: ClusterImage): boolean {
+  if (mirrors.size > 0) return true
+  for (const { partitions } of topicsById.values()) if (partitions[0]?.origin !== undefined) return true
+  return false
+}
+
 export function isTruncating(state: number): boolean {
   return state === MirrorState.REWINDING || state === MirrorState.RETURNING
 }
@@ -43,7 +52,7 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   // A source may have been a consistent copy once. Its last cut is older than its own records.
   const isConsistent = topic.isConsistent && !isSource
   return {
-    ...{ state, generation, isConsistent },
+    ...{ state, generation, isConsistent, isCopy: !isSource },
     refusal: isSource
       ? `mirror ${mirror} has made the topic read-only. Write to cluster ${clusterIds[0]}`
       : `the topic is a read-only copy that mirror ${mirror} maintains. Write to cluster ${clusterIds[0]}, or open the topic with "millrace mirror switch"`,

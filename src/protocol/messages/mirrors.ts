@@ -13,6 +13,7 @@ import {
   uuid,
 } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 const V0 = { versions: '0', flexible: '0+' } as const
 
@@ -93,12 +94,16 @@ export const NEW_MIRRORED_PARTITION: MirroredPartition = {
 /** ManageMirrors (API key 1100): applies all changes or none. Without a change, it lists the topics that have a mirror state. */
 export const ManageMirrorsRequest = message('ManageMirrorsRequest', V0, {
   changes: array(struct(mirrorShape)),
+  /** The `revision` of an earlier listing. While it is current, the response lists no topics. */
+  knownRevision: string({ tag: OWN_TAG_FIRST, fallback: '' }),
 })
 
 export const ManageMirrorsResponse = message('ManageMirrorsResponse', V0, {
   errorCode: int16(),
   errorMessage: string({ nullable: '0+' }),
   topics: array(struct({ name: string(), ...mirrorShape })),
+  /** In a listing. Any change of the cluster's metadata changes it. Empty before 0.4.0. */
+  revision: string({ tag: OWN_TAG_FIRST, fallback: '' }),
 })
 
 /** As `startOffset`: append nothing, and describe the end of the log once every in-sync replica has all of it. */
