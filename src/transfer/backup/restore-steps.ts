@@ -8,6 +8,7 @@ import type { Client } from '../../client/client.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { inParallel } from '../in-parallel.ts'
+import { takeOverEpochs } from '../leader-epochs.ts'
 import type { Progress, Reporter } from '../reporter.ts'
 import { groupConfigKind, groupConfigsOf } from '../state/group-configs.ts'
 import { writeGroup } from '../state/positions.ts'
@@ -25,6 +26,7 @@ export interface StepOptions {
   readonly compression: CodecName | 'none'
 
   readonly keepOffsets?: boolean
+  readonly dryRun?: boolean
 }
 
 export async function runRestore(
@@ -65,6 +67,7 @@ export async function runRestore(
     // After a failure, closing would wait for records that no longer matter.
     await producer.abort()
   }
+  await continueEpochs(reporter, client, topics, options, signal)
   await groupConfigKind.write(client, groups.flatMap(groupConfigsOf), { signal })
   await inParallel(
     groups.filter(({ offsets }) => offsets.length > 0),
@@ -72,6 +75,24 @@ export async function runRestore(
     (group) => writeGroup(client, group, { signal }),
   )
   if (topics.length > 0) await admin.alterConfigs(topics.map(finalConfigs), { signal })
+}
+
+/** Running consumers can continue only on a topic that keeps its name and its offsets. */
+export async function continueEpochs(
+  reporter: Reporter,
+  client: Client,
+  topics: readonly TopicPlan[],
+  { keepOffsets = false, dryRun = false }: StepOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const continued = topics
+    .filter(({ name, saved }) => keepOffsets && name === saved.name)
+    .map(({ name, saved }) => ({
+      name,
+      sourceTopicId: saved.topicId,
+      leaderEpochs: saved.partitions.map(({ leaderEpoch }) => leaderEpoch),
+    }))
+  for (const note of await takeOverEpochs(client, continued, signal, dryRun)) await reporter.note(note)
 }
 
 async function writePartition(

@@ -16,7 +16,7 @@ import { total } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { planRestore } from './restore-plan.ts'
 import type { PlanOptions, RestorePlan } from './restore-plan.ts'
-import { runRestore } from './restore-steps.ts'
+import { continueEpochs, runRestore } from './restore-steps.ts'
 import type { StepOptions } from './restore-steps.ts'
 import { planSections, readSections, restoreSections } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
@@ -74,7 +74,10 @@ export async function restore(
   const needed = await planNeededSchemas(client, used, { signal })
   if (needed.length > 0) await reporter.note(describeNeeded(needed))
   const { dryRun = false } = options
-  if (dryRun) await checkPermissions(client, plan, sections, signal)
+  if (dryRun) {
+    await checkPermissions(client, plan, sections, signal)
+    await continueEpochs(reporter, client, plan.topics, options, signal)
+  }
   await restoreClusterConfigs(reporter, client, reader.manifest, options, signal)
   try {
     if (!dryRun) {

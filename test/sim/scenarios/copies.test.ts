@@ -102,9 +102,12 @@ describe.each(SEEDS)('seed %i', (seed) => {
       const original = await world.viewOf(world.east)
       for (const [name, items] of Object.entries(original))
         expect(items, `the source has no ${name}`).not.toEqual([])
+      const { leaderEpoch } = world.east.partition('orders')
       await copy(world)
       // Long enough for retention.
       await world.pass(8000)
+      // Far above, since the source's epochs may have risen since.
+      expect(world.west.partition('orders').leaderEpoch).toBeGreaterThan(leaderEpoch + 1000)
       expect(world.faultCount).toBeGreaterThan(0)
       expect(await world.viewOf(world.west), 'CP1').toEqual(original)
       await world.send(world.west, 'jobs', ['new'])
