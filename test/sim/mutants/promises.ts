@@ -12,7 +12,7 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('SR', 1, 4),
   ...numbered('T', 1, 8),
   ...numbered('O', 1, 8),
-  ...numbered('MR', 1, 8),
+  ...numbered('MR', 1, 11),
   'W1',
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),

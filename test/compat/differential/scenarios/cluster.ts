@@ -20,11 +20,18 @@ async function apiVersions(s) {
 }
 
 async function describeCluster(s) {
-  await s.compare('plain', 'DescribeCluster', {})
-  await s.compare('everything', 'DescribeCluster', {
-    includeClusterAuthorizedOperations: true,
-    includeFencedBrokers: true,
-  })
+  // A tagged field of our own.
+  const ignore = ['foundingId']
+  await s.compare('plain', 'DescribeCluster', {}, { ignore })
+  await s.compare(
+    'everything',
+    'DescribeCluster',
+    {
+      includeClusterAuthorizedOperations: true,
+      includeFencedBrokers: true,
+    },
+    { ignore },
+  )
   for (const endpointType of [0, 2, 3])
     await s.compare(`endpoint type ${endpointType}`, 'DescribeCluster', { endpointType })
 }
