@@ -46,9 +46,10 @@ function consume(world, name, options) {
   const consumer = world.east
     .client(name, { bootstrap })
     .consumer({ from: 'beginning', isolation: 'read_committed', ...options })
-  consumer
-    .run(({ partition, offset }) => void (partition === 0 && seen.push(offset)))
-    .catch(({ code }) => seen.push(code))
+  const read = async () => {
+    for await (const { partition, offset } of consumer) if (partition === 0) seen.push(offset)
+  }
+  read().catch(({ code }) => seen.push(code))
   return seen
 }
 

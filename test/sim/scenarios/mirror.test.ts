@@ -564,6 +564,8 @@ describe('A consistent mirror', () => {
       { keptEndOffset: 2, sourceEndOffset: 4 },
     ])
     await world.run((await begin(world, west, 'x', both('new'))).commit())
+    // A commit returns before its markers are written.
+    await world.pass(50)
     expect([await valuesOf(west, 't'), await world.values(west, 'u')], 'MR5').toEqual([
       ['301:whole', '304:new'],
       ['0:whole', '2:new'],
