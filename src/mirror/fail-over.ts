@@ -19,6 +19,7 @@ import { dropFromStatus, findGaps, readStatus } from './status.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { addSwitchedTopics } from './switched-topics.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { findUnderMinIsr } from './under-min-isr.ts'
 
 const { FOLLOWING, SEALED, REWINDING, ABORTING, SWITCHED, READ_ONLY, RETURNING } = MirrorState
 const ABORT_ATTEMPTS_MAX = 50
@@ -115,6 +116,7 @@ async function run(
     withEnds(due, topics, await target.getEnds(linkedPartitions(due, topics), signal))
 
   if (isDryRun) {
+    throwIfAny(await findUnderMinIsr(sides, linkedPartitions(links, topics)))
     const plain = links.filter((link) => !rewinds(link))
     const partitions = linkedPartitions(plain, topics)
     const ends = await target.getOffsets(partitions, 'end', signal)

@@ -14,6 +14,7 @@ import { survey } from './survey.ts'
 import type { Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
+import { findUnderMinIsr } from './under-min-isr.ts'
 
 export interface ReturnOptions extends RejoinOptions {
   readonly filter: TopicFilter
@@ -43,7 +44,7 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
       return {
         tails: await setTailsAside(held, seen, await boundsOf(target, seen, due, signal), []),
         resumeOffsets: new Map(),
-        findings: notes,
+        findings: [...(await findUnderMinIsr(held, linkedPartitions(due, seen.targetTopics))), ...notes],
       }
 
     const topics = due.map(({ name }) => seen.targetTopics.get(name)!)

@@ -24,6 +24,7 @@ import { findLeftBehind } from './left-behind.ts'
 import { addSwitchedTopics } from './switched-topics.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { probeCopies } from './probe-copies.ts'
+import { findUnderMinIsr } from './under-min-isr.ts'
 
 /** The ends of a source that cannot be made read-only must stand still for this long. */
 const QUIET_MS = 2000
@@ -92,6 +93,7 @@ export class Switch {
       ({ topic, partition }) =>
         !this.#options.isDryRun || partition < targetTopics.get(topic)!.partitionCount,
     )
+    if (this.#options.isDryRun) findings.push(...(await findUnderMinIsr(this.#sides, existing)))
     const copiedEnds = await target.getOffsets(existing, 'end', signal)
     const copied = new Map(existing.map((each, index) => [each, copiedEnds[index]!]))
     // The target first, because its start follows the source's.

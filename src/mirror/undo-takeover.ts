@@ -84,7 +84,10 @@ function findObstacle(seen: Survey, { name, sourceTopicId, term }: Link): Mirror
   const attempted = `Cannot undo the switch of ${name}`
   const upstream = seen.sourceLinks.get(name)
   if (seen.sourceTopics.get(name)?.topicId !== sourceTopicId)
-    return finding('target-has-data', name, `${attempted}: the source has deleted its topic`)
+    return {
+      ...finding('no-topic', name, `${attempted}: the source has deleted its topic`),
+      remedy: 'Leave it out with --exclude',
+    }
   if (upstream === undefined) return []
   if (isCopy(upstream) && upstream.clusterIds.includes(seen.targetId))
     return finding('no-topic', name, `${attempted}: the source has returned, and is its copy`)

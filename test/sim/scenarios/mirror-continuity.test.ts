@@ -223,6 +223,20 @@ describe('every procedure has a way on', () => {
     }
   })
 
+  it('a failover and its dry run agree about missing replicas', async () => {
+    const world = await start({
+      brokers: 3,
+      topics: [{ name: 't', configs: { 'min.insync.replicas': '3' } }, { name: 'u' }],
+    })
+    const { east, west } = world
+    await followAwhile(world)
+    await world.run(west.end(west.hosts[0], 'close'))
+    await world.pass(5000)
+    for (const [name, codes] of Object.entries({ t: ['target-unavailable'], u: [] }))
+      for (const isDryRun of [true, false])
+        expect(await world.refusal('failover', east, west, { ...only(name), isDryRun })).toEqual(codes)
+  })
+
   it('MR5: a recreated topic holds back only those that share its transactions', async () => {
     const world = await start(topicsOf('scratch', 'near', 'far', 'free'))
     const { east, west } = world
