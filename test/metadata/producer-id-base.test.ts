@@ -4,7 +4,7 @@ import { isIssuedBefore, producerIdBase } from '../../src/metadata/producer-id-b
 import { MIRRORED_PRODUCER_ID_MIN } from '../../src/records/restored-batches.ts'
 
 const BASES = Array.from({ length: 200 }, (_, index) =>
-  producerIdBase({ mirrors: new Map([['topic', {}]]) }, `cluster-${index}`),
+  producerIdBase({ mirrors: new Map([['topic', { clusterIds: ['source'] }]]) }, `cluster-${index}`),
 )
 
 it('keeps similar cluster IDs far apart, above Kafka’s IDs and below those of mirrored transactions', () => {
