@@ -16,12 +16,21 @@ interface Options extends OutputOptions {
   readonly defaultUser?: boolean
   readonly clientId?: string
   readonly defaultClientId?: boolean
+  readonly ip?: string
+  readonly defaultIp?: boolean
+  readonly mutations?: number | true
+  readonly connections?: number | true
   readonly produce?: number | true
   readonly fetch?: number | true
   readonly requestPercentage?: number | true
 }
 
-const NO_LIMITS: QuotaLimits = { producerByteRate: null, consumerByteRate: null, requestPercentage: null }
+const NO_LIMITS: QuotaLimits = {
+  producerByteRate: null,
+  consumerByteRate: null,
+  requestPercentage: null,
+  controllerMutationRate: null,
+}
 
 const COLUMNS: readonly Column<QuotaDescription>[] = [
   { name: 'user', title: 'USER', value: ({ user }) => nameCell(user) },
@@ -31,18 +40,35 @@ const COLUMNS: readonly Column<QuotaDescription>[] = [
   { name: 'requestPercentage', title: 'REQUEST %', value: (row) => row.requestPercentage },
 ]
 
+/** Shown only if a row has a value. */
+const OPTIONAL_COLUMNS: readonly Column<QuotaDescription>[] = [
+  {
+    name: 'controllerMutationRate',
+    title: 'MUTATIONS/S',
+    value: (row) => row.controllerMutationRate ?? null,
+  },
+  { name: 'ip', title: 'IP', value: ({ ip }) => nameCell(ip) },
+  {
+    name: 'connectionCreationRate',
+    title: 'CONNECTIONS/S',
+    value: (row) => row.connectionCreationRate ?? null,
+  },
+]
+
 export function quotaCommand(context: Context): Command {
   const set = subcommand('set', 'set quotas, which apply per broker')
     .option('--produce <size>', 'bytes produced per second, such as 10MiB', parseSize)
     .option('--fetch <size>', 'bytes fetched per second', parseSize)
-    .option('--request-percentage <percent>', "share of the broker's request handling time", parsePercent)
+    .option('--request-percentage <percent>', "share of the broker's request handling time", parsePositive)
+    .option('--mutations <rate>', 'partitions created or deleted per second', parsePositive)
+    .option('--connections <rate>', 'new connections per second from an IP address', parsePositive)
     .action(async (options: Options) => {
       const limits = limitsOf(options)
       if (limits === null)
         throw new CommandError(
           EXIT.usage,
           'Cannot set quotas: no limit is given',
-          'Pass --produce, --fetch or --request-percentage',
+          'Pass --produce, --fetch, --request-percentage, --mutations or --connections',
         )
       await alter(context, options, limits)
       await context.out.line('Set the quotas')
@@ -51,7 +77,9 @@ export function quotaCommand(context: Context): Command {
   const list = addOutputOption(subcommand('list', 'list quotas')).action((options: Options) =>
     withClient(context, options, async (client) => {
       const rows = await client.admin().describeQuotas(entityOf(options))
-      await printRows(context.out, outputFormat(options.output, context.out), COLUMNS, rows)
+      if (isEmpty(entityOf(options))) rows.push(...(await client.admin().describeIpQuotas()))
+      const used = OPTIONAL_COLUMNS.filter((column) => rows.some((row) => column.value(row) !== null))
+      await printRows(context.out, outputFormat(options.output, context.out), [...COLUMNS, ...used], rows)
     }),
   )
 
@@ -59,8 +87,15 @@ export function quotaCommand(context: Context): Command {
     .option('--produce', 'remove the produce quota')
     .option('--fetch', 'remove the fetch quota')
     .option('--request-percentage', 'remove the request quota')
+    .option('--mutations', 'remove the mutation quota')
+    .option('--connections', 'remove the connection quota')
     .action(async (options: Options) => {
-      await alter(context, options, limitsOf(options) ?? NO_LIMITS)
+      await alter(
+        context,
+        options,
+        limitsOf(options) ??
+          (entityOf(options).ip === undefined ? NO_LIMITS : { connectionCreationRate: null }),
+      )
       await context.out.line('Removed the quotas')
     })
 
@@ -80,25 +115,32 @@ function subcommand(name: string, description: string): Command {
     .addOption(
       new Option('--default-client-id', 'each client ID without its own quota').conflicts('clientId'),
     )
+    .option('--ip <address>', 'one IP address')
+    .addOption(new Option('--default-ip', 'each IP address without its own quota').conflicts('ip'))
   return addConnectOptions(command)
 }
 
 function alter(context: Context, options: Options, limits: Partial<QuotaLimits>): Promise<void> {
   const entity = entityOf(options)
-  if (entity.user === undefined && entity.clientId === undefined)
+  if (isEmpty(entity))
     throw new CommandError(
       EXIT.usage,
       'Cannot alter quotas: no user or client ID is given',
-      'Pass --user, --client-id, --default-user or --default-client-id',
+      'Pass --user, --client-id, --ip, --default-user, --default-client-id or --default-ip',
     )
   return withClient(context, options, (client) => client.admin().alterQuotas(entity, limits))
 }
 
-function entityOf({ user, defaultUser, clientId, defaultClientId }: Options): QuotaEntity {
+function isEmpty(entity: QuotaEntity): boolean {
+  return Object.values(entity).every((name) => name === undefined)
+}
+
+function entityOf({ ip, defaultIp, user, defaultUser, clientId, defaultClientId }: Options): QuotaEntity {
   return {
     // Quotas name a user without the prefix that ACLs have.
     user: defaultUser === true ? null : user?.replace(/^User:/, ''),
     clientId: defaultClientId === true ? null : clientId,
+    ip: defaultIp === true ? null : ip,
   }
 }
 
@@ -107,6 +149,8 @@ function limitsOf(options: Options): Partial<QuotaLimits> | null {
     producerByteRate: options.produce,
     consumerByteRate: options.fetch,
     requestPercentage: options.requestPercentage,
+    controllerMutationRate: options.mutations,
+    connectionCreationRate: options.connections,
   }
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
   return given.length === 0
@@ -118,7 +162,7 @@ function nameCell(name: string | null | undefined): string | null {
   return name === null ? '<default>' : (name ?? null)
 }
 
-function parsePercent(text: string): number {
+function parsePositive(text: string): number {
   if (/^\d+(\.\d+)?$/.test(text) && Number(text) > 0) return Number(text)
   throw new InvalidArgumentError('Expected a positive number such as 25 or 0.5.')
 }

@@ -14,7 +14,7 @@
  * RP-12). A clean shutdown keeps it there only where no other log can be compared with its own.
  */
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
-import { BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
+import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster-image.ts'
 import { isInMemory } from '../metadata/config-resolution.ts'
 import { excludedConfig, isExcluded } from '../metadata/config-runtime.ts'
@@ -55,6 +55,8 @@ export interface RegisterBroker {
   readonly areLogsVerified?: boolean
   /** `topic-partition` of the flushed logs whose directory is gone. @internal */
   readonly missingLogs?: readonly string[]
+  /** The broker's explicit setting, or 0. @internal */
+  readonly minInsyncReplicas?: number
   /** The node has no broker role. It gets no broker epoch and sends no heartbeats. */
   readonly isDedicatedController?: boolean
 }
@@ -205,8 +207,33 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     if (!isSame) return 'log'
     return isClean ? 'unverified' : 'memory'
   }
-  const records = [registration, ...removeFromPartitions(brokerId, lossOf, context, request)]
+  const records = [
+    registration,
+    ...removeFromPartitions(brokerId, lossOf, context, request),
+    ...initialMinIsr(request, context),
+  ]
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
+}
+
+/** The first broker of a cluster supplies the default that its controller lacks. No client can have set one yet. */
+function initialMinIsr(
+  { minInsyncReplicas = 0 }: RegisterBroker,
+  { image, settings }: DecisionContext,
+): MetadataRecordInput[] {
+  const name = 'min.insync.replicas'
+  const isUnset =
+    !settings.staticEntries.has(name) &&
+    configsOf(image, { type: BROKER_RESOURCE, name: ALL_BROKERS }).get(name) === '1'
+  if (minInsyncReplicas <= 1 || !isUnset || image.brokers.size > 0 || image.topicsById.size > 0) return []
+  return [
+    {
+      kind: 'config',
+      resourceType: BROKER_RESOURCE,
+      resourceName: ALL_BROKERS,
+      name,
+      value: String(minInsyncReplicas),
+    },
+  ]
 }
 
 /** A node that was a broker before is unregistered, if it holds no replicas. */

@@ -20,7 +20,7 @@ import {
   resourceKey,
   TOPIC_RESOURCE,
 } from '../metadata/cluster-image.ts'
-import type { ConfigResource, PartitionImage } from '../metadata/cluster-image.ts'
+import type { ConfigResource } from '../metadata/cluster-image.ts'
 import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
@@ -310,10 +310,6 @@ function checkTopic(
     const reason = 'a topic cannot move between memory and disk; create a new topic instead'
     throw new Rejection('INVALID_CONFIG', `Cannot change durability to ${config.durability}: ${reason}`)
   }
-  if (after.has(MIN_INSYNC_REPLICAS) && before.get(MIN_INSYNC_REPLICAS) !== after.get(MIN_INSYNC_REPLICAS)) {
-    const { partitions } = context.image.topicsByName.get(topic)!
-    checkMinInsyncReplicas(config.minInsyncReplicas, Math.min(...partitions.map(replicationFactorOf)))
-  }
 }
 
 function checkBroker(
@@ -364,22 +360,15 @@ function checkGroup(before: ConfigEntries, after: ConfigEntries, { image, settin
       `Cannot configure another group: ${CONFIGURED_RESOURCES_MAX} resources have configs. Delete the configs of unused groups`,
     )
   }
+  const { name } = shareConfigShape.deadLetterTopic
+  const topic = changedEntries(before, after).get(name)?.trim() ?? ''
+  const prefix = settings.cluster.deadLetterTopicPrefix
+  if (topic !== '' && prefix !== '' && !topic.startsWith(prefix))
+    throw new Rejection(
+      'INVALID_CONFIG',
+      `Cannot set ${name} to ${quote(topic)}: it must start with ${quote(prefix)}`,
+    )
   checkGroupConstraints(after, settings.staticEntries, settings.cluster)
-}
-
-/** Excludes the replicas that a reassignment is adding. */
-function replicationFactorOf({ replicas, addingReplicas }: PartitionImage): number {
-  return replicas.length - addingReplicas.length
-}
-
-/** @throws {Rejection} `INVALID_CONFIG` if no write with acks=all could ever be acknowledged. */
-export function checkMinInsyncReplicas(minInsyncReplicas: number, replicationFactor: number): void {
-  if (minInsyncReplicas <= replicationFactor) return
-  const problem = `the topic has ${replicationFactor} replicas, so no write with acks=all could succeed`
-  throw new Rejection(
-    'INVALID_CONFIG',
-    `Cannot set ${MIN_INSYNC_REPLICAS} to ${minInsyncReplicas}: ${problem}`,
-  )
 }
 
 function changesBetween(

@@ -25,7 +25,6 @@ import { CONSUMER_OFFSETS_TOPIC, isInternalIn, isInternalTopic } from '../metada
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
-import { checkMinInsyncReplicas } from './configs.ts'
 import {
   checkAssignment,
   checkedGrowth,
@@ -67,7 +66,7 @@ export const createTopics: Operation<CreateTopicsRequest, CreateTopicsResponse> 
             'INVALID_REQUEST',
             `The request names topic ${quote(topic.name)} more than once`,
           )
-        const { topicRecords, result } = create(topic, context, batch)
+        const { topicRecords, result } = create(withBrokerDefaults(topic, request, context), context, batch)
         if (request.validateOnly) return { ...result, topicId: ZERO_UUID }
         for (const record of topicRecords) records.push(record)
         return result
@@ -80,6 +79,26 @@ export const createTopics: Operation<CreateTopicsRequest, CreateTopicsResponse> 
     const topics = firstOfEachName(request.topics).map(({ name }) => failure(name, outcomeOf(error, message)))
     return { throttleTimeMs: 0, topics }
   },
+}
+
+/** The settings of the broker that received the request apply where the controller has none. */
+function withBrokerDefaults(
+  topic: CreatableTopic,
+  request: CreateTopicsRequest,
+  { settings }: DecisionContext,
+): CreatableTopic {
+  if (topic.assignments.length > 0) return topic
+  const choose = (requested: number, ofBroker: number, key: string): number =>
+    requested === USE_DEFAULT && ofBroker > 0 && !settings.staticEntries.has(key) ? ofBroker : requested
+  return {
+    ...topic,
+    numPartitions: choose(topic.numPartitions, request.defaultPartitions, 'num.partitions'),
+    replicationFactor: choose(
+      topic.replicationFactor,
+      request.defaultReplicationFactor,
+      'default.replication.factor',
+    ),
+  }
 }
 
 /** The names, partitions and leaderships that earlier topics of the same request have taken. */
@@ -102,8 +121,6 @@ function create(
     topic.assignments.length > 0
       ? givenAssignments(topic, image)
       : placedAssignments(topic, context, batch.leaders)
-  if (config.has('min.insync.replicas'))
-    checkMinInsyncReplicas(Number(config.get('min.insync.replicas')), assignments[0]!.length)
   batch.partitionCount += checkedGrowth(image, batch.partitionCount, assignments.length)
   batch.names.add(topic.name)
   batch.leaders.add(assignments)

@@ -112,6 +112,8 @@ export interface ListenOptions {
    */
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
+  /** A socket that has sent nothing may stay for `idleMs`. After `handshakeMs` it gives way when connections run short. */
+  readonly keepsUnusedConnections?: boolean
   /** Serves every protocol inside TLS, and rejects plaintext. */
   readonly tls?: ListenTls | undefined
   /** Replaces the connection counts of `limits`. Called for each new connection, so the result may change. */

@@ -157,6 +157,7 @@ export function assessHealth(facts: HealthFacts): Health {
     findings,
     notes: [
       ...lowMinIsr(partitions),
+      ...cappedMinIsr(partitions, facts),
       ...findSingleFailures(cluster.brokers, exposed, quorum),
       ...findKeptData(facts.logDirs),
       ...findRetentionNotes(facts.logDirs),
@@ -175,6 +176,21 @@ function lowMinIsr(partitions: readonly Placed[]): Health['notes'] {
     {
       message: `${subject(found, 'has', 'have')} min.insync.replicas=1: a record can be acknowledged on one disk, and lost with it`,
       advice: 'With three replicas, use `millrace topic alter TOPIC --config min.insync.replicas=2`',
+      partitions: found.map(({ name }) => name),
+    },
+  ]
+}
+
+function cappedMinIsr(partitions: readonly Placed[], facts: HealthFacts): Health['notes'] {
+  const found = partitions.filter(({ topic, replicas }) => {
+    const configured = facts.minInsyncReplicas.get(topic) ?? 1
+    return Number.isFinite(configured) && configured > replicas.length
+  })
+  if (found.length === 0) return []
+  return [
+    {
+      message: `${subject(found, 'has', 'have')} fewer replicas than min.insync.replicas: acks=all waits only for the replicas that exist`,
+      advice: 'Add replicas, or lower min.insync.replicas',
       partitions: found.map(({ name }) => name),
     },
   ]

@@ -11,6 +11,7 @@ import { connectionLimitShape } from './config-limits.ts'
 import {
   booleanConfig,
   ConfigTable,
+  defineConfig,
   doubleConfig,
   INT64_MAX,
   intConfig,
@@ -89,6 +90,17 @@ export const clusterConfigShape = {
     documentation:
       'How long a broker must be down before its replicas are reassigned automatically; -1 disables this.',
   }),
+  deadLetterTopicPrefix: defineConfig(
+    {
+      name: 'errors.deadletterqueue.topic.name.prefix',
+      fallback: '',
+      update: 'read-only',
+      documentation: 'Prefix that the controller requires when a group sets its dead-letter topic.',
+    },
+    'string',
+    'text',
+    String,
+  ),
   ...groupBoundShape,
 } as const
 
@@ -146,6 +158,12 @@ const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
       documentation: 'No effect: a broker runs on one event loop.',
     }),
   ),
+  booleanConfig({
+    name: 'errors.deadletterqueue.auto.create.topics.enable',
+    fallback: 'false',
+    isInert: true,
+    documentation: 'No effect: create the dead-letter topic before you use it.',
+  }),
   intConfig({
     name: 'log.cleaner.io.buffer.size',
     min: 0,

@@ -67,6 +67,9 @@ const RUNTIME_CONFIGS = [
   excludedConfig,
 ]
 
+/** A broker of level 4 would report them as unreadable. */
+const KAFKA_4_4_KEY = /^((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue\.(group|auto))\./
+
 const LEVEL_1_KEYS = new Map([
   [TOPIC_RESOURCE, LEVEL_1_TOPIC_KEYS],
   [BROKER_RESOURCE, LEVEL_1_BROKER_KEYS],
@@ -92,6 +95,13 @@ export function checkConfigLevel(image: ClusterImage, resourceType: number, entr
       `Cannot change ${name} at run time: ${upgradeRequired(image, VersionLevel.BALANCER)}`,
     )
   }
+  const recent = [...entries.keys()].find((name) => KAFKA_4_4_KEY.test(name))
+  if (recent !== undefined && !isVersionFinalized(image, VersionLevel.KAFKA_4_4_CONFIGS))
+    throw new ConfigError(
+      'CONFIG_INVALID',
+      recent,
+      `Cannot set ${recent}: ${upgradeRequired(image, VersionLevel.KAFKA_4_4_CONFIGS)}`,
+    )
   const validation = [...entries.keys()].find((name) => name.endsWith('.schema.validation'))
   if (validation !== undefined && !isVersionFinalized(image, VersionLevel.SCHEMA_REGISTRY))
     throw new ConfigError(

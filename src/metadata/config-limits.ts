@@ -65,9 +65,10 @@ function parseOverrides(text: string): ReadonlyMap<string, number> | undefined {
 }
 
 /** An IP address in the form that sockets report, or undefined for anything else. */
-function canonicalAddress(host: string): string | undefined {
+export function canonicalAddress(host: string): string | undefined {
   const ipv4 = /^(?:::ffff:)?(\d{1,3}(?:\.\d{1,3}){3})$/i.exec(host)?.[1]?.split('.').map(Number)
   if (ipv4 !== undefined) return ipv4.every((part) => part <= 255) ? ipv4.join('.') : undefined
+  if (!/^[\da-f:.]+$/i.test(host)) return undefined
   const url = `http://[${host}]`
   return URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : undefined
 }

@@ -125,7 +125,7 @@ export const topicConfigs = new ConfigTable('topic', {
       failSafe: '32767',
       synonyms: ['min.insync.replicas'],
       documentation:
-        'Minimum ISR size for a write with acks=all. A topic’s own value cannot exceed its replication factor.',
+        'Minimum ISR size for a write with acks=all. A value above the replication factor acts as that factor, and health notes it.',
     }),
   ),
   messageTimestampType: used(
@@ -440,6 +440,45 @@ export const topicConfigs = new ConfigTable('topic', {
       fallback: 'false',
       documentation:
         'Allows remote.storage.enable=false on a tiered topic, which deletes its records in the bucket.',
+    }),
+  ),
+  remoteCopyLagMs: ordinary(
+    longConfig({
+      name: 'remote.copy.lag.ms',
+      min: -1,
+      fallback: '0',
+      synonyms: ['log.remote.copy.lag.ms'],
+      isInert: true,
+      documentation: 'No effect: closed segments are uploaded without delay.',
+    }),
+  ),
+  remoteCopyLagBytes: ordinary(
+    longConfig({
+      name: 'remote.copy.lag.bytes',
+      min: -1,
+      fallback: '-1',
+      synonyms: ['log.remote.copy.lag.bytes'],
+      isInert: true,
+      documentation: 'No effect: closed segments are uploaded without delay.',
+    }),
+  ),
+  deadLetterGroupEnable: ordinary(
+    booleanConfig({
+      name: 'errors.deadletterqueue.group.enable',
+      fallback: 'false',
+      isInert: true,
+      documentation: 'No effect: a user who may write to a topic may make it a dead-letter topic.',
+    }),
+  ),
+  maxDecompressedMessageBytes: ordinary(
+    intConfig({
+      name: 'max.decompressed.message.bytes',
+      min: 104_857_600,
+      fallback: '2147483639',
+      synonyms: ['max.decompressed.message.bytes'],
+      isInert: true,
+      documentation:
+        'No effect: a batch may decompress to at most 100 MiB. A lower limit would not be enforced, and is rejected.',
     }),
   ),
 } satisfies Record<string, TopicConfigDefinition>)

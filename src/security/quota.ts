@@ -2,11 +2,17 @@
 
 export const USER_ENTITY = 'user'
 export const CLIENT_ENTITY = 'client-id'
+export const IP_ENTITY = 'ip'
+
+/** The only quota of an IP address (KIP-612). */
+export const CONNECTION_RATE = 'connection_creation_rate'
+/** Partitions created or deleted per second (KIP-599). */
+export const MUTATION_RATE = 'controller_mutation_rate'
 
 export const QUOTA_KEYS = ['producer_byte_rate', 'consumer_byte_rate', 'request_percentage'] as const
 export type QuotaKey = (typeof QUOTA_KEYS)[number]
 
-/** A user, a client id, or both. A null name stands for the default. */
+/** A user, a client id, both, or an IP address. A null name stands for the default. */
 export type QuotaEntityParts = readonly { readonly entityType: string; readonly entityName: string | null }[]
 
 export interface EntityQuotas {
@@ -36,7 +42,7 @@ export interface AppliedQuota {
 /** The most specific quota that applies to a client, or null if it is unlimited. */
 export function findQuota(
   quotas: { get(key: string): EntityQuotas | undefined },
-  key: QuotaKey,
+  key: QuotaKey | typeof MUTATION_RATE,
   user: string,
   clientId: string,
 ): AppliedQuota | null {

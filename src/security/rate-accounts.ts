@@ -36,11 +36,11 @@ export class RateAccounts {
     return rate.perSecond * this.#burstSeconds
   }
 
-  /** @returns The time until the account is out of debt, in whole ms. */
+  /** A negative amount is a refund. @returns The time until the account is out of debt, in whole ms. */
   charge(rate: Rate, amount: number): number {
     const nowMs = this.#clock.monotonicMs()
     const account = this.#accounts.get(rate.account) ?? this.#open(rate, nowMs)
-    account.used = usedAt(account, nowMs) + amount
+    account.used = Math.max(0, usedAt(account, nowMs) + amount)
     account.perSecond = rate.perSecond
     account.updatedMs = nowMs
     const debt = Math.max(0, account.used - this.burstOf(rate))

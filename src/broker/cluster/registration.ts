@@ -28,7 +28,7 @@ export function advertisedAddresses(listeners: readonly BoundListener[]): readon
 
 /** @param random - Gives this life its id. */
 export function registrationOf(
-  config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'isDedicatedController'>,
+  config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'given' | 'isDedicatedController'>,
   { clusterId, directoryId }: Pick<LogManager, 'clusterId' | 'directoryId'>,
   listeners: readonly BoundListener[],
   random: Random,
@@ -37,6 +37,7 @@ export function registrationOf(
   const { isDedicatedController = false } = config
   return {
     isDedicatedController,
+    minInsyncReplicas: Number(config.given.get('min.insync.replicas') ?? 0),
     ...{ brokerId: config.nodeId, clusterId, incarnationId: random.uuid() },
     listeners: (isDedicatedController ? [] : listeners).map(
       ({ name, advertisedHost, advertisedPort, securityProtocol = 'PLAINTEXT' }) => ({

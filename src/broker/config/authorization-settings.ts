@@ -52,4 +52,18 @@ export const authorizationSettingsShape = {
     update: 'read-only',
     documentation: 'Length of a quota window, and the longest delay that request_percentage causes.',
   }),
+  mutationWindowCount: intConfig({
+    name: 'controller.quota.window.num',
+    min: 1,
+    fallback: '11',
+    update: 'read-only',
+    documentation: 'An idle client can use the controller_mutation_rate of this many windows in a burst.',
+  }),
+  mutationWindowSeconds: intConfig({
+    name: 'controller.quota.window.size.seconds',
+    min: 1,
+    fallback: '1',
+    update: 'read-only',
+    documentation: 'Length of a window of controller_mutation_rate.',
+  }),
 } as const

@@ -191,7 +191,8 @@ export const staticConfigShape = {
     min: 100,
     fallback: '10000',
     update: 'read-only',
-    documentation: 'Time for a new connection to send its first complete request.',
+    documentation:
+      'Time for a new connection to send its first complete request. Unless this is set, a PLAINTEXT connection that has sent nothing stays until connections.max.idle.ms, or until another needs its place.',
   }),
   messageMs: intConfig({
     name: 'connection.message.timeout.ms',

@@ -1,4 +1,4 @@
-/** Reports stored settings that this version cannot read. metadata/config-resolution.ts decides what applies instead. */
+/** Reports stored settings that this version cannot read, or that have no effect. metadata/config-resolution.ts decides what applies instead. */
 import type { Logger } from '../../env/index.ts'
 import { brokerConfigs } from '../../metadata/broker-config.ts'
 import { BROKER_RESOURCE, configsOf, GROUP_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
@@ -18,6 +18,13 @@ export function reportUnreadableConfigs(logger: Logger, { changedConfigs, after 
     const table = TABLES[resource.type]
     for (const [key, value] of configsOf(after, resource)) {
       const definition = table.find(key)
+      if (definition?.isInert === true && value !== definition.fallback)
+        logger.warn('Ignoring a stored config that has no effect in Millrace', {
+          event: 'config.inert',
+          resourceType: table.resource,
+          resource: resource.name,
+          key,
+        })
       if (definition !== undefined && isValidConfig(definition, value)) continue
       logger.warn(
         'Cannot apply a stored config: this version does not support it. Change or delete the config, or upgrade the broker',

@@ -74,6 +74,8 @@ export class InternalTopic {
         },
       ],
       timeoutMs: CREATION_MS,
+      defaultPartitions: 0,
+      defaultReplicationFactor: 0,
       validateOnly: false,
     }
     const { topics } = await controller.call('CreateTopics', request, CREATION_MS)

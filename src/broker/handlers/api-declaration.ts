@@ -1,5 +1,5 @@
 /**
- * Everything the broker must know to serve one client API. All fields are required, and every API of the protocol needs a
+ * Everything the broker must know to serve one client API. All fields but `quota` are required, and every API of the protocol needs a
  * declaration, in `node-apis.ts` or in a service, so an omission does not compile.
  *
  * @see docs/development/adding-an-api.md
@@ -11,6 +11,7 @@ import type { Rule } from './rule.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import type { ApiLimits } from './api-limits.ts'
 import type { Audit } from './change-audit.ts'
+import type { ApiQuota } from '../quotas/client-quotas.ts'
 
 export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   readonly limits: ApiLimits<K, S>
@@ -19,6 +20,8 @@ export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   /** If not, the error for a response that is too large says that the request may have been applied. */
   readonly isReadOnly: boolean
   readonly audit: Audit<K>
+  /** Default: `request-time`. */
+  readonly quota?: ApiQuota
 }
 
 export const READ_ONLY = { isReadOnly: true, audit: 'read-only' } as const

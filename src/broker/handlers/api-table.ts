@@ -62,6 +62,7 @@ export class ApiTable {
         authorize,
         handle,
         pipelining,
+        quota: declaration.quota ?? 'request-time',
         forwarding,
         audit,
         retryError,

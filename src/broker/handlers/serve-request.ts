@@ -16,9 +16,7 @@ export function serveRequest(
   context: RequestContext,
 ): Served<ClientApiName> {
   if (services.image().quotas.size === 0) return authorizeAndHandle(services, api, request, context)
-  return services.quotas.meter(api.name, context, (limited) =>
-    authorizeAndHandle(services, api, request, limited),
-  )
+  return services.quotas.meter(api, context, (limited) => authorizeAndHandle(services, api, request, limited))
 }
 
 function authorizeAndHandle(

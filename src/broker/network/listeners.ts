@@ -43,6 +43,8 @@ import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/
 import type { ListenerSpec } from '../config/listener-spec.ts'
 import { isEveryAddress } from '../config/listener-spec.ts'
 import type { BoundListener } from '../config/listener-spec.ts'
+import { AddressQuotas } from '../quotas/address-quotas.ts'
+import { CONNECTION_RATE } from '../../security/quota.ts'
 
 export interface ListenersOptions {
   readonly config: BrokerConfig
@@ -95,6 +97,8 @@ export class Listeners {
   readonly responseBudget: ByteBudget
   /** Applies to connections accepted from now on. */
   connectionLimits: ConnectionLimits
+  /** @internal */
+  readonly addressQuotas: AddressQuotas
   #sink: RequestSink | null = null
   /** The listeners of connections that were accepted before there was a sink, and are open still. */
   readonly #early = new Map<Connection, { readonly spec: ListenerSpec; readonly quota: ConnectionQuota }>()
@@ -132,6 +136,7 @@ export class Listeners {
     this.#logger = ports.logger
     this.#audit = new AuditLog(ports)
     this.#options = options
+    this.addressQuotas = new AddressQuotas(ports.clock, options.config)
     this.requestBudget = new ByteBudget(options.config.requestBytesMax)
     this.writeBudget = new ByteBudget(options.config.requestBytesMax)
     this.connectionLimits = options.config
@@ -201,6 +206,11 @@ export class Listeners {
           port: spec.port,
           protocols: portProtocols[spec.protocol],
           limits: config,
+          keepsUnusedConnections:
+            !usesTls(spec) &&
+            !usesSasl(spec) &&
+            spec.isController !== true &&
+            !config.given.has('connection.handshake.timeout.ms'),
           socketLimits: (address) => quota.socketLimits(address),
           requestMemory: this.writeBudget,
           tls,
@@ -340,7 +350,7 @@ export class Listeners {
     }
     const clientHost = clientHostOf(connection.remote)
     const address = clientHost.slice(1)
-    const limit = quota.admit(address)
+    const limit = this.addressQuotas.admit(address) ? quota.admit(address) : CONNECTION_RATE
     if (limit !== null) {
       this.#logger.debug('Cannot accept a connection: limit reached', {
         event: 'broker.connection_limit_reached',

@@ -9,13 +9,16 @@ import { apis } from '../../protocol/apis.ts'
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import type { Shape } from '../../protocol/schema/fields.ts'
 import { hasVersion } from '../../protocol/schema/versions.ts'
-import { findQuota } from '../../security/quota.ts'
+import { findQuota, MUTATION_RATE } from '../../security/quota.ts'
 import type { QuotaKey } from '../../security/quota.ts'
 import { RateAccounts } from '../../security/rate-accounts.ts'
 import type { Rate } from '../../security/rate-accounts.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
 import type { Principal } from '../../security/principal.ts'
+
+/** What an API is charged for. All but `none` include the request time. */
+export type ApiQuota = 'none' | 'request-time' | 'produced-bytes' | 'fetched-bytes' | 'mutations'
 
 type Response = ResponseInputOf<ClientApiName> | null
 
@@ -47,6 +50,7 @@ interface ClientRates {
   readonly produce: Rate | null
   readonly fetch: Rate | null
   readonly time: Rate | null
+  readonly mutations: Rate | null
 }
 
 export class ClientQuotas {
@@ -54,11 +58,18 @@ export class ClientQuotas {
   readonly #image: () => ClusterImage
   readonly #windowMs: number
   readonly #accounts: RateAccounts
+  readonly #mutationAccounts: RateAccounts
+  /** By channel, for the request in progress. Requests that mutate are not pipelined. */
+  readonly #mutationDelaysMs = new WeakMap<object, number>()
   readonly #ratesByChannel = new WeakMap<object, ClientRates>()
 
   constructor(clock: Clock, config: BrokerConfig, image: () => ClusterImage) {
     this.#clock = clock
     this.#image = image
+    this.#mutationAccounts = new RateAccounts(
+      clock,
+      config.mutationWindowCount * config.mutationWindowSeconds,
+    )
     this.#windowMs = config.quotaWindowSeconds * 1000
     this.#accounts = new RateAccounts(
       clock,
@@ -68,18 +79,18 @@ export class ClientQuotas {
 
   /** Calls `handle` synchronously, and charges the client for the request. */
   meter<Context extends MeteredRequest>(
-    api: ClientApiName,
+    { name: api, quota }: { readonly name: ClientApiName; readonly quota?: ApiQuota },
     context: Context,
     handle: (context: Context) => Response | Promise<Response>,
   ): Response | Promise<Response> {
     const rates = this.#ratesOf(context)
-    const produce =
-      api === 'Produce' || api === 'RestoreBatches' || api === 'MirrorBatches' ? rates.produce : null
-    const fetch = api === 'Fetch' || api === 'ShareFetch' ? rates.fetch : null
-    // ApiVersions precedes authentication, so all clients would share one account for it.
-    const time = api === 'ApiVersions' ? null : rates.time
-    if (produce === null && fetch === null && time === null) return handle(context)
+    const produce = quota === 'produced-bytes' ? rates.produce : null
+    const fetch = quota === 'fetched-bytes' ? rates.fetch : null
+    const time = quota === 'none' ? null : rates.time
+    const mutates = quota === 'mutations' && rates.mutations !== null
+    if (produce === null && fetch === null && time === null && !mutates) return handle(context)
 
+    if (mutates) this.#mutationDelaysMs.delete(context.channel)
     const startMs = this.#clock.monotonicMs()
     const served = handle(fetch === null ? context : this.#limitFetch(context, fetch))
     const chargedMs = this.#clock.monotonicMs()
@@ -95,9 +106,10 @@ export class ClientQuotas {
         fetch === null
           ? 0
           : this.#charge(fetch, fetchedBytes(response as ResponseInputOf<'Fetch' | 'ShareFetch'>))
-      if (fetchDelayMs > 0) context.connection.mute(this.#clock, fetchDelayMs)
+      const delayMs = mutates ? (this.#mutationDelaysMs.get(context.channel) ?? 0) : fetchDelayMs
+      if (delayMs > 0) context.connection.mute(this.#clock, delayMs)
       const elapsedMs = Math.floor(this.#clock.monotonicMs() - chargedMs)
-      const throttleTimeMs = Math.max(fetchDelayMs, requestDelayMs - elapsedMs)
+      const throttleTimeMs = Math.max(delayMs, requestDelayMs - elapsedMs)
       const isReported = response !== null && throttleTimeMs > 0 && hasThrottleField(api, context.apiVersion)
       return isReported ? { ...response, throttleTimeMs } : response
     }
@@ -109,6 +121,22 @@ export class ClientQuotas {
     if (this.#image().quotas.size === 0) return 0
     const { time } = this.#ratesOf({ channel: principal, principal, clientId })
     return this.#charge(time, ms === 0 ? 0 : ms + REQUEST_OVERHEAD_MS)
+  }
+
+  /**
+   * Charges for partitions that are about to be created or deleted (KIP-599). A negative count is a refund.
+   *
+   * @param isStrict - A client in debt is refused. Otherwise it is only delayed.
+   * @internal
+   */
+  admitMutations(context: MeteredRequest, count: number, isStrict: boolean): boolean {
+    const rate = count === 0 || this.#image().quotas.size === 0 ? null : this.#ratesOf(context).mutations
+    if (rate === null) return true
+    const isRefused = isStrict && count > 0 && this.#mutationAccounts.charge(rate, 0) > 0
+    const delayMs = this.#mutationAccounts.charge(rate, isRefused ? 0 : count)
+    if (isRefused || !isStrict || this.#mutationDelaysMs.has(context.channel))
+      this.#mutationDelaysMs.set(context.channel, delayMs)
+    return !isRefused
   }
 
   #charge(rate: Rate | null, amount: number): number {
@@ -129,7 +157,7 @@ export class ClientQuotas {
     const { quotas } = this.#image()
     const cached = this.#ratesByChannel.get(channel)
     if (cached?.quotas === quotas && cached.user === user && cached.clientId === clientId) return cached
-    const rateOf = (key: QuotaKey, scale = 1): Rate | null => {
+    const rateOf = (key: QuotaKey | typeof MUTATION_RATE, scale = 1): Rate | null => {
       const quota = findQuota(quotas, key, user, clientId ?? '')
       if (quota === null) return null
       const overflowAccount = `${key} ${quota.limit} ${user}`
@@ -145,6 +173,7 @@ export class ClientQuotas {
       clientId,
       produce: rateOf('producer_byte_rate'),
       fetch: rateOf('consumer_byte_rate'),
+      mutations: rateOf(MUTATION_RATE),
       time: rateOf('request_percentage', MS_PER_PERCENT),
     }
     this.#ratesByChannel.set(channel, rates)

@@ -1,6 +1,14 @@
 /** Lists and alters client quotas. Control plane. */
 import { QuotaMatch } from '../../protocol/messages/client-quotas.ts'
-import { CLIENT_ENTITY, entityKey, entityOf, USER_ENTITY } from '../../security/quota.ts'
+import {
+  CLIENT_ENTITY,
+  CONNECTION_RATE,
+  entityKey,
+  entityOf,
+  IP_ENTITY,
+  MUTATION_RATE,
+  USER_ENTITY,
+} from '../../security/quota.ts'
 import type { QuotaEntityParts } from '../../security/quota.ts'
 import { checkOptions, show } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
@@ -12,6 +20,8 @@ import { isRequested } from './admin-validation.ts'
 export interface QuotaEntity {
   readonly user?: string | null | undefined
   readonly clientId?: string | null | undefined
+  /** An IP address, instead of a user and a client id. */
+  readonly ip?: string | null | undefined
 }
 
 /** Limits per broker. Null means that the quota is not set. */
@@ -22,6 +32,10 @@ export interface QuotaLimits {
   readonly consumerByteRate: number | null
   /** Percent of one thread's time. */
   readonly requestPercentage: number | null
+  /** Partitions created or deleted per second. A description has it only if it is set. */
+  readonly controllerMutationRate?: number | null
+  /** New connections per second; the only quota of an `ip`. A description has it only if it is set. */
+  readonly connectionCreationRate?: number | null
 }
 
 /** The quotas of one entity. */
@@ -31,12 +45,15 @@ const KEYS = {
   producerByteRate: 'producer_byte_rate',
   consumerByteRate: 'consumer_byte_rate',
   requestPercentage: 'request_percentage',
+  controllerMutationRate: MUTATION_RATE,
+  connectionCreationRate: CONNECTION_RATE,
 } as const
 
 export async function describeQuotas(
   requests: AdminRequests,
   filter: QuotaEntity,
   options: AdminOptions,
+  includeIps = false,
 ): Promise<QuotaDescription[]> {
   const attempted = 'Cannot describe quotas'
   const components = partsOf(attempted, filter).map(({ entityType, entityName }) => ({
@@ -53,15 +70,19 @@ export async function describeQuotas(
     .sort((a, b) => (entityKey(a.entity) < entityKey(b.entity) ? -1 : 1))
     .map(({ entity, values }) => {
       const limit = (name: string): number | null => values.find(({ key }) => key === name)?.value ?? null
+      const ip = entity.find(({ entityType }) => entityType === IP_ENTITY)?.entityName
+      const controllerMutationRate = limit(MUTATION_RATE)
       return {
         user: entity.find(({ entityType }) => entityType === USER_ENTITY)?.entityName,
         clientId: entity.find(({ entityType }) => entityType === CLIENT_ENTITY)?.entityName,
         producerByteRate: limit(KEYS.producerByteRate),
         consumerByteRate: limit(KEYS.consumerByteRate),
         requestPercentage: limit(KEYS.requestPercentage),
+        ...(controllerMutationRate !== null && { controllerMutationRate }),
+        ...(ip !== undefined && { ip, connectionCreationRate: limit(CONNECTION_RATE) }),
       }
     })
-    .filter(({ user, clientId }) => user !== undefined || clientId !== undefined) // Kafka also lists IP quotas.
+    .filter(({ ip }) => ip === undefined || includeIps || filter.ip !== undefined)
 }
 
 export async function alterQuotas(
@@ -71,7 +92,13 @@ export async function alterQuotas(
   options: ValidatingOptions,
 ): Promise<void> {
   const attempted = 'Cannot alter quotas'
-  checkOptions('quotas', limits, { producerByteRate: true, consumerByteRate: true, requestPercentage: true })
+  checkOptions('quotas', limits, {
+    producerByteRate: true,
+    consumerByteRate: true,
+    requestPercentage: true,
+    controllerMutationRate: true,
+    connectionCreationRate: true,
+  })
   const ops = (Object.keys(KEYS) as (keyof QuotaLimits)[]).flatMap((name) => {
     const value = limits[name]
     if (value === undefined) return []
@@ -92,7 +119,7 @@ export async function alterQuotas(
 }
 
 function partsOf(attempted: string, entity: QuotaEntity): QuotaEntityParts {
-  checkOptions('quota entity', entity, { user: true, clientId: true })
+  checkOptions('quota entity', entity, { user: true, clientId: true, ip: true })
   for (const [name, value] of Object.entries(entity)) {
     if (typeof (value ?? '') !== 'string')
       throw new ClientError(
@@ -100,5 +127,9 @@ function partsOf(attempted: string, entity: QuotaEntity): QuotaEntityParts {
         `${attempted}: ${name} is ${show(value)}, expected a string or null`,
       )
   }
-  return entityOf(entity.user, entity.clientId)
+  const { user, clientId, ip } = entity
+  return [
+    ...entityOf(user, clientId),
+    ...(ip === undefined ? [] : [{ entityType: IP_ENTITY, entityName: ip }]),
+  ]
 }

@@ -500,6 +500,13 @@ export class Admin {
     return quotas.describeQuotas(this.#requests, filter, options)
   }
 
+  /** Lists the quotas of all IP addresses, which `describeQuotas` omits unless its filter has an `ip`. */
+  async describeIpQuotas(options: AdminOptions = {}): Promise<QuotaDescription[]> {
+    return (await quotas.describeQuotas(this.#requests, {}, options, true)).filter(
+      ({ ip }) => ip !== undefined,
+    )
+  }
+
   /** Sets the given quotas of an entity, and removes those that are null. */
   alterQuotas(
     entity: QuotaEntity,

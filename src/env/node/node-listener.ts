@@ -9,7 +9,7 @@
  *
  * Connections are counted from their first moment, also those that have not said a byte, in all and by address; one
  * over a bound is closed before anything is spent on it. Whoever has not sent a whole message in `handshakeMs`
- * is closed, on whatever path it got stuck (faults.md X1, X18).
+ * is closed, on whatever path it got stuck (faults.md X1, X18). See `keepsUnusedConnections` for the exception.
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -69,6 +69,8 @@ export class NodeListener implements Listener {
   /** Sockets that count towards the limits, with their addresses: all except those of authenticated nodes. */
   readonly #counted = new Map<Socket, string>()
   readonly #countByAddress = new Map<string, number>()
+  /** Sockets that have sent nothing for `handshakeMs`, oldest first, by address. */
+  readonly #unused = new Map<string, Set<Socket>>()
   readonly #warnedAtMs = new Map<string, number>()
   #isUnreferenced = false
   #connectionCount = 0
@@ -173,6 +175,9 @@ export class NodeListener implements Listener {
       connectionsPerAddressMax,
       connectionsPerSecondMax = Infinity,
     } = socketLimits?.(address) ?? limits
+    if ((this.#countByAddress.get(address) ?? 0) >= connectionsPerAddressMax)
+      this.#closeOldest(this.#unused.get(address))
+    else if (this.#counted.size >= connectionsMax) this.#closeOldest(this.#unused.values().next().value)
     const ofAddress = this.#countByAddress.get(address) ?? 0
     const isCrowded = this.#counted.size >= connectionsMax || ofAddress >= connectionsPerAddressMax
     if (isCrowded || !this.#isInRate(connectionsPerSecondMax)) {
@@ -192,12 +197,18 @@ export class NodeListener implements Listener {
     this.#countByAddress.set(address, ofAddress + 1)
     this.#counted.set(socket, address)
     const firstMessageByMs = this.#clock.monotonicMs() + limits.handshakeMs
+    let unusedUntilMs =
+      this.#options.keepsUnusedConnections === true ? this.#clock.monotonicMs() + limits.idleMs : null
     const newcomer: Newcomer = {
       reads,
       raw: socket,
       firstMessageByMs,
       checkDeadlines: (nowMs: number) => {
         if (nowMs < newcomer.firstMessageByMs || socket.destroyed) return
+        if (unusedUntilMs !== null && nowMs < unusedUntilMs) {
+          this.#unused.set(address, (this.#unused.get(address) ?? new Set<Socket>()).add(socket))
+          return
+        }
         this.#logger.debug('Closed a connection that sent no complete request in time after connecting', {
           event: 'network.handshake_timeout',
           remote: remoteOf(socket),
@@ -214,6 +225,9 @@ export class NodeListener implements Listener {
     })
     socket.on('error', () => undefined) // 'close' follows, and a connection takes the reason with a listener of its own.
     socket.once('data', (chunk: Buffer) => {
+      if (unusedUntilMs !== null) this.#setDeadline(socket, limits.handshakeMs)
+      unusedUntilMs = null
+      this.#forgetUnused(socket, address)
       if (tls === null) this.#onFirstBytes(socket, chunk)
       else this.#startHandshake(tls, socket, chunk)
     })
@@ -244,10 +258,23 @@ export class NodeListener implements Listener {
     secure.once('data', (chunk: Buffer) => this.#onFirstBytes(secure, chunk))
   }
 
+  #closeOldest(unused: ReadonlySet<Socket> | undefined): void {
+    const [socket] = unused ?? []
+    if (socket === undefined) return
+    this.#uncount(socket)
+    socket.destroy()
+  }
+
+  #forgetUnused(socket: Socket, address: string): void {
+    const unused = this.#unused.get(address)
+    if (unused?.delete(socket) === true && unused.size === 0) this.#unused.delete(address)
+  }
+
   #uncount(socket: Socket): void {
     const address = this.#counted.get(socket)
     if (address === undefined) return
     this.#counted.delete(socket)
+    this.#forgetUnused(socket, address)
     const left = (this.#countByAddress.get(address) ?? 1) - 1
     if (left === 0) this.#countByAddress.delete(address)
     else this.#countByAddress.set(address, left)

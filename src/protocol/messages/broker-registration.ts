@@ -39,6 +39,7 @@ export const BrokerRegistrationRequest = message(
     // Ours, used from `millrace.version` 5.
     areLogsVerified: bool({ tag: OWN_TAG_FIRST + 1, fallback: false }), // they are as the clean shutdown left them
     missingLogs: array(string(), { tag: OWN_TAG_FIRST + 2 }), // `topic-partition` of flushed logs whose directory is gone
+    minInsyncReplicas: int32({ tag: OWN_TAG_FIRST + 3, fallback: 0 }), // the broker's explicit setting, or 0
   },
 )
 export type BrokerRegistrationRequest = Infer<typeof BrokerRegistrationRequest>

@@ -8,6 +8,7 @@
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
+import { OWN_TAG_FIRST } from '../schema/check.ts'
 
 export const CreateTopicsRequest = message(
   'CreateTopicsRequest',
@@ -34,6 +35,9 @@ export const CreateTopicsRequest = message(
     ),
     timeoutMs: int32({ fallback: 60000 }),
     validateOnly: bool({ fallback: false }),
+    // Ours, from a broker to the controller: the broker's explicit settings, or 0.
+    defaultPartitions: int32({ versions: '5+', tag: OWN_TAG_FIRST, ignorable: true, fallback: 0 }),
+    defaultReplicationFactor: int16({ versions: '5+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },
 )
 export type CreateTopicsRequest = Infer<typeof CreateTopicsRequest>

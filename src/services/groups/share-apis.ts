@@ -137,6 +137,7 @@ export const shareApis: ApiDeclarations<ShareApi, GroupServices> = {
     forwarding: toGroups(oneGroup, () => shareGroupFailures.changeOffsets(NO_COORDINATOR)),
   },
   ShareFetch: {
+    quota: 'fetched-bytes',
     authorize: shareRules.ShareFetch,
     handle: handleShareFetch,
     pipelining: 'none',

@@ -33,9 +33,6 @@ export const DELIBERATE = {
     /^CreateTopics \| a million partitions \| .* \| POLICY_VIOLATION -> INVALID_PARTITIONS$/,
   ],
   'automatic-creation': [/^Metadata \| automatic creation \| .* \| UNKNOWN_TOPIC_OR_PARTITION -> NONE$/],
-  'min-insync-replicas': [
-    /^\w+ \| min.insync.replicas(=[ +]?\d+ ?| above the replication factor) \| .* \| NONE -> INVALID_CONFIG$/,
-  ],
   'lenient-configs': [
     /^IncrementalAlterConfigs \| (segment.bytes=1024|cleanup.policy=delete,) \| .* \| INVALID_CONFIG -> NONE$/,
   ],

@@ -28,6 +28,8 @@ const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVer
 
 export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVersions, {
   limits: FIXED,
+  // It precedes authentication, so all clients would share one account.
+  quota: 'none',
   retryError: 'REQUEST_TIMED_OUT',
   ...READ_ONLY,
 })

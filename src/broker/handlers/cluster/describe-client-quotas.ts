@@ -3,7 +3,7 @@ import { outcomeOf, repeated, SUCCESS } from '../../../controller/operation.ts'
 import type { Outcome } from '../../../controller/operation.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { QuotaMatch } from '../../../protocol/messages/client-quotas.ts'
-import { CLIENT_ENTITY, USER_ENTITY } from '../../../security/quota.ts'
+import { CLIENT_ENTITY, IP_ENTITY, USER_ENTITY } from '../../../security/quota.ts'
 import type { QuotaEntityParts } from '../../../security/quota.ts'
 import type { BrokerServices } from '../../services.ts'
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
@@ -12,9 +12,6 @@ import { onCluster } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
 
 type Request = RequestOf<'DescribeClientQuotas'>
-
-/** Valid in a filter, although no such quota can be set. */
-const IP_ENTITY = 'ip'
 
 export const describeClientQuotasApi = anyBroker<'DescribeClientQuotas'>(
   onCluster('DESCRIBE_CONFIGS', () => ({

@@ -1,6 +1,6 @@
 /** Declarations of the APIs that describe, create and delete topics. */
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
-import { askController, askControllerToGrow } from '../controller-requests.ts'
+import { handleCreatePartitions, handleCreateTopics, handleDeleteTopics } from './topic-mutations.ts'
 import { handleDescribeTopicPartitions } from './describe-topic-partitions.ts'
 import { handleMetadata } from './metadata.ts'
 import { topicRules } from './topic-rules.ts'
@@ -19,19 +19,22 @@ export const topicApis = {
     retryError: 'REQUEST_TIMED_OUT',
     ...READ_ONLY,
   }),
-  CreateTopics: anyBroker(topicRules.CreateTopics, askControllerToGrow('CreateTopics'), {
+  CreateTopics: anyBroker(topicRules.CreateTopics, handleCreateTopics, {
+    quota: 'mutations',
     limits: { ...BY_STATE, workBytes: ({ topics }) => topics.length * CONFIG_LIST_BYTES },
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,
     audit: createdTopics,
   }),
-  DeleteTopics: anyBroker(topicRules.DeleteTopics, askController('DeleteTopics'), {
+  DeleteTopics: anyBroker(topicRules.DeleteTopics, handleDeleteTopics, {
+    quota: 'mutations',
     limits: BY_REQUEST,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,
     audit: (_, { responses }) => responses.map(topicChange),
   }),
-  CreatePartitions: anyBroker(topicRules.CreatePartitions, askControllerToGrow('CreatePartitions'), {
+  CreatePartitions: anyBroker(topicRules.CreatePartitions, handleCreatePartitions, {
+    quota: 'mutations',
     limits: BY_REQUEST,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,

@@ -1,0 +1,94 @@
+/** CreateTopics, CreatePartitions and DeleteTopics: charges `controller_mutation_rate` (KIP-599), then calls the controller. */
+import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import { outcomeOf } from '../../../controller/operation.ts'
+import { PARTITIONS_PER_TOPIC_MAX } from '../../../metadata/limits.ts'
+import type { BrokerServices, Handler, RequestContext } from '../../services.ts'
+import { askController, askControllerToGrow } from '../controller-requests.ts'
+
+const THROTTLED = outcomeOf(
+  'THROTTLING_QUOTA_EXCEEDED',
+  'Cannot change the topic: controller_mutation_rate is exceeded. Retry later',
+)
+
+/** The first versions that know the error. */
+export const STRICT_SINCE_VERSION = { CreateTopics: 6, CreatePartitions: 3, DeleteTopics: 5 } as const
+
+export const handleCreateTopics: Handler<'CreateTopics'> = async (services, request, context) => {
+  const { given, numPartitions, defaultReplicationFactor } = services.config
+  const charges = new Charges(services, context, 'CreateTopics')
+  const topics = request.topics.filter(
+    (topic) =>
+      request.validateOnly ||
+      services.image().topicsByName.has(topic.name) ||
+      charges.admit(
+        topic.name,
+        topic.assignments.length || (topic.numPartitions === -1 ? numPartitions : topic.numPartitions),
+      ),
+  )
+  const defaults = {
+    defaultPartitions: given.has('num.partitions') ? numPartitions : 0,
+    defaultReplicationFactor: given.has('default.replication.factor') ? defaultReplicationFactor : 0,
+  }
+  const response = await askControllerToGrow('CreateTopics')(
+    services,
+    { ...request, ...defaults, topics },
+    context,
+  )
+  return response && { ...response, topics: charges.settle(response.topics) }
+}
+
+export const handleCreatePartitions: Handler<'CreatePartitions'> = async (services, request, context) => {
+  const charges = new Charges(services, context, 'CreatePartitions')
+  const topics = request.topics.filter(
+    ({ name, count }) =>
+      request.validateOnly ||
+      charges.admit(name, count - (services.image().topicsByName.get(name)?.partitions.length ?? count)),
+  )
+  const response = await askControllerToGrow('CreatePartitions')(services, { ...request, topics }, context)
+  return response && { ...response, results: charges.settle(response.results) }
+}
+
+export const handleDeleteTopics: Handler<'DeleteTopics'> = async (services, request, context) => {
+  const { topicsByName, topicsById } = services.image()
+  const charges = new Charges(services, context, 'DeleteTopics')
+  const admit = (name: string | null, topicId: string): boolean => {
+    const topic = name === null ? topicsById.get(topicId) : topicsByName.get(name)
+    return topic === undefined || charges.admit(topic.name, topic.partitions.length, topic.id)
+  }
+  const topics = request.topics.filter(({ name, topicId }) => admit(name, topicId))
+  const topicNames = request.topicNames.filter((name) => admit(name, ZERO_UUID))
+  const response = await askController('DeleteTopics')(services, { ...request, topics, topicNames }, context)
+  return response && { ...response, responses: charges.settle(response.responses) }
+}
+
+type Throttled = typeof THROTTLED & { readonly name: string; readonly topicId: string }
+
+/** The charges of one request. They are made in advance, so that concurrent requests cannot spend the same allowance. */
+class Charges {
+  readonly #charge: (count: number) => boolean
+  readonly #counts = new Map<string | null | undefined, number>()
+  readonly #throttled = new Map<string, Throttled>()
+
+  constructor({ quotas }: BrokerServices, context: RequestContext, api: keyof typeof STRICT_SINCE_VERSION) {
+    this.#charge = (count) =>
+      quotas.admitMutations(context, count, context.apiVersion >= STRICT_SINCE_VERSION[api])
+  }
+
+  admit(name: string, count: number, topicId = ZERO_UUID): boolean {
+    if (this.#throttled.has(name)) return false
+    // The controller rejects these with errors of their own.
+    if (count <= 0 || count > PARTITIONS_PER_TOPIC_MAX || this.#counts.has(name)) return true
+    if (this.#charge(count)) this.#counts.set(name, count)
+    else this.#throttled.set(name, { name, topicId, ...THROTTLED })
+    return this.#counts.has(name)
+  }
+
+  /** Refunds the topics that failed, and adds those that were throttled. */
+  settle<R extends { readonly name?: string | null | undefined; readonly errorCode?: number | undefined }>(
+    results: readonly R[],
+  ): (R | Throttled)[] {
+    for (const { name, errorCode } of results) if (errorCode === 0) this.#counts.delete(name)
+    for (const count of this.#counts.values()) this.#charge(-count)
+    return [...results, ...this.#throttled.values()]
+  }
+}
