@@ -1,6 +1,6 @@
 /** `millrace quota`: set, list and remove client quotas. */
 import { Command, InvalidArgumentError, Option } from 'commander'
-import type { QuotaDescription, QuotaEntity, QuotaLimits } from '../../src/index.ts'
+import type { QuotaDescription, QuotaTarget, QuotaLimits } from '../../src/index.ts'
 import { parseSize } from '../arguments.ts'
 import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
@@ -131,11 +131,11 @@ function alter(context: Context, options: Options, limits: Partial<QuotaLimits>)
   return withClient(context, options, (client) => client.admin().alterQuotas(entity, limits))
 }
 
-function isEmpty(entity: QuotaEntity): boolean {
+function isEmpty(entity: QuotaTarget): boolean {
   return Object.values(entity).every((name) => name === undefined)
 }
 
-function entityOf({ ip, defaultIp, user, defaultUser, clientId, defaultClientId }: Options): QuotaEntity {
+function entityOf({ ip, defaultIp, user, defaultUser, clientId, defaultClientId }: Options): QuotaTarget {
   return {
     // Quotas name a user without the prefix that ACLs have.
     user: defaultUser === true ? null : user?.replace(/^User:/, ''),

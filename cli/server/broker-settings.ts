@@ -13,6 +13,7 @@ import { decodeText } from '../decode-text.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { formatListeners } from './listener-flags.ts'
+import { localFiles } from './local-files.ts'
 
 export interface BrokerOptions {
   readonly port?: number
@@ -77,6 +78,7 @@ export async function brokerSources(
     environment: new Map(given),
     kafkaEnvironment: options.kafkaEnv === true,
     hostName: hostname(),
+    localFiles,
     ...file,
   }
   const { loadBrokerConfig } = await import('../../src/index.ts')

@@ -114,7 +114,8 @@ async function startSingle(
   const sources = await brokerSources(options, { ...context.environment, ...secure?.variables })
   const { loadBrokerConfig, startBroker } = await import('../../src/index.ts')
   const hasParent = context.environment[PARENT_VARIABLE] !== undefined
-  if (!hasParent && options.ephemeral !== true) await checkNoProcessOmitted(loadBrokerConfig(sources), 1)
+  if (!hasParent && options.ephemeral !== true)
+    await checkNoProcessOmitted(loadBrokerConfig({ ...sources, isStarting: true }), 1)
   const startOptions: StartBrokerOptions = {
     ...sources,
     ephemeral: options.ephemeral ?? false,

@@ -23,9 +23,11 @@ FROM ${NODE_IMAGE}
 LABEL org.opencontainers.image.title="Millrace" org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build --chown=root:root /home/node/package /opt/millrace
 COPY deploy/docker/broker.properties /etc/millrace/broker.properties
+# A new volume takes the owner of its mount point, so the data paths of Kafka's images exist too.
 # Group 0 may write too, for platforms that assign an arbitrary user id.
 RUN ln -s /opt/millrace/dist/cli/main.js /usr/local/bin/millrace \
-  && install -d -o 1000 -g 0 -m 770 /var/lib/millrace
+  && install -d -o 1000 -g 0 -m 770 /var/lib/millrace /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka /bitnami/kafka/data \
+    /kafka /tmp/kafka-logs /tmp/kraft-combined-logs
 # Numeric, so that Kubernetes can verify runAsNonRoot.
 USER 1000:1000
 # The default log.dir is relative, so data stays on the volume even with a replaced settings file.

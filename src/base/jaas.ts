@@ -62,6 +62,32 @@ export function parseJaasUsers(text: string): ReadonlyMap<string, string> | unde
   return users
 }
 
+/** The PLAIN users of each section of a JAAS file. Returns undefined if the file is invalid. */
+export function parseJaasFile(text: string): ReadonlyMap<string, ReadonlyMap<string, string>> | undefined {
+  const tokens = tokenize(text, { ...JAAS, token: JAAS.token.replaceAll('=;', '=;{}') })
+  if (tokens === undefined) return undefined
+  const sections = new Map<string, Map<string, string>>()
+  let users: Map<string, string> | null = null
+  let words: string[] = []
+  for (const token of tokens) {
+    if (token === '{') {
+      if (users !== null || words.length !== 1) return undefined
+      users = new Map()
+      sections.set(words.pop()!, users)
+    } else if (token === '}') {
+      if (words.length > 0) return undefined
+      users = null
+    } else if (token !== ';') words.push(token)
+    else if (users !== null) {
+      const entry = parseJaasUsers(`${words.join(' ')};`)
+      if (entry === undefined) return undefined
+      for (const [name, password] of entry) users.set(name, password)
+      words = []
+    }
+  }
+  return users === null && words.length === 0 ? sections : undefined
+}
+
 function tokenize(text: string, syntax: Syntax): string[] | undefined {
   const pattern = new RegExp(syntax.token, 'y')
   const tokens: string[] = []

@@ -442,7 +442,8 @@ export const topicConfigs = new ConfigTable('topic', {
         'Allows remote.storage.enable=false on a tiered topic, which deletes its records in the bucket.',
     }),
   ),
-  remoteCopyLagMs: ordinary(
+  remoteCopyLagMs: used(
+    { copy: 'if set' },
     longConfig({
       name: 'remote.copy.lag.ms',
       min: -1,
@@ -452,7 +453,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'No effect: closed segments are uploaded without delay.',
     }),
   ),
-  remoteCopyLagBytes: ordinary(
+  remoteCopyLagBytes: used(
+    { copy: 'if set' },
     longConfig({
       name: 'remote.copy.lag.bytes',
       min: -1,
@@ -462,7 +464,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'No effect: closed segments are uploaded without delay.',
     }),
   ),
-  deadLetterGroupEnable: ordinary(
+  deadLetterGroupEnable: used(
+    { copy: 'if set' },
     booleanConfig({
       name: 'errors.deadletterqueue.group.enable',
       fallback: 'false',
@@ -470,7 +473,8 @@ export const topicConfigs = new ConfigTable('topic', {
       documentation: 'No effect: a user who may write to a topic may make it a dead-letter topic.',
     }),
   ),
-  maxDecompressedMessageBytes: ordinary(
+  maxDecompressedMessageBytes: used(
+    { copy: 'if set' },
     intConfig({
       name: 'max.decompressed.message.bytes',
       min: 104_857_600,

@@ -46,6 +46,8 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   kafkaEnvironment: true,
   hostName: true,
   literalLogDir: true,
+  localFiles: true,
+  isStarting: true,
   ephemeral: true,
   files: true,
   addressOf: true,

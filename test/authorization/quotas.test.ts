@@ -34,6 +34,37 @@ async function start(key, value = RATE) {
 }
 
 describe('quotas (A6)', () => {
+  it('refuse mutations of a client in debt, and only delay an older client', async () => {
+    const { connect } = await start('controller_mutation_rate', 1)
+    const create = async (name, numPartitions, version = 7, replicationFactor = 1) => {
+      const { raw } = await connect('alice')
+      return raw.ask('CreateTopics', version, {
+        topics: [{ name, numPartitions, replicationFactor, assignments: [], configs: [] }],
+      })
+    }
+    expect(errorsOf(await create('refunded', 100, 7, 9))).toEqual(['INVALID_REPLICATION_FACTOR'])
+    expect(await create('a', 20)).toMatchObject({ throttleTimeMs: 0, topics: [{ errorCode: 0 }] })
+    const refused = await create('b', 1)
+    expect(errorsOf(refused)).toEqual(['THROTTLING_QUOTA_EXCEEDED'])
+    expect(refused.throttleTimeMs).toBeGreaterThan(5000)
+    const delayed = await create('b', 1, 5)
+    expect(errorsOf(delayed)).toEqual([])
+    expect(delayed.throttleTimeMs).toBeGreaterThan(5000)
+  })
+
+  it('limit the new connections of an address, but not those of nodes', async () => {
+    const { connect, alter, cluster, admin } = await start('producer_byte_rate')
+    const ops = [{ key: 'connection_creation_rate', value: 1 }]
+    expect(await alter(ops)).toEqual(['INVALID_REQUEST'])
+    expect(await alter(ops, [{ entityType: 'ip', entityName: 'no address' }])).toEqual(['INVALID_REQUEST'])
+    expect(await alter(ops, [{ entityType: 'ip', entityName: null }])).toEqual([])
+    await connect('alice')
+    await expect(connect('alice')).rejects.toThrow()
+    await cluster.pass(1000)
+    await createTopics(admin, ['u'])
+    expect(errorsOf(await produce(await connect('alice'), ['u'], ONE_SECOND))).toEqual([])
+  })
+
   it.each([
     ['tcp', 1],
     ['forwarded', 2],

@@ -12,7 +12,7 @@ import { parseBearer, parsePlain } from '../../security/sasl/messages.ts'
 import { SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
 import { listenerSettings } from '../config/listener-settings.ts'
-import { saslSettingsShape } from '../config/sasl-settings.ts'
+import { findSaslProblem, saslSettingsShape } from '../config/sasl-settings.ts'
 import type { SaslSettings } from '../config/sasl-settings.ts'
 import { CredentialStore } from './credential-store.ts'
 import type { CredentialStoreOptions, LoginClient } from './credential-store.ts'
@@ -57,7 +57,7 @@ export class Authenticator {
         })
       else mechanisms.set(name, listenerSettings(config, listenerName, saslSettingsShape, name.toLowerCase()))
     }
-    const problem = findSettingsProblem(mechanisms)
+    const problem = findSaslProblem(mechanisms)
     if (problem !== null)
       throw new ConfigError(
         'CONFIG_INVALID',
@@ -150,15 +150,4 @@ export class Authenticator {
   failureDelayMs(startedAtMs: number): number {
     return Math.max(0, startedAtMs + this.settings.saslFailureDelayMs - this.ports.clock.monotonicMs())
   }
-}
-
-function findSettingsProblem(mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>): string | null {
-  if (mechanisms.size === 0) return 'sasl.enabled.mechanisms lists no supported mechanism'
-  const bearer = mechanisms.get('OAUTHBEARER')
-  if (bearer === undefined) return null
-  if (bearer.oauthJwksUrl === '' && bearer.saslTokenSecrets.length === 0)
-    return 'OAUTHBEARER requires sasl.oauthbearer.jwks.endpoint.url or sasl.token.secrets'
-  if (bearer.oauthJwksUrl !== '' && (bearer.oauthIssuer === '' || bearer.oauthAudiences.length === 0))
-    return 'a JWKS URL requires sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience'
-  return null
 }

@@ -108,6 +108,8 @@ export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
  * (DescribeQuorum's directory ids, ElectLeaders' NOT_CONTROLLER), and these versions keep every older request field.
  */
 const FORWARDED_VERSION_MIN: Readonly<Partial<Record<ControllerApi, number>>> = {
+  CreateTopics: 5, // The broker's defaults are tagged fields.
+
   DescribeQuorum: 2,
   ElectLeaders: 1,
 }

@@ -1,7 +1,7 @@
 /** Settings of the authorizer and of client quotas. */
 import { booleanConfig, defineConfig, intConfig } from '../../metadata/config-table.ts'
 
-const STANDARD_AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+export const STANDARD_AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
 export const authorizationSettingsShape = {
   authorizerClassName: defineConfig(

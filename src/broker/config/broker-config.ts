@@ -13,8 +13,15 @@ import type { ConfigEntries, ConfigOf, ConfigTable } from '../../metadata/config
 import { topicConfigs } from '../../metadata/topic-config.ts'
 import { isKnownKey, readKafkaVariables, readMillraceVariables } from './environment-source.ts'
 import { ConfigReport } from './given-setting.ts'
-import type { GivenSetting, GivenSettings } from './given-setting.ts'
-import { findUnsupported, isKafkaKey, KEY_ALIASES, TOPOLOGY_KEYS, UNLIMITED_VALUES } from './kafka-keys.ts'
+import type { GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
+import {
+  findUnsupported,
+  isKafkaKey,
+  isVendorKey,
+  KEY_ALIASES,
+  TOPOLOGY_KEYS,
+  UNLIMITED_VALUES,
+} from './kafka-keys.ts'
 import { resolveTopology } from './kafka-topology.ts'
 import type { Topology } from './kafka-topology.ts'
 import { baseKey } from './listener-settings.ts'
@@ -25,6 +32,9 @@ import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 import { excludedConfig } from '../../metadata/config-runtime.ts'
+import { imageSettings, mountedSettingsFile } from './image-conventions.ts'
+import { findStartProblems } from './start-problems.ts'
+import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
@@ -49,6 +59,10 @@ export interface ConfigSources {
   readonly hostName?: string
   /** Use `log.dir` exactly as written. `startBroker` does so by itself if that directory exists. Default false. */
   readonly literalLogDir?: boolean
+  /** Absent: volumes and files that variables name are not looked at. @internal */
+  readonly localFiles?: LocalFiles
+  /** Also fail if several later steps of the start would. @internal */
+  readonly isStarting?: boolean
 }
 
 /** Settings as a program gives them, by key, such as `{ 'num.partitions': 3 }`. */
@@ -108,6 +122,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   ])
   const topology = resolveTopology(typed, given, sources.hostName, report)
   checkKafkaKeys(given, report)
+  checkZooKeeper(given, report)
   const excluded = given.get(excludedConfig.name)
   if (excluded !== undefined)
     report.reject(excluded, 'it can only be set at run time. Use `millrace broker config`')
@@ -125,6 +140,12 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   }
   checkSecurity(config, report)
   checkRemoteSettings(config, given, report)
+  if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {
+    const problems = findStartProblems(config, sources.localFiles)
+    // A single problem is left to its step, which has its own error code.
+    if (report.hasErrors || problems.length > 1)
+      for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
+  }
   report.throwIfAny()
   return { config, given }
 }
@@ -132,8 +153,14 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
 /** The settings of each source, lowest precedence first. */
 function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting[][] {
   const { file, flags, environment = new Map<string, string>() } = sources
+  const mounted =
+    sources.kafkaEnvironment === true ? mountedSettingsFile(sources.localFiles, report) : undefined
+  // Only the defaults of Millrace's own image rank below the mounted file.
+  const files = file?.path === '/etc/millrace/broker.properties' ? [file, mounted] : [file ?? mounted]
   return [
-    file === undefined ? [] : readProperties(file, (name) => isKnownKey(brokerTable, name), report),
+    ...files.map((each) =>
+      each === undefined ? [] : readProperties(each, (name) => isKnownKey(brokerTable, name), report),
+    ),
     readKafkaVariables(environment, sources.kafkaEnvironment === true, brokerTable, report),
     readMillraceVariables(environment, brokerTable, report),
     [...(flags ?? [])].map(([name, { value, flag }]) => ({ name, value: value.trim(), source: flag })),
@@ -148,7 +175,7 @@ function merge(
   const given = new Map<string, GivenSetting>()
   let literalDataDirectory: string | null = null
   for (const setting of readSources(sources, report).flatMap((each) =>
-    withoutShadowedAliases(each, report),
+    withoutShadowedAliases(each, report).map((one) => withStandardAuthorizer(one, report)),
   )) {
     const { name, source } = setting
     const key = KEY_ALIASES.get(name) ?? name
@@ -175,6 +202,11 @@ function merge(
       }
     }
   }
+  const { kafkaEnvironment, environment = new Map<string, string>(), localFiles: files } = sources
+  if (kafkaEnvironment === true)
+    for (const setting of imageSettings({ environment, given, files, report }))
+      given.set(setting.name, setting)
+  applyDefaultListener(given, report)
   return { given, literalDataDirectory }
 }
 
@@ -228,6 +260,9 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
     if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
     const cause = findUnsupported(name, setting.value)
     if (cause === null) inert.push(name)
+    // Earlier releases start with such a variable.
+    else if (isVendorKey(name) && /^(KAFKA|MILLRACE)_\w+$/.test(setting.source))
+      report.warnings.push(`Ignoring ${setting.source}: ${cause}`)
     else report.reject(setting, `${cause}. Remove the setting to start without it`)
   }
   if (inert.length > 0)

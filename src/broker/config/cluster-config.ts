@@ -12,6 +12,8 @@ import { BrokerError } from '../broker-error.ts'
 import { isLoopbackHost, SECURITY_PROTOCOLS, usesTls } from './listener-spec.ts'
 import { peerUrl } from './quorum-voters.ts'
 import { lacksClusterSecret } from './security-checks.ts'
+import { KAFKA_META_PROPERTIES, kafkaDirectoryProblem } from './kafka-directory.ts'
+import { readWhole } from '../../log/fs/atomic-file.ts'
 
 /** Listeners without a socket take nodes of the same process whatever they speak. */
 const IN_PROCESS = /\.in-process$/
@@ -26,14 +28,27 @@ export async function checkClusterConfig(
   config: BrokerConfig,
   directory: string,
 ): Promise<void> {
+  if (config.quorumVoters.length === 0) return
+  const needsStoredId =
+    config.clusterId === '' && config.quorumVoters.some(({ nodeId }) => nodeId !== config.nodeId)
+  const problems = findClusterProblems(
+    config,
+    needsStoredId && (await files.stat(`${directory}/${META_PROPERTIES}`)) === null,
+  )
+  if (problems.length > 0) throw new BrokerError('BROKER_CLUSTER_UNCLEAR', problems.join('\n'))
+}
+
+/** @param isNew - The data directory holds no cluster ID. */
+export function findClusterProblems(config: BrokerConfig, isNew: boolean): string[] {
   const { nodeId, quorumVoters, clusterId, clusterSecret, listeners } = config
-  if (quorumVoters.length === 0) return
-  const refuse = (problem: string): never => {
-    throw new BrokerError('BROKER_CLUSTER_UNCLEAR', `Cannot start node ${nodeId} of a cluster: ${problem}`)
+  if (quorumVoters.length === 0) return []
+  const problems: string[] = []
+  const refuse = (problem: string): void => {
+    problems.push(`Cannot start node ${nodeId} of a cluster: ${problem}`)
   }
   // A sole voter can choose the cluster ID, and connects to no other voter.
   const isSoleVoter = quorumVoters.every((voter) => voter.nodeId === nodeId)
-  if (!isSoleVoter && clusterId === '' && (await files.stat(`${directory}/${META_PROPERTIES}`)) === null) {
+  if (!isSoleVoter && clusterId === '' && isNew) {
     refuse(
       'cluster.id is not set, and the data directory is new. Set the same ID on every node: 22 letters, digits, dashes or underscores of your choice',
     )
@@ -43,8 +58,7 @@ export async function checkClusterConfig(
     refuse(
       `cluster.secret is not set, and node ${away.nodeId} is on ${away.host}. Set the same secret on every node, so that they can authenticate each other`,
     )
-  }
-  if (!isSoleVoter && lacksClusterSecret(config)) {
+  } else if (!isSoleVoter && lacksClusterSecret(config)) {
     refuse(
       'TLS, SASL and ACLs require cluster.secret, or any local process could connect as a node. Set the same secret on every node, and do not set cluster.secret.accepted to none',
     )
@@ -54,6 +68,7 @@ export async function checkClusterConfig(
       'no listener accepts WebSocket connections, which nodes use between them. Add an any:// or http:// listener',
     )
   }
+  return problems
 }
 
 /**
@@ -63,12 +78,10 @@ export async function checkClusterConfig(
  * @throws {ConfigError} `CONFIG_INVALID`.
  */
 export async function checkNotKafkaDirectory(files: FileSystem, directory: string): Promise<void> {
-  if ((await files.stat(`${directory}/bootstrap.checkpoint`).catch(() => null)) === null) return
-  throw new ConfigError(
-    'CONFIG_INVALID',
-    'log.dir',
-    `Cannot use the data directory ${directory}: Apache Kafka formatted it (it contains bootstrap.checkpoint). Use an empty directory, which needs no formatting, and copy topics with "millrace mirror"`,
-  )
+  const checkpoint = await files.stat(`${directory}/bootstrap.checkpoint`).catch(() => null)
+  const meta = await readWhole(files, `${directory}/${META_PROPERTIES}`).catch(() => null)
+  if (checkpoint !== null || (meta !== null && KAFKA_META_PROPERTIES.test(new TextDecoder().decode(meta))))
+    throw new ConfigError('CONFIG_INVALID', 'log.dir', kafkaDirectoryProblem(directory))
 }
 
 /**

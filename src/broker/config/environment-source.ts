@@ -7,6 +7,7 @@ import { isValidConfig } from '../../metadata/config-table.ts'
 import type { ConfigTable } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 import { isKafkaKey } from './kafka-keys.ts'
+import { IMAGE_VARIABLE } from './image-conventions.ts'
 
 type Environment = ReadonlyMap<string, string>
 
@@ -42,9 +43,20 @@ export function readKafkaVariables(
   const settings: GivenSetting[] = []
   for (const [source, value] of environment) {
     const isCandidate = source.startsWith('KAFKA_') || (isEnabled && source === 'CLUSTER_ID')
-    if (!isCandidate || JVM_VARIABLE.test(source) || SERVICE_LINK.test(source)) continue
+    const isPort = isEnabled && /^KAFKA_(CFG_)?(ADVERTISED_)?PORT$/.test(source) && /^\d+$/.test(value)
+    if (
+      !isCandidate ||
+      JVM_VARIABLE.test(source) ||
+      IMAGE_VARIABLE.test(source) ||
+      (SERVICE_LINK.test(source) && !isPort)
+    )
+      continue
     const name = source === 'KAFKA_KRAFT_CLUSTER_ID' ? 'cluster.id' : keyOf(source)
-    if (isKnownKey(table, name)) settings.push({ name, value: value.trim(), source })
+    // The images write values into a properties file, where a backslash continues the line.
+    if (isKnownKey(table, name))
+      settings.push({ name, value: value.replace(/\\\r?\n\s*/g, '').trim(), source })
+    else if (isEnabled && source === 'KAFKA_CREATE_TOPICS')
+      report.warnings.push(`Ignoring ${source}: create the topics with "millrace topic create"`)
     else if (isEnabled) report.warnings.push(`Ignoring ${source}: there is no setting ${name}`)
   }
   if (isEnabled || settings.length === 0) return settings

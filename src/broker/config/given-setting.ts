@@ -13,6 +13,21 @@ export interface GivenSetting {
 
 export type GivenSettings = ReadonlyMap<string, GivenSetting>
 
+/** The files that settings refer to. */
+export interface LocalFiles {
+  /** Null if it cannot be read. */
+  read(path: string): Uint8Array | null
+  /** Empty if it is missing. */
+  list(directory: string): readonly string[]
+  isMountPoint(directory: string): boolean
+  isWritable(directory: string): boolean
+}
+
+export function readText(files: LocalFiles | undefined, path: string): string | null {
+  const bytes = files?.read(path) ?? null
+  return bytes && new TextDecoder().decode(bytes)
+}
+
 /** Collects problems, so that one start reports all of them. */
 export class ConfigReport {
   readonly warnings: string[] = []
@@ -24,6 +39,11 @@ export class ConfigReport {
 
   reject({ name, source }: GivenSetting, cause: string): void {
     this.add(new ConfigError('CONFIG_INVALID', name, `Cannot set ${name}: ${cause} (from ${source})`))
+  }
+
+  /** @internal */
+  get hasErrors(): boolean {
+    return this.#errors.length > 0
   }
 
   hasRejected(name: string): boolean {

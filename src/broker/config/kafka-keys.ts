@@ -66,11 +66,8 @@ export const UNSUPPORTED_KEYS: ReadonlyMap<string, UnsupportedKey> = new Map([
     { harmless: ['true'], cause: 'compaction cannot be disabled for a whole broker; change cleanup.policy' },
   ],
   [
-    'zookeeper.connect',
-    {
-      harmless: [''],
-      cause: 'ZooKeeper is not used, so this node would not join a cluster; set controller.quorum.voters',
-    },
+    'zookeeper.metadata.migration.enable',
+    { harmless: ['false'], cause: 'nothing is read from ZooKeeper; copy the cluster with "millrace mirror"' },
   ],
 ])
 
@@ -88,6 +85,11 @@ export const INERT_PREFIXES: readonly string[] = [
   'alter.log.dirs.',
   'controller.performance.',
   'controller.quota.',
+  'confluent.',
+  'cruise.control.',
+  'kafka.rest.',
+  'ldap.',
+  'password.encoder.',
   'delegation.token.',
   'group.coordinator.',
   'group.share.',
@@ -110,6 +112,18 @@ export const INERT_PREFIXES: readonly string[] = [
 
 export const INERT_KEYS: ReadonlySet<string> = new Set([
   'controlled.shutdown.enable',
+  'advertised.host.name',
+  'advertised.port',
+  'auto.include.jmx.reporter',
+  'broker.id.generation.enable',
+  'controlled.shutdown.max.retries',
+  'controlled.shutdown.retry.backoff.ms',
+  'host.name',
+  'leader.imbalance.per.broker.percentage',
+  'log.message.downconversion.enable',
+  'offsets.commit.required.acks',
+  'port',
+  'reserved.broker.max.id',
   'controller.quorum.append.linger.ms',
   'controller.quorum.auto.join.enable',
   'controller.quorum.election.backoff.max.ms',
@@ -165,11 +179,25 @@ export function isKafkaKey(name: string): boolean {
   return INERT_PREFIXES.some((prefix) => name.startsWith(prefix))
 }
 
+export function isVendorKey(name: string): boolean {
+  return /^(confluent|ldap)\./.test(name)
+}
+
+/** Vendors' features that authenticate, authorize, audit, encrypt, validate, place or keep records. */
+const VENDOR_PROTECTION =
+  /^ldap\.|^confluent\.(authorizer|security|oauth|oidc|metadata\.server|tier|.*(encrypt|placement|validation))/
+
 /** Why it is not safe to ignore a Kafka setting, or null if it is. */
 export function findUnsupported(name: string, value: string): string | null {
   const key = name.replace(/^listener\.name\.[^.]+\./, '')
   if (key !== name && key.startsWith('max.connection'))
     return `limits for a single listener are not supported; set ${key}`
+  if (
+    VENDOR_PROTECTION.test(key) &&
+    !/^(false)?$/i.test(value) &&
+    !/\.(replicas|replication\.factor)$/.test(key)
+  )
+    return 'it concerns security or data, and this vendor feature would not be enforced'
   const unsupported = UNSUPPORTED_KEYS.get(key)
   return unsupported === undefined || unsupported.harmless.includes(value.toLowerCase())
     ? null

@@ -54,7 +54,11 @@ export function resolveTopology(
     report.reject(given.get('controller.listener.names')!, 'no listener is left for clients')
   const listeners = node.quorumVoters.length === 0 ? forClients : [...forClients, ...forNodes]
   const advertised = node.advertisedListeners.filter(
-    (spec) => !isController(spec) || node.quorumVoters.length > 0,
+    // A dedicated controller may share the brokers' file.
+    (spec) =>
+      isController(spec)
+        ? node.quorumVoters.length > 0
+        : !isDedicatedController || listeners.some(({ name }) => name === spec.name),
   )
   for (const { name, isKafkaStyle } of advertised) {
     if (
@@ -130,7 +134,7 @@ function checkBootstrapServers(
   if (servers.length > 1 || !servers.every(isThisNode))
     report.reject(
       setting,
-      'other nodes cannot be found by address alone. Set controller.quorum.voters to a list of NODE_ID@HOST:PORT',
+      'other nodes cannot be found by address alone. Set controller.quorum.voters to a list of NODE_ID@HOST:PORT, and the same cluster.id and cluster.secret on every node',
     )
 }
 

@@ -4,6 +4,7 @@ import type { ConfigDefinition, ConfigOf } from '../../metadata/config-table.ts'
 import { SASL_MECHANISMS } from '../../security/sasl/mechanism.ts'
 import { TOKEN_SECRET_LENGTH_MIN } from '../../security/token-format.ts'
 import { parseJaasUsers, parseUserList } from '../../base/jaas.ts'
+import type { SaslMechanism } from '../../security/sasl/mechanism.ts'
 
 const SECRET = { fallback: '', update: 'read-only', isSensitive: true, lengthMax: 65_536 } as const
 
@@ -130,6 +131,17 @@ export const saslSettingsShape = {
 } as const
 
 export type SaslSettings = ConfigOf<typeof saslSettingsShape>
+
+export function findSaslProblem(mechanisms: ReadonlyMap<SaslMechanism, SaslSettings>): string | null {
+  if (mechanisms.size === 0) return 'sasl.enabled.mechanisms lists no supported mechanism'
+  const bearer = mechanisms.get('OAUTHBEARER')
+  if (bearer === undefined) return null
+  if (bearer.oauthJwksUrl === '' && bearer.saslTokenSecrets.length === 0)
+    return 'OAUTHBEARER requires sasl.oauthbearer.jwks.endpoint.url or sasl.token.secrets'
+  if (bearer.oauthJwksUrl !== '' && (bearer.oauthIssuer === '' || bearer.oauthAudiences.length === 0))
+    return 'a JWKS URL requires sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience'
+  return null
+}
 
 function textConfig(name: string, fallback: string, documentation: string): ConfigDefinition<string> {
   return defineConfig(

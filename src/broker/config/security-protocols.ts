@@ -67,7 +67,9 @@ export class SecurityProtocols {
     const [controller] = this.#controllerNames.map((name) => this.assign({ name, isKafkaStyle: true }))
     const chosen =
       atVoterPort ?? controller ?? interBroker ?? listeners.find(({ protocol }) => protocol !== 'kafka')
-    if (setting !== undefined && interBroker === undefined && requested !== 'PLAINTEXT')
+    // A dedicated controller shares the brokers' settings, but not their listeners.
+    const isBroker = splitList(this.#given.get('process.roles')?.value ?? '').join() !== 'controller'
+    if (setting !== undefined && interBroker === undefined && isBroker && requested !== 'PLAINTEXT')
       this.#report.reject(setting, `no listener matches ${quote(setting.value)}`)
     else if (
       setting !== undefined &&
@@ -77,7 +79,7 @@ export class SecurityProtocols {
     )
       this.#report.reject(
         setting,
-        `replication uses the addresses in controller.quorum.voters, and their listener ${chosen!.name} has no TLS. Use a TLS listener there too`,
+        `replication uses the addresses in controller.quorum.voters, and their listener ${chosen!.name} has no TLS. Use a TLS listener there too: on every node, map ${chosen!.name} to SSL in ${MAP_KEY} and set the keystore and truststore`,
       )
     return chosen
   }

@@ -20,6 +20,10 @@ import { isRequested } from './admin-validation.ts'
 export interface QuotaEntity {
   readonly user?: string | null | undefined
   readonly clientId?: string | null | undefined
+}
+
+/** What a quota applies to. */
+export interface QuotaTarget extends QuotaEntity {
   /** An IP address, instead of a user and a client id. */
   readonly ip?: string | null | undefined
 }
@@ -39,7 +43,7 @@ export interface QuotaLimits {
 }
 
 /** The quotas of one entity. */
-export interface QuotaDescription extends QuotaEntity, QuotaLimits {}
+export interface QuotaDescription extends QuotaTarget, QuotaLimits {}
 
 const KEYS = {
   producerByteRate: 'producer_byte_rate',
@@ -51,7 +55,7 @@ const KEYS = {
 
 export async function describeQuotas(
   requests: AdminRequests,
-  filter: QuotaEntity,
+  filter: QuotaTarget,
   options: AdminOptions,
   includeIps = false,
 ): Promise<QuotaDescription[]> {
@@ -87,7 +91,7 @@ export async function describeQuotas(
 
 export async function alterQuotas(
   requests: AdminRequests,
-  entity: QuotaEntity,
+  entity: QuotaTarget,
   limits: Partial<QuotaLimits>,
   options: ValidatingOptions,
 ): Promise<void> {
@@ -118,7 +122,7 @@ export async function alterQuotas(
   if (failed !== undefined) throw brokerError(attempted, failed.errorCode, failed.errorMessage)
 }
 
-function partsOf(attempted: string, entity: QuotaEntity): QuotaEntityParts {
+function partsOf(attempted: string, entity: QuotaTarget): QuotaEntityParts {
   checkOptions('quota entity', entity, { user: true, clientId: true, ip: true })
   for (const [name, value] of Object.entries(entity)) {
     if (typeof (value ?? '') !== 'string')

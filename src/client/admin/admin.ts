@@ -25,7 +25,7 @@ import * as groupOffsets from './admin-group-offsets.ts'
 import * as acls from './admin-acls.ts'
 import type { AclBinding, AclFilter } from './admin-acls.ts'
 import * as quotas from './admin-quotas.ts'
-import type { QuotaDescription, QuotaEntity, QuotaLimits } from './admin-quotas.ts'
+import type { QuotaDescription, QuotaTarget, QuotaLimits } from './admin-quotas.ts'
 import * as features from './admin-features.ts'
 import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
 import * as users from './admin-users.ts'
@@ -496,7 +496,7 @@ export class Admin {
   }
 
   /** Lists the quotas of the entities that include the given user and client id; by default all. */
-  describeQuotas(filter: QuotaEntity = {}, options: AdminOptions = {}): Promise<QuotaDescription[]> {
+  describeQuotas(filter: QuotaTarget = {}, options: AdminOptions = {}): Promise<QuotaDescription[]> {
     return quotas.describeQuotas(this.#requests, filter, options)
   }
 
@@ -509,7 +509,7 @@ export class Admin {
 
   /** Sets the given quotas of an entity, and removes those that are null. */
   alterQuotas(
-    entity: QuotaEntity,
+    entity: QuotaTarget,
     limits: Partial<QuotaLimits>,
     options: ValidatingOptions = {},
   ): Promise<void> {

@@ -96,7 +96,7 @@ export class SchemaCoordination {
     const topics = [{ name: SCHEMAS_TOPIC, numPartitions: 1, replicationFactor: 1, assignments: [], configs }]
     const response = await this.#parts.controller.call(
       'CreateTopics',
-      { topics, timeoutMs, validateOnly: true },
+      { topics, defaultPartitions: 0, defaultReplicationFactor: 0, timeoutMs, validateOnly: true },
       timeoutMs,
     )
     // The name is checked first, so a full cluster also shows that it is free.

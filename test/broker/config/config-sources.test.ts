@@ -105,7 +105,7 @@ describe('Kafka’s keys', () => {
     ['broker.id=1\nnode.id=2', 'differs from node.id'],
     ['process.roles=controller', 'dedicated controllers'],
     ['process.roles=broker', 'must list other nodes'],
-    ['zookeeper.connect=z:2181', 'would not join'],
+    ['zookeeper.connect=z:2181\nbroker.id=2', 'would not join'],
     [`${node}controller.quorum.bootstrap.servers=other:9093`, 'Set controller.quorum.voters'],
     ['max.connections.per.ip=0', 'no client could connect'],
   ])('rejects %j', (text, cause) => expect(() => load(text)).toThrow(cause))

@@ -16,6 +16,9 @@ export const DELIBERATE = {
     /^ApiVersions \| valid \| apiKeys\/(10\d\d|110[01]) \| absent -> .*$/,
     /^.*\/configs\/(durability|conditional\.append\.enable|key\.condition\.enable|fencing\.lock|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
   ],
+  'newer-configs': [
+    /^.*\/configs\/((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue)\.[a-z.]+ \| absent -> .*$/,
+  ],
   features: [
     /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,
     /^ApiVersions \| valid \| supportedFeatures\/(transaction|share).version(\/minVersion \| 0 -> [12]| \| absent -> .*)$/,

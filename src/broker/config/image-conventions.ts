@@ -1,0 +1,187 @@
+/**
+ * What the start scripts of Kafka's container images (Apache, Confluent, Bitnami, wurstmeister) derive from variables and
+ * volumes. A convention only fills a gap: an explicit setting takes precedence.
+ */
+import { parseJaasFile } from '../../base/jaas.ts'
+import { readText } from './given-setting.ts'
+import type { ConfigReport, GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
+import { isKafkaDirectory } from './kafka-directory.ts'
+import { baseKey, overrideKey } from './listener-settings.ts'
+import { parseListenerSpecs } from './listener-spec.ts'
+import { saslSettingsShape } from './sasl-settings.ts'
+import { staticConfigShape } from './static-config.ts'
+
+/** The variables that are read here, and name no setting. */
+export const IMAGE_VARIABLE =
+  /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|CLIENT_(USERS|PASSWORDS))$/
+
+const SECRETS = '/etc/kafka/secrets'
+const BITNAMI_CERTIFICATES = ['/opt/bitnami/kafka/config/certs', '/bitnami/kafka/config/certs']
+/** Mount points, each with the path of the data directory below it. */
+const VOLUMES = [
+  ['/var/lib/kafka/data', ''],
+  ['/var/lib/kafka', '/data'],
+  ['/bitnami/kafka/data', ''],
+  ['/bitnami/kafka', '/data'],
+  ['/bitnami', '/kafka/data'],
+  ['/tmp/kraft-combined-logs', ''],
+  ['/tmp/kafka-logs', ''],
+  ['/kafka', '/millrace-data'],
+] as const
+
+interface Container {
+  readonly environment: ReadonlyMap<string, string>
+  readonly given: GivenSettings
+  readonly files: LocalFiles | undefined
+  readonly report: ConfigReport
+}
+
+export function imageSettings(container: Container): GivenSetting[] {
+  return [listeners, dataVolume, keystores, users].flatMap((convention) => [...convention(container)])
+}
+
+/** The settings file that Apache's image reads, below the variables. It never leads a broker away from its data. */
+export function mountedSettingsFile(
+  files: LocalFiles | undefined,
+  report: ConfigReport,
+): { path: string; text: string } | undefined {
+  const path = '/mnt/shared/config/server.properties'
+  const text = readText(files, path)
+  if (files === undefined || text === null) return undefined
+  if (!/^\s*log\.dir/m.test(text) || files.list(staticConfigShape.dataDirectory.fallback).length === 0)
+    return { path, text }
+  report.warnings.push(
+    `Ignoring ${path}: the broker already has data in another directory. Pass the file with --config`,
+  )
+  return undefined
+}
+
+function* listeners({ given }: Container): Generator<GivenSetting> {
+  const advertised = given.get('advertised.listeners')
+  if (advertised?.source.startsWith('KAFKA_') !== true) return
+  const specs = parseListenerSpecs(advertised.value) ?? []
+  if (
+    specs.length === 0 ||
+    specs.some(({ isKafkaStyle }) => isKafkaStyle !== true) ||
+    !hasDefaultListeners(given)
+  )
+    return
+  yield {
+    name: 'listeners',
+    value: specs.map(({ name, port }) => `${name}://0.0.0.0:${port}`).join(),
+    source: advertised.source,
+  }
+}
+
+/** The file in Millrace's own image counts as a default. */
+export function hasDefaultListeners(given: GivenSettings): boolean {
+  const setting = given.get('listeners')
+  return setting === undefined || setting.javaValue === 'any://0.0.0.0:9092'
+}
+
+function* dataVolume({ given, files, report }: Container): Generator<GivenSetting> {
+  if (files === undefined) return
+  const mounted = VOLUMES.filter(([path]) => files.isMountPoint(path))
+  const used = mounted.find(
+    (parts) =>
+      files.list(parts.join('')).includes('meta.properties') && !isKafkaDirectory(files, parts.join('')),
+  )
+  const [volume, below] = used ?? mounted[0] ?? []
+  if (volume === undefined) return
+  const directory = volume + below
+  const current = given.get('log.dir')?.value ?? staticConfigShape.dataDirectory.fallback
+  if (mounted.some(([path]) => `${current}/`.startsWith(`${path}/`))) return
+  let cause: string | null = null
+  if (given.has('log.dir')) cause = 'log.dirs names another directory'
+  else if (files.list(current).length > 0)
+    cause = `the broker already has data. To use the volume, stop the broker and move the data to ${directory}`
+  else if (isKafkaDirectory(files, directory))
+    cause = 'it holds the data of Apache Kafka. Mount an empty volume, and copy topics with "millrace mirror"'
+  else if (used === undefined && !files.isWritable(volume) && !files.isWritable(directory))
+    cause = 'this user cannot write to it. Change its owner'
+  if (cause === null) yield { name: 'log.dir', value: directory, source: `the volume ${volume}` }
+  else report.warnings.push(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
+}
+
+function* keystores({ environment, given, files, report }: Container): Generator<GivenSetting> {
+  const hasKeystore = given.has('ssl.keystore.location') || given.has('ssl.keystore.key')
+  const hasTruststore = given.has('ssl.truststore.location') || given.has('ssl.truststore.certificates')
+  for (const store of ['keystore', 'key', 'truststore']) {
+    const variable = `KAFKA_SSL_${store.toUpperCase()}`
+    const [location, password] = [`ssl.${store}.location`, `ssl.${store}.password`]
+    if (!given.has(location) && !(store === 'truststore' ? hasTruststore : hasKeystore)) {
+      const filename = environment.get(`${variable}_FILENAME`)
+      const names = store === 'key' ? ['kafka.keystore.key'] : [`kafka.${store}.pem`, `kafka.${store}.jks`]
+      const [found] = BITNAMI_CERTIFICATES.flatMap((directory) =>
+        names.filter((name) => files?.list(directory).includes(name)).map((name) => `${directory}/${name}`),
+      )
+      if (filename !== undefined)
+        yield { name: location, value: `${SECRETS}/${filename}`, source: `${variable}_FILENAME` }
+      else if (found !== undefined) yield { name: location, value: found, source: 'a mounted file' }
+    }
+    if (given.has(password)) continue
+    const credentials = environment.get(`${variable}_CREDENTIALS`)
+    const source = credentials === undefined ? 'KAFKA_CERTIFICATE_PASSWORD' : `${variable}_CREDENTIALS`
+    const text =
+      credentials === undefined ? environment.get(source) : readText(files, `${SECRETS}/${credentials}`)
+    if (text === null) report.warnings.push(`Ignoring ${source}: it names no readable file in ${SECRETS}`)
+    else if (text !== undefined) yield { name: password, value: text.trim(), source }
+  }
+}
+
+/** They become initial users, which neither replace nor lock out a user that the cluster stores. */
+function* users({ environment, given, files, report }: Container): Generator<GivenSetting> {
+  const { saslPlainUsers, saslBootstrapUsers } = saslSettingsShape
+  let definedBy = [...given].find(([key, { value }]) =>
+    [saslPlainUsers, saslBootstrapUsers].some(
+      ({ name, parse }) => baseKey(key) === name && (parse(value)?.size ?? 0) > 0,
+    ),
+  )?.[0]
+  const options = ['KAFKA_OPTS', 'EXTRA_ARGS'].map((name) => environment.get(name) ?? '').join(' ')
+  const path = /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1]
+  if (path !== undefined) {
+    const text = readText(files, path)
+    const sections = text === null ? undefined : parseJaasFile(text)
+    const servers = [...(sections ?? [])].filter(([section]) => /(^|\.)KafkaServer$/.test(section))
+    const ignore = (cause: string): number => report.warnings.push(`Ignoring the JAAS file ${path}: ${cause}`)
+    if (definedBy !== undefined) ignore(`${definedBy} defines the users`)
+    else if (sections === undefined)
+      ignore(
+        `it ${text === null ? 'cannot be read' : 'is not valid'}. Correct that, or set ${saslBootstrapUsers.name}`,
+      )
+    else if (servers.every(([, found]) => found.size === 0))
+      ignore(`its KafkaServer section has no PLAIN users. Set ${saslBootstrapUsers.name}`)
+    else {
+      definedBy = path
+      for (const [section, found] of servers) {
+        const listener = section.split('.').slice(0, -1).join('.')
+        yield {
+          name: listener === '' ? saslBootstrapUsers.name : overrideKey(listener, saslBootstrapUsers.name),
+          value: formatUsers([...found]),
+          source: path,
+        }
+      }
+    }
+  }
+  const source = 'KAFKA_CLIENT_USERS'
+  const names = environment.get(source)?.split(/[,; ]+/)
+  const passwords = environment.get('KAFKA_CLIENT_PASSWORDS')?.split(/[,; ]+/) ?? []
+  if (names === undefined) return
+  if (definedBy !== undefined) report.warnings.push(`Ignoring ${source}: ${definedBy} defines the users`)
+  else if (names.length !== passwords.length)
+    report.warnings.push(`Ignoring ${source}: KAFKA_CLIENT_PASSWORDS must have one password for each user`)
+  else
+    yield {
+      name: saslBootstrapUsers.name,
+      value: formatUsers(names.map((name, index) => [name, passwords[index]!])),
+      source,
+    }
+}
+
+/** Nobody can log in with an empty password. */
+function formatUsers(pairs: readonly (readonly [string, string])[]): string {
+  return pairs
+    .filter(([, password]) => password !== '')
+    .map((pair) => pair.map((text) => `"${text.replace(/["\\]/g, '\\$&')}"`).join('='))
+    .join(' ')
+}

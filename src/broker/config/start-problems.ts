@@ -1,0 +1,55 @@
+/** What the later steps of a start would refuse one at a time, so that a failed start can list every edit. */
+import type { BrokerConfig } from './broker-config.ts'
+import { findClusterProblems } from './cluster-config.ts'
+import type { LocalFiles } from './given-setting.ts'
+import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
+import { listenerSettings } from './listener-settings.ts'
+import { usesSasl, usesTls } from './listener-spec.ts'
+import { findSaslProblem, saslSettingsShape } from './sasl-settings.ts'
+import { tlsSettingsOf } from './tls-settings.ts'
+
+/** The first bytes of JKS and JCEKS files. */
+const JAVA_KEYSTORES = [
+  [0xfe, 0xed, 0xfe, 0xed],
+  [0xce, 0xce, 0xce, 0xce],
+]
+
+/** One entry for each step that would fail. */
+export function findStartProblems(config: BrokerConfig, files: LocalFiles): string[] {
+  const { dataDirectory, listeners, peerListener } = config
+  const isKafkas = isKafkaDirectory(files, dataDirectory)
+  const problems = new Set(isKafkas ? [kafkaDirectoryProblem(dataDirectory)] : [])
+  const cluster = findClusterProblems(
+    config,
+    isKafkas || !files.list(dataDirectory).includes('meta.properties'),
+  )
+  if (cluster.length > 0) problems.add(cluster.join('\n'))
+  for (const listener of [...listeners, ...(peerListener ? [peerListener] : [])].filter(usesTls)) {
+    const { keystore, truststore } = tlsSettingsOf(config, listener)
+    for (const store of [keystore, truststore]) {
+      if (!store || !('path' in store)) continue
+      const bytes = files.read(store.path)
+      if (bytes === null)
+        problems.add(`Cannot load ${store.path}: it is not a readable file. Provide it as PEM or PKCS#12`)
+      else if (JAVA_KEYSTORES.some((magic) => magic.every((byte, index) => bytes[index] === byte)))
+        problems.add(
+          `Cannot load ${store.path}: JKS is not supported; convert it with keytool -importkeystore -deststoretype PKCS12`,
+        )
+    }
+  }
+  for (const { name } of listeners.filter(usesSasl)) {
+    const mechanisms = listenerSettings(config, name, saslSettingsShape).saslMechanisms.filter(
+      (each) => each !== 'GSSAPI',
+    )
+    const problem = findSaslProblem(
+      new Map(
+        mechanisms.map((each) => [
+          each,
+          listenerSettings(config, name, saslSettingsShape, each.toLowerCase()),
+        ]),
+      ),
+    )
+    if (problem !== null) problems.add(`Cannot enable SASL on listener ${name}: ${problem}`)
+  }
+  return [...problems]
+}

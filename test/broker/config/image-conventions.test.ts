@@ -1,0 +1,107 @@
+/** Settings written for Kafka's images and for its releases with ZooKeeper. */
+import { describe, expect, it } from 'vitest'
+import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
+
+const VOLUME = '/var/lib/kafka/data'
+const OPTS = { KAFKA_OPTS: '-Xmx1g -Djava.security.auth.login.config=/jaas' }
+const JAAS = `// users
+KafkaServer{ a.ScramLoginModule required username="x"; a.PlainLoginModule required user_ada="p;}\\"w"; };
+Client { a.PlainLoginModule required user_eve="pw"; };`
+
+function load(variables, files = {}, isWritable = true) {
+  return loadBrokerConfig({
+    kafkaEnvironment: true,
+    isStarting: true,
+    environment: new Map(Object.entries(variables)),
+    localFiles: {
+      read: (path) => (path in files ? Buffer.from(files[path], 'latin1') : null),
+      list: (directory) =>
+        Object.keys(files)
+          .filter((path) => path.startsWith(`${directory}/`))
+          .map((path) => path.slice(directory.length + 1)),
+      isMountPoint: (path) => path === VOLUME,
+      isWritable: () => isWritable,
+    },
+  })
+}
+const loadFile = (text) => loadBrokerConfig({ file: { path: 'f', text } })
+
+describe('the conventions of images', () => {
+  it.each([{}, { [`${VOLUME}/meta.properties`]: 'version=2' }])('use the volume with %j', (files) => {
+    expect(load({}, files).dataDirectory).toBe(VOLUME)
+  })
+
+  it.each([
+    [{ 'millrace-data/meta.properties': '' }, true, 'already has data'],
+    [{ [`${VOLUME}/bootstrap.checkpoint`]: '' }, true, 'Apache Kafka'],
+    [{ [`${VOLUME}/meta.properties`]: 'version=0\nbroker.id=1' }, true, 'Apache Kafka'],
+    [{}, false, 'cannot write'],
+  ])('leave the volume alone with %j', (files, isWritable, cause) => {
+    expect(load({}, files, isWritable)).toMatchObject({
+      dataDirectory: 'millrace-data',
+      warnings: [expect.stringContaining(cause)],
+    })
+  })
+
+  it('read only the server users of a JAAS file', () => {
+    expect([...load(OPTS, { '/jaas': JAAS }).saslBootstrapUsers]).toEqual([['ada', 'p;}"w']])
+  })
+
+  it.each([
+    [{ MILLRACE_SASL_BOOTSTRAP_USERS: 'bob=pw' }, { '/jaas': JAAS }, 'defines the users'],
+    [{}, {}, 'cannot be read'],
+    [{}, { '/jaas': JAAS.slice(0, -2) }, 'is not valid'],
+  ])('say why a JAAS file is ignored (%#)', (variables, files, cause) => {
+    const config = load({ ...OPTS, ...variables }, files)
+    expect(config.warnings.join()).toContain(cause)
+    expect(config.saslBootstrapUsers.has('ada')).toBe(false)
+  })
+
+  const tls = {
+    KAFKA_ADVERTISED_LISTENERS: 'SSL://a:9093',
+    KAFKA_SSL_KEYSTORE_FILENAME: 'k',
+    KAFKA_SSL_KEYSTORE_CREDENTIALS: 'c',
+  }
+
+  it('derive listeners and keystores', () => {
+    expect(load(tls, { '/etc/kafka/secrets/c': 'pw\n' })).toMatchObject({
+      listeners: [{ host: '0.0.0.0', port: 9093, securityProtocol: 'SSL' }],
+      sslKeystoreLocation: '/etc/kafka/secrets/k',
+      sslKeystorePassword: 'pw',
+    })
+  })
+
+  it('list every edit at once', () => {
+    const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
+    expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
+      /cluster\.id.*cluster\.secret.*JKS/s,
+    )
+  })
+})
+
+describe('a server.properties', () => {
+  it('of a single broker with ZooKeeper keeps its address and its authorizer', () => {
+    const config = loadFile(
+      'zookeeper.connect=z\nport=9\nadvertised.host.name=a\nconfluent.license=x\nauthorizer.class.name=kafka.security.authorizer.AclAuthorizer',
+    )
+    expect(config.advertisedListeners).toMatchObject([{ host: 'a', port: 9 }])
+    expect(config.authorizerClassName).toContain('StandardAuthorizer')
+    expect(config.warnings.join()).toContain('single broker')
+  })
+
+  it('of a dedicated controller may name the listeners of brokers', () => {
+    const config = loadFile(
+      'process.roles=controller\nlisteners=C://:9\ncontroller.listener.names=C\ncontroller.quorum.voters=1@a:9\ninter.broker.listener.name=B\nadvertised.listeners=B://b:8',
+    )
+    expect(config.interBrokerListener).toBe('B')
+  })
+
+  it.each([
+    'confluent.tier.enable=true',
+    'max.decompressed.message.bytes=1000',
+    'log.retention.hour=1',
+    'zookeeper.connect=z\ndefault.replication.factor=3',
+  ])('with %j is rejected', (text) => {
+    expect(() => loadFile(text)).toThrow(text.split('=')[0])
+  })
+})
