@@ -18,8 +18,6 @@ import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 /** The names in use while one CreateTopics request is decided. */
 export class TopicNames {
   readonly #image: ClusterImage
-  /** The names that this request has taken, by collision key. */
-  readonly #added = new Map<string, string>()
   /** All names by their lower-case form; null if the file system distinguishes case. */
   readonly #byLowerCase: Map<string, string> | null = null
 
@@ -56,7 +54,8 @@ export class TopicNames {
     const key = topicCollisionKey(name)
     if (RESERVED_TOPIC_NAMES.includes(key))
       throw rejection(`the name is reserved for the internal topic ${quote(key)}`)
-    const other = this.#image.collisionKeys.get(key) ?? this.#added.get(key)
+    // As in Kafka, the names of one request may collide with each other.
+    const other = this.#image.collisionKeys.get(key)
     if (other !== undefined)
       throw rejection(
         `it differs from topic ${quote(other)} only in dots and underscores, so their metric names would collide`,
@@ -64,7 +63,6 @@ export class TopicNames {
   }
 
   add(name: string): void {
-    this.#added.set(topicCollisionKey(name), name)
     this.#byLowerCase?.set(name.toLowerCase(), name)
   }
 }

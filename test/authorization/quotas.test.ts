@@ -37,10 +37,15 @@ describe('quotas (A6)', () => {
   it('refuse mutations of a client in debt, and only delay an older client', async () => {
     const { connect } = await start('controller_mutation_rate', 1)
     const create = async (name, numPartitions, version = 7, replicationFactor = 1) => {
-      const { raw } = await connect('alice')
-      return raw.ask('CreateTopics', version, {
-        topics: [{ name, numPartitions, replicationFactor, assignments: [], configs: [] }],
-      })
+      const call = await connect('alice')
+      return call(
+        'CreateTopics',
+        {
+          timeoutMs: 5000,
+          topics: [{ name, numPartitions, replicationFactor, assignments: [], configs: [] }],
+        },
+        version,
+      )
     }
     expect(errorsOf(await create('refunded', 100, 7, 9))).toEqual(['INVALID_REPLICATION_FACTOR'])
     expect(await create('a', 20)).toMatchObject({ throttleTimeMs: 0, topics: [{ errorCode: 0 }] })

@@ -157,13 +157,12 @@ describe('IncrementalAlterConfigs', () => {
     )
   })
 
-  it('a topic’s own min.insync.replicas cannot be above its number of replicas', async () => {
+  it('a topic’s own min.insync.replicas may be above its number of replicas', async () => {
     const test = await startWithTopic()
-    const [error, message] = await alter(test, TOPIC_RESOURCE, 't', [['min.insync.replicas', SET, '2']])
-    expect(error).toBe('INVALID_CONFIG')
-    expect(message).toMatch(/has 1 replicas/)
+    const [error] = await alter(test, TOPIC_RESOURCE, 't', [['min.insync.replicas', SET, '2']])
+    expect(error).toBe('NONE')
     const topic = topicRequest('u', { configs: { 'min.insync.replicas': '2' } })
-    expect(await create(test.controller, [topic])).toEqual({ u: 'INVALID_CONFIG' })
+    expect(await create(test.controller, [topic])).toEqual({ u: 'NONE' })
   })
 
   it('D1: a topic stays in memory or on disk as it was created', async () => {

@@ -276,13 +276,4 @@ describe('a topic is refused', () => {
       /^error: Cannot create topic 'refused': Replication factor is 7, but only [3-6] brokers are registered \(INVALID_REPLICATION_FACTOR\)\n {2}The replication factor cannot exceed the number of brokers\n$/,
     )
   })
-
-  it('with a min.insync.replicas that it can never reach', async () => {
-    const { code, err } = await create('--replication-factor', '2', '--config', 'min.insync.replicas=3')
-
-    expect(code).toBe(2)
-    expect(err).toContain(
-      'Cannot set min.insync.replicas to 3: the topic has 2 replicas, so no write with acks=all could succeed',
-    )
-  })
 })

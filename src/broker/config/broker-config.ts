@@ -260,8 +260,12 @@ function checkKafkaKeys(given: GivenSettings, report: ConfigReport): void {
     if (TOPOLOGY_KEYS.has(name) || (definition !== undefined && definition.isInert !== true)) continue
     const cause = findUnsupported(name, setting.value)
     if (cause === null) inert.push(name)
-    // Earlier releases start with such a variable.
-    else if (isVendorKey(name) && /^(KAFKA|MILLRACE)_\w+$/.test(setting.source))
+    // Earlier releases start with such a variable, unless ZooKeeper is configured.
+    else if (
+      isVendorKey(name) &&
+      (given.get('zookeeper.connect')?.value ?? '') === '' &&
+      /^(KAFKA|MILLRACE)_\w+$/.test(setting.source)
+    )
       report.warnings.push(`Ignoring ${setting.source}: ${cause}`)
     else report.reject(setting, `${cause}. Remove the setting to start without it`)
   }

@@ -131,7 +131,8 @@ function checkBootstrapServers(
     server !== undefined &&
     (isLoopbackHost(server.host) || own.some(({ host }) => host === server.host)) &&
     (ports.length === 0 || ports.includes(server.port))
-  if (servers.length > 1 || !servers.every(isThisNode))
+  const hasOneRole = splitList(given.get('process.roles')?.value ?? '').length === 1
+  if (hasOneRole || servers.length > 1 || !servers.every(isThisNode))
     report.reject(
       setting,
       'other nodes cannot be found by address alone. Set controller.quorum.voters to a list of NODE_ID@HOST:PORT, and the same cluster.id and cluster.secret on every node',

@@ -14,6 +14,9 @@ const JAVA_KEYSTORES = [
   [0xce, 0xce, 0xce, 0xce],
 ]
 
+/** The bytes of the object identifiers of RSA with MD5 and with SHA-1, which OpenSSL refuses. JKS does not encrypt certificates. */
+const WEAK_SIGNATURE = /,42,134,72,134,247,13,1,1,[45],/
+
 /** One entry for each step that would fail. */
 export function findStartProblems(config: BrokerConfig, files: LocalFiles): string[] {
   const { dataDirectory, listeners, peerListener } = config
@@ -33,7 +36,7 @@ export function findStartProblems(config: BrokerConfig, files: LocalFiles): stri
         problems.add(`Cannot load ${store.path}: it is not a readable file. Provide it as PEM or PKCS#12`)
       else if (JAVA_KEYSTORES.some((magic) => magic.every((byte, index) => bytes[index] === byte)))
         problems.add(
-          `Cannot load ${store.path}: JKS is not supported; convert it with keytool -importkeystore -deststoretype PKCS12`,
+          `Cannot load ${store.path}: JKS is not supported; convert it with keytool -importkeystore -deststoretype PKCS12${store === keystore && WEAK_SIGNATURE.test(bytes.join()) ? '. Also replace its certificates that are signed with SHA-1 or MD5' : ''}`,
         )
     }
   }

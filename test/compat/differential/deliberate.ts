@@ -29,9 +29,6 @@ export const DELIBERATE = {
   'metadata-log-name': [
     /^Metadata \| unknown topics \| topics\/__cluster_metadata\/errorCode \| UNKNOWN_TOPIC_OR_PARTITION -> INVALID_TOPIC_EXCEPTION$/,
   ],
-  'colliding-names': [
-    /^CreateTopics \| names that collide in one request \| topics\/x_y\/errorCode \| NONE -> INVALID_TOPIC_EXCEPTION$/,
-  ],
   'partition-limit': [
     /^CreateTopics \| a million partitions \| .* \| POLICY_VIOLATION -> INVALID_PARTITIONS$/,
   ],

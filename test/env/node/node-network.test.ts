@@ -8,6 +8,8 @@ import { afterEach, describe, expect, test } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { ClientOptions } from 'ws'
 import type { Connection, ListenLimits, Listener, ListenOptions } from '../../../src/env/index.ts'
+import { NodeListener } from '../../../src/env/node/node-listener.ts'
+import { ManualClock } from '../../controller/support.ts'
 import { NodeClock } from '../../../src/env/node/node-clock.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { NodeNetwork } from '../../../src/env/node/node-network.ts'
@@ -712,3 +714,35 @@ describe('memory of what arrives', () => {
     expect(server.closed).toHaveLength(1)
   })
 })
+
+test.each(['connectionsMax', 'connectionsPerAddressMax'])(
+  'an unused connection stays until %s needs its place',
+  async (limit) => {
+    const clock = Object.assign(new ManualClock(), { endOfTurn: (task) => void setImmediate(task) })
+    const messages = []
+    const listener = await NodeListener.open(
+      {
+        host: '127.0.0.1',
+        port: 0,
+        protocols: ['kafka'],
+        origins: [],
+        keepsUnusedConnections: true,
+        limits: { ...LIMITS, handshakeMs: 1000, [limit]: 2 },
+      },
+      clock,
+      lineLogger('error', () => undefined),
+      (connection) => (connection.onMessage = (message) => messages.push(message[0])),
+    )
+    listeners.push(listener)
+    const [oldest, late] = [await raw(listener), await raw(listener)]
+    await expect.poll(() => listener.connectionCount).toBe(2)
+    for (let step = 0; step < 50; step++) await clock.advance(100)
+
+    const closed = untilClosed(oldest)
+    const newest = await raw(listener)
+    await closed
+    for (const socket of [late, newest]) socket.write(Uint8Array.of(0, 0, 0, 1, 7))
+
+    await expect.poll(() => messages).toEqual([7, 7])
+  },
+)

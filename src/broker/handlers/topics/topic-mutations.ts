@@ -1,9 +1,10 @@
 /** CreateTopics, CreatePartitions and DeleteTopics: charges `controller_mutation_rate` (KIP-599), then calls the controller. */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
-import { outcomeOf } from '../../../controller/operation.ts'
+import { outcomeOf, repeated } from '../../../controller/operation.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../../metadata/limits.ts'
 import type { BrokerServices, Handler, RequestContext } from '../../services.ts'
 import { askController, askControllerToGrow } from '../controller-requests.ts'
+import { topicCollisionKey } from '../../../metadata/topic-name.ts'
 
 const THROTTLED = outcomeOf(
   'THROTTLING_QUOTA_EXCEEDED',
@@ -34,6 +35,13 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
     { ...request, ...defaults, topics },
     context,
   )
+  const created = response?.topics.filter(({ errorCode }) => errorCode === 0) ?? []
+  const [topic] = repeated(created.map(({ name }) => topicCollisionKey(name)))
+  if (topic !== undefined && !request.validateOnly)
+    services.logger.warn(
+      'Created topics that differ only in dots and underscores, which monitoring systems may confuse',
+      { event: 'broker.topic_names_collide', topic },
+    )
   return response && { ...response, topics: charges.settle(response.topics) }
 }
 

@@ -1,0 +1,49 @@
+/** Kafka's keys that tools read from DescribeConfigs, and that Millrace derives from its own settings. */
+import { ConfigTable, defineConfig } from '../../metadata/config-table.ts'
+import type { ConfigEntries, ConfigType } from '../../metadata/config-table.ts'
+import { brokerTable } from './broker-config.ts'
+import type { BrokerConfig } from './broker-config.ts'
+
+const DERIVED: readonly (readonly [
+  name: string,
+  type: ConfigType,
+  valueOf: (config: BrokerConfig) => string,
+])[] = [
+  ['broker.id', 'int', ({ nodeId }) => String(nodeId)],
+  ['log.dirs', 'list', ({ dataDirectory }) => dataDirectory],
+  [
+    'process.roles',
+    'list',
+    ({ nodeId, quorumVoters, isDedicatedController }) => {
+      if (isDedicatedController === true) return 'controller'
+      return quorumVoters.length === 0 || quorumVoters.some((voter) => voter.nodeId === nodeId)
+        ? 'broker,controller'
+        : 'broker'
+    },
+  ],
+  [
+    'listener.security.protocol.map',
+    'string',
+    ({ listeners }) =>
+      listeners.map(({ name, securityProtocol = 'PLAINTEXT' }) => `${name}:${securityProtocol}`).join(),
+  ],
+]
+
+export const describedBrokerTable: ConfigTable = new ConfigTable('broker', {
+  ...brokerTable.shape,
+  ...Object.fromEntries(
+    DERIVED.map(([name, type]) => [
+      name,
+      defineConfig(
+        { name, fallback: '', update: 'read-only', documentation: 'Derived from the settings of the node.' },
+        type,
+        'text',
+        String,
+      ),
+    ]),
+  ),
+})
+
+export function derivedEntries(config: BrokerConfig): ConfigEntries {
+  return new Map(DERIVED.map(([name, , valueOf]) => [name, valueOf(config)]))
+}
