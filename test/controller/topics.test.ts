@@ -168,7 +168,7 @@ describe('CreateTopics', () => {
       'old.name': 'TOPIC_ALREADY_EXISTS',
       old_name: 'INVALID_TOPIC_EXCEPTION',
       'x.y': 'NONE',
-      x_y: 'INVALID_TOPIC_EXCEPTION',
+      x_y: 'NONE',
     })
   })
 

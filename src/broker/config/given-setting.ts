@@ -31,7 +31,14 @@ export function readText(files: LocalFiles | undefined, path: string): string | 
 /** Collects problems, so that one start reports all of them. */
 export class ConfigReport {
   readonly warnings: string[] = []
+  readonly #advice: string[] = []
   readonly #errors: ConfigError[] = []
+
+  /** A warning that asks for an edit, so a failed start shows it too. @internal */
+  advise(message: string): void {
+    this.warnings.push(message)
+    this.#advice.push(message)
+  }
 
   add(error: ConfigError): void {
     this.#errors.push(error)
@@ -54,6 +61,10 @@ export class ConfigReport {
   throwIfAny(): void {
     const [first] = this.#errors
     if (first === undefined) return
-    throw new ConfigError(first.code, first.key, this.#errors.map(({ message }) => message).join('\n'))
+    throw new ConfigError(
+      first.code,
+      first.key,
+      [...this.#errors.map(({ message }) => message), ...this.#advice].join('\n'),
+    )
   }
 }

@@ -100,7 +100,7 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   else if (used === undefined && !files.isWritable(volume) && !files.isWritable(directory))
     cause = 'this user cannot write to it. Change its owner'
   if (cause === null) yield { name: 'log.dir', value: directory, source: `the volume ${volume}` }
-  else report.warnings.push(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
+  else report.advise(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
 }
 
 function* keystores({ environment, given, files, report }: Container): Generator<GivenSetting> {
@@ -124,7 +124,7 @@ function* keystores({ environment, given, files, report }: Container): Generator
     const source = credentials === undefined ? 'KAFKA_CERTIFICATE_PASSWORD' : `${variable}_CREDENTIALS`
     const text =
       credentials === undefined ? environment.get(source) : readText(files, `${SECRETS}/${credentials}`)
-    if (text === null) report.warnings.push(`Ignoring ${source}: it names no readable file in ${SECRETS}`)
+    if (text === null) report.advise(`Ignoring ${source}: it names no readable file in ${SECRETS}`)
     else if (text !== undefined) yield { name: password, value: text.trim(), source }
   }
 }
@@ -143,7 +143,7 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
     const text = readText(files, path)
     const sections = text === null ? undefined : parseJaasFile(text)
     const servers = [...(sections ?? [])].filter(([section]) => /(^|\.)KafkaServer$/.test(section))
-    const ignore = (cause: string): number => report.warnings.push(`Ignoring the JAAS file ${path}: ${cause}`)
+    const ignore = (cause: string): void => report.advise(`Ignoring the JAAS file ${path}: ${cause}`)
     if (definedBy !== undefined) ignore(`${definedBy} defines the users`)
     else if (sections === undefined)
       ignore(

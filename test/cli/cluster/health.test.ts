@@ -227,6 +227,7 @@ describe('what one failure would take down', () => {
     expect(notesOf(facts())).toEqual(['healthy'])
     expect(notesOf(facts({ replicas: [1], isr: [1] }))).toEqual([
       'healthy',
+      expect.stringMatching(/^t-0 has fewer replicas than min.insync/),
       expect.stringMatching(/^t-0 has one replica/),
     ])
     expect(notesOf(facts({ replicas: [1, 2], isr: [1, 2] }))).toEqual([

@@ -718,7 +718,7 @@ describe('memory of what arrives', () => {
 test.each(['connectionsMax', 'connectionsPerAddressMax'])(
   'an unused connection stays until %s needs its place',
   async (limit) => {
-    const clock = Object.assign(new ManualClock(), { endOfTurn: (task) => void setImmediate(task) })
+    const clock = new ManualClock()
     const messages = []
     const listener = await NodeListener.open(
       {
@@ -736,7 +736,7 @@ test.each(['connectionsMax', 'connectionsPerAddressMax'])(
     listeners.push(listener)
     const [oldest, late] = [await raw(listener), await raw(listener)]
     await expect.poll(() => listener.connectionCount).toBe(2)
-    for (let step = 0; step < 50; step++) await clock.advance(100)
+    await clock.pass(5000)
 
     const closed = untilClosed(oldest)
     const newest = await raw(listener)
