@@ -207,11 +207,8 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     if (!isSame) return 'log'
     return isClean ? 'unverified' : 'memory'
   }
-  const records = [
-    registration,
-    ...removeFromPartitions(brokerId, lossOf, context, request),
-    ...initialMinIsr(request, context),
-  ]
+  const records = [registration, ...removeFromPartitions(brokerId, lossOf, context, request)]
+  records.push(...initialMinIsr(request, context))
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
 }
 

@@ -147,6 +147,7 @@ describe('Metadata', () => {
   })
 
   it('a name that metrics cannot tell from another is refused when it would be created', async () => {
+    await host.call('Metadata', 12, { topics: [{ name: 'dot.name' }] })
     const { topics } = await host.call('Metadata', 12, {
       topics: [{ name: 'dot.name' }, { name: 'dot_name' }],
     })

@@ -4,7 +4,7 @@
 import { once } from 'node:events'
 import { connect as connectSocket, createServer } from 'node:net'
 import type { Socket } from 'node:net'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { ClientOptions } from 'ws'
 import type { Connection, ListenLimits, Listener, ListenOptions } from '../../../src/env/index.ts'
@@ -736,7 +736,9 @@ test.each(['connectionsMax', 'connectionsPerAddressMax'])(
     listeners.push(listener)
     const [oldest, late] = [await raw(listener), await raw(listener)]
     await expect.poll(() => listener.connectionCount).toBe(2)
-    await clock.pass(5000)
+    clock.advance(5000)
+    const readBySweep = vi.spyOn(clock, 'monotonicMs')
+    await expect.poll(() => readBySweep.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(0)
 
     const closed = untilClosed(oldest)
     const newest = await raw(listener)
