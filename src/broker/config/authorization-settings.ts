@@ -1,7 +1,7 @@
 /** Settings of the authorizer and of client quotas. */
 import { booleanConfig, defineConfig, intConfig } from '../../metadata/config-table.ts'
 
-const STANDARD_AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
+export const STANDARD_AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
 
 export const authorizationSettingsShape = {
   authorizerClassName: defineConfig(
@@ -51,5 +51,19 @@ export const authorizationSettingsShape = {
     fallback: '1',
     update: 'read-only',
     documentation: 'Length of a quota window, and the longest delay that request_percentage causes.',
+  }),
+  mutationWindowCount: intConfig({
+    name: 'controller.quota.window.num',
+    min: 1,
+    fallback: '11',
+    update: 'read-only',
+    documentation: 'An idle client can use the controller_mutation_rate of this many windows in a burst.',
+  }),
+  mutationWindowSeconds: intConfig({
+    name: 'controller.quota.window.size.seconds',
+    min: 1,
+    fallback: '1',
+    update: 'read-only',
+    documentation: 'Length of a window of controller_mutation_rate.',
   }),
 } as const

@@ -13,10 +13,32 @@ export interface GivenSetting {
 
 export type GivenSettings = ReadonlyMap<string, GivenSetting>
 
+/** The files that settings refer to. */
+export interface LocalFiles {
+  /** Null if it cannot be read. */
+  read(path: string): Uint8Array | null
+  /** Empty if it is missing. */
+  list(directory: string): readonly string[]
+  isMountPoint(directory: string): boolean
+  isWritable(directory: string): boolean
+}
+
+export function readText(files: LocalFiles | undefined, path: string): string | null {
+  const bytes = files?.read(path) ?? null
+  return bytes && new TextDecoder().decode(bytes)
+}
+
 /** Collects problems, so that one start reports all of them. */
 export class ConfigReport {
   readonly warnings: string[] = []
+  readonly #advice: string[] = []
   readonly #errors: ConfigError[] = []
+
+  /** A warning that asks for an edit, so a failed start shows it too. @internal */
+  advise(message: string): void {
+    this.warnings.push(message)
+    this.#advice.push(message)
+  }
 
   add(error: ConfigError): void {
     this.#errors.push(error)
@@ -24,6 +46,11 @@ export class ConfigReport {
 
   reject({ name, source }: GivenSetting, cause: string): void {
     this.add(new ConfigError('CONFIG_INVALID', name, `Cannot set ${name}: ${cause} (from ${source})`))
+  }
+
+  /** @internal */
+  get hasErrors(): boolean {
+    return this.#errors.length > 0
   }
 
   hasRejected(name: string): boolean {
@@ -34,6 +61,10 @@ export class ConfigReport {
   throwIfAny(): void {
     const [first] = this.#errors
     if (first === undefined) return
-    throw new ConfigError(first.code, first.key, this.#errors.map(({ message }) => message).join('\n'))
+    throw new ConfigError(
+      first.code,
+      first.key,
+      [...this.#errors.map(({ message }) => message), ...this.#advice].join('\n'),
+    )
   }
 }

@@ -16,6 +16,9 @@ export const DELIBERATE = {
     /^ApiVersions \| valid \| apiKeys\/(10\d\d|110[01]) \| absent -> .*$/,
     /^.*\/configs\/(durability|conditional\.append\.enable|key\.condition\.enable|fencing\.lock|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
   ],
+  'newer-configs': [
+    /^.*\/configs\/((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue)\.[a-z.]+ \| absent -> .*$/,
+  ],
   features: [
     /^ApiVersions \| valid \| \w+Features\/[\w.]+ \| (.* -> absent|absent -> .*millrace.*)$/,
     /^ApiVersions \| valid \| supportedFeatures\/(transaction|share).version(\/minVersion \| 0 -> [12]| \| absent -> .*)$/,
@@ -26,16 +29,10 @@ export const DELIBERATE = {
   'metadata-log-name': [
     /^Metadata \| unknown topics \| topics\/__cluster_metadata\/errorCode \| UNKNOWN_TOPIC_OR_PARTITION -> INVALID_TOPIC_EXCEPTION$/,
   ],
-  'colliding-names': [
-    /^CreateTopics \| names that collide in one request \| topics\/x_y\/errorCode \| NONE -> INVALID_TOPIC_EXCEPTION$/,
-  ],
   'partition-limit': [
     /^CreateTopics \| a million partitions \| .* \| POLICY_VIOLATION -> INVALID_PARTITIONS$/,
   ],
   'automatic-creation': [/^Metadata \| automatic creation \| .* \| UNKNOWN_TOPIC_OR_PARTITION -> NONE$/],
-  'min-insync-replicas': [
-    /^\w+ \| min.insync.replicas(=[ +]?\d+ ?| above the replication factor) \| .* \| NONE -> INVALID_CONFIG$/,
-  ],
   'lenient-configs': [
     /^IncrementalAlterConfigs \| (segment.bytes=1024|cleanup.policy=delete,) \| .* \| INVALID_CONFIG -> NONE$/,
   ],

@@ -4,10 +4,12 @@
 import { once } from 'node:events'
 import { connect as connectSocket, createServer } from 'node:net'
 import type { Socket } from 'node:net'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
 import type { ClientOptions } from 'ws'
 import type { Connection, ListenLimits, Listener, ListenOptions } from '../../../src/env/index.ts'
+import { NodeListener } from '../../../src/env/node/node-listener.ts'
+import { ManualClock } from '../../controller/support.ts'
 import { NodeClock } from '../../../src/env/node/node-clock.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { NodeNetwork } from '../../../src/env/node/node-network.ts'
@@ -712,3 +714,37 @@ describe('memory of what arrives', () => {
     expect(server.closed).toHaveLength(1)
   })
 })
+
+test.each(['connectionsMax', 'connectionsPerAddressMax'])(
+  'an unused connection stays until %s needs its place',
+  async (limit) => {
+    const clock = new ManualClock()
+    const messages = []
+    const listener = await NodeListener.open(
+      {
+        host: '127.0.0.1',
+        port: 0,
+        protocols: ['kafka'],
+        origins: [],
+        keepsUnusedConnections: true,
+        limits: { ...LIMITS, handshakeMs: 1000, [limit]: 2 },
+      },
+      clock,
+      lineLogger('error', () => undefined),
+      (connection) => (connection.onMessage = (message) => messages.push(message[0])),
+    )
+    listeners.push(listener)
+    const [oldest, late] = [await raw(listener), await raw(listener)]
+    await expect.poll(() => listener.connectionCount).toBe(2)
+    clock.advance(5000)
+    const readBySweep = vi.spyOn(clock, 'monotonicMs')
+    await expect.poll(() => readBySweep.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(0)
+
+    const closed = untilClosed(oldest)
+    const newest = await raw(listener)
+    await closed
+    for (const socket of [late, newest]) socket.write(Uint8Array.of(0, 0, 0, 1, 7))
+
+    await expect.poll(() => messages).toEqual([7, 7])
+  },
+)
