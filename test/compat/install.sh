@@ -4,6 +4,7 @@
 #
 #   bash test/compat/install.sh <directory>
 #   bash test/compat/install.sh <directory> streams|flink    only that engine, for the job `long`
+#   bash test/compat/install.sh <directory> kafka-suite      only Kafka's own tests and their adapter
 #   bash test/compat/install.sh <directory> commit           only the Java and Python clients, Kafka and its message definitions
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -94,24 +95,41 @@ install_node() {
     missing '@platformatic/kafka' "npm could not install it: $cache/node.log"
 }
 
+# download_jars <directory> <pom> <log>: into libs/, unless they are those of this pom already.
+download_jars() {
+  cmp -s "$2" "$1/installed.xml" && return
+  rm -rf "$1"
+  mkdir -p "$1"
+  cp "$2" "$1/pom.xml"
+  quietly 600 "$3" mvn -q -B -f "$1/pom.xml" dependency:copy-dependencies -DoutputDirectory=libs && cp "$2" "$1/installed.xml"
+}
+
 # install_engine <name> <pom>: the engine's jars in libs/, and the test job in classes/.
 install_engine() {
   local home="$cache/$1"
-  if ! cmp -s "$2" "$home/installed.xml"; then
-    rm -rf "$home"
-    mkdir -p "$home"
-    cp "$2" "$home/pom.xml"
-    quietly 600 "$1" mvn -q -B -f "$home/pom.xml" dependency:copy-dependencies -DoutputDirectory=libs || return
-    cp "$2" "$home/installed.xml"
-  fi
-  quietly 120 "$1" javac -proc:none -cp "$home/libs/*" -d "$home/classes" "engines/$1"/*.java
+  download_jars "$home" "$2" "$1" &&
+    quietly 120 "$1" javac -proc:none -cp "$home/libs/*" -d "$home/classes" "engines/$1"/*.java
+}
+
+# Kafka and its tests, and in classes/ the adapter and the classes that it patches.
+install_kafka_suite() {
+  local home="$cache/kafka-suite" sources=(kafka/pom.xml kafka-suite/pom.xml kafka-suite/adapter/*.java)
+  local jars="$home/kafka/libs/*:$home/tests/libs/*"
+  cat "${sources[@]}" | cmp -s - "$home/classes/sources" && return
+  rm -rf "$home/classes"
+  download_jars "$home/kafka" kafka/pom.xml kafka-suite &&
+    download_jars "$home/tests" kafka-suite/pom.xml kafka-suite &&
+    quietly 120 kafka-suite javac -proc:none -cp "$jars" -d "$home/classes/common" kafka-suite/adapter/*.java &&
+    quietly 120 kafka-suite java -cp "$jars:$home/classes/common" suite.Patch "$home/classes" &&
+    cat "${sources[@]}" >"$home/classes/sources"
 }
 
 case ${2:-} in
   '' | commit) ;;
   streams) install_engine streams kafka/pom.xml; exit ;;
   flink) install_engine flink engines/flink/pom.xml; exit ;;
-  *) echo "Cannot install $2: expected streams, flink or commit" >&2; exit 2 ;;
+  kafka-suite) install_kafka_suite; exit ;;
+  *) echo "Cannot install $2: expected streams, flink, kafka-suite or commit" >&2; exit 2 ;;
 esac
 
 install_debian &

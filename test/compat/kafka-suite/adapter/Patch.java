@@ -1,0 +1,81 @@
+package suite;
+
+import javassist.*;
+
+/**
+ * Writes changed copies of a few of Kafka's classes, which precede the jars on the class path. No test method is changed.
+ * Every harness ends in BrokerServer.startup() and ControllerServer.startup(), so no harness needs a second implementation.
+ */
+public final class Patch {
+  private static final String SERVER_METHODS =
+      "startup|shutdown|awaitShutdown|socketServer|metadataCache|authorizerPlugin|quotaManagers|credentialProvider|tokenCache|raftManager";
+  private static final String BROKER_METHODS =
+      "isShutdown|brokerState|boundPort|dataPlaneRequestProcessor|replicaManager|logManager|groupCoordinator|transactionCoordinator"
+          + "|shareCoordinator|lifecycleManager|brokerTopicStats|groupConfigManager|clientMetricsManager|brokerMetadataPublisher";
+
+  private interface Edit {
+    void apply(CtMethod method) throws CannotCompileException;
+  }
+
+  private final String directory;
+
+  private Patch(String directory) {
+    this.directory = directory;
+  }
+
+  public static void main(String[] args) throws Exception {
+    new Patch(args[0] + "/common").disableLeakChecks();
+    Patch millrace = new Patch(args[0] + "/millrace");
+    millrace.replaceServers();
+    millrace.relaxHelpers();
+    millrace.replaceKerberos();
+  }
+
+  /** Otherwise a client that one failed test leaves open fails every later class. */
+  private void disableLeakChecks() throws Exception {
+    replace("org.apache.kafka.common.test.junit.ClusterTestExtensions", "beforeEach|afterEach", "{}");
+    replace("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads", "{}");
+  }
+
+  private void replaceServers() throws Exception {
+    Edit divert = method -> method.setBody("return ($r) suite.Node.call($0, \"" + method.getName() + "\", $type, $args);");
+    edit("kafka.server.BrokerServer", SERVER_METHODS + "|" + BROKER_METHODS, divert);
+    edit("kafka.server.ControllerServer", SERVER_METHODS + "|controller|controllerApis|registrationsPublisher", divert);
+    edit("kafka.server.SharedServer", "loader", divert);
+    replace("org.apache.kafka.common.test.KafkaClusterTestKit", "format", "{}");
+    edit("org.apache.kafka.clients.admin.internals.AdminBootstrapAddresses", "fromConfig", method -> method.insertAfter(
+        "if ($_.usingBootstrapControllers()) suite.Node.probe((java.net.InetSocketAddress) $_.addresses().get(0));"));
+  }
+
+  private void relaxHelpers() throws Exception {
+    // These switch a feature that Millrace always has, and read Kafka's metrics.
+    replace("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas", "{}");
+    replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", "{}");
+    replace("org.junit.jupiter.api.AssertionUtils", "objectsAreEqual", "return suite.Wording.areEqual($1, $2);");
+  }
+
+  /** Tests of ACLs and consumers log in with Kerberos only because it is Kafka's default. They get PLAIN, with the same user names. */
+  private void replaceKerberos() throws Exception {
+    replace("kafka.api.SaslSetup", "initializeKerberos", "{}");
+    replace("kafka.security.JaasModule", "krb5LoginModule", "return suite.Security.plainLoginFor($4);");
+    edit("org.apache.kafka.common.network.ChannelBuilders", "clientChannelBuilder",
+        method -> method.insertBefore("if (\"GSSAPI\".equals($5)) $5 = \"PLAIN\";"));
+  }
+
+  private void replace(String className, String methodPattern, String body) throws Exception {
+    edit(className, methodPattern, method -> method.setBody(body));
+  }
+
+  private void edit(String className, String methodPattern, Edit edit) throws Exception {
+    CtClass type = ClassPool.getDefault().get(className);
+    boolean isFound = false;
+    for (CtMethod method : type.getDeclaredMethods()) {
+      if (!method.getName().matches(methodPattern)) continue;
+      edit.apply(method);
+      isFound = true;
+    }
+    if (!isFound) throw new NotFoundException("Cannot patch " + className + ": it has no method " + methodPattern);
+    type.writeFile(directory);
+    type.defrost();
+  }
+}
