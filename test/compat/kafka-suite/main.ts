@@ -25,7 +25,8 @@ const selection = select()
 const problems: string[] = []
 const workers = new Set<Worker>()
 const mismatchOf = (result: Result): string | null => findMismatch(result, lists, flags.control)
-const isSelected = ({ test }: Result): boolean => selection.includes(test) || selection.includes(classOf(test))
+const isSelected = ({ test }: Result): boolean =>
+  selection.includes(test) || selection.includes(classOf(test))
 
 for (const signal of ['SIGINT', 'SIGTERM']) {
   process.on(signal, () => {
@@ -47,8 +48,10 @@ function readResults(): Map<string, Result> {
 /** Names of classes and methods. */
 function select(): string[] {
   const [index = 0, count = 0] = flags.shard.split('/').map(Number)
-  if (!(index >= 1 && index <= count)) throw new Error(`Cannot run shard ${flags.shard}: expected such as 1/3`)
-  if (!(Number(flags.workers) >= 1)) throw new Error(`Cannot start ${flags.workers} workers: expected 1 or more`)
+  if (!(index >= 1 && index <= count))
+    throw new Error(`Cannot run shard ${flags.shard}: expected such as 1/3`)
+  if (!(Number(flags.workers) >= 1))
+    throw new Error(`Cannot start ${flags.workers} workers: expected 1 or more`)
   if (positionals.length > 0) return positionals
   // The control checks the reasons that say something about Kafka's behaviour.
   const compared = ['fails-on-kafka', 'wording', 'released', 'data-loss']

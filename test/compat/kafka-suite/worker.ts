@@ -61,7 +61,12 @@ export class Worker {
       if (event.kind === 'broken') throw new Error(event.error)
       if (event.kind === 'started') test = `${className}#${event.method}`
       else if (test !== null) {
-        yield { test, caseCount: event.caseCount, rewordedCount: event.rewordedCount, failures: event.failures }
+        yield {
+          test,
+          caseCount: event.caseCount,
+          rewordedCount: event.rewordedCount,
+          failures: event.failures,
+        }
         test = null
       }
     }

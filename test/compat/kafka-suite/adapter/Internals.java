@@ -12,6 +12,7 @@ import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.controller.ResultOrError;
 import org.apache.kafka.metadata.KRaftMetadataCache;
+import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.server.authorizer.*;
 import org.apache.kafka.storage.internals.log.*;
 import scala.Option;
@@ -31,13 +32,14 @@ record Internals(Node node) {
   private Object callComponent(Method method, Object[] args) throws Exception {
     Class<?> type = method.getReturnType();
     return switch (method.getName()) {
-      case "metadataCache", "authorizerPlugin", "replicatedLog", "raftLog", "logManager", "replicaManager" -> component(method.getName(), type);
+      case "metadataCache", "authorizerPlugin", "replicatedLog", "raftLog", "client", "logManager", "replicaManager" -> component(method.getName(), type);
       case "clusterId" -> node.clusterId;
       case "config" -> node.config;
       case "boundPort" -> node.port(((ListenerName) args[0]).value());
       case "findAllTopicIds" -> completedFuture(new HashMap<>(cache().topicNamesToIds()));
       case "findTopicIds" -> completedFuture(topicIds((Collection<?>) args[1]));
       case "isConsumerGroupProtocolEnabled" -> true;
+      case "leaderAndEpoch" -> quorumLeader(node.image());
       case "isActive" -> node.image().get("isActive").asBoolean();
       // A node has started only when it is ready.
       case "waitForReadyBrokers", "initialUnfenceFuture" -> completedFuture(null);
@@ -103,6 +105,11 @@ record Internals(Node node) {
 
   private KRaftMetadataCache cache() throws Exception {
     return Images.cacheOf(node.image(), node.config.nodeId());
+  }
+
+  private static LeaderAndEpoch quorumLeader(JsonNode image) {
+    JsonNode id = image.path("leaderId");
+    return new LeaderAndEpoch(id.isInt() ? OptionalInt.of(id.asInt()) : OptionalInt.empty(), image.get("epoch").asInt());
   }
 
   private static Properties compacted() {

@@ -1,6 +1,7 @@
 package suite;
 
 import javassist.*;
+import javassist.expr.*;
 
 /**
  * Writes changed copies of a few of Kafka's classes, which precede the jars on the class path. No test method is changed.
@@ -24,7 +25,10 @@ public final class Patch {
   }
 
   public static void main(String[] args) throws Exception {
-    new Patch(args[0] + "/common").disableLeakChecks();
+    Patch common = new Patch(args[0] + "/common");
+    common.disableLeakChecks();
+    common.removeKerberosServer();
+    common.replace("org.apache.kafka.test.TestSslUtils", "generateKeyPair", "return suite.Security.keyPair($1);");
     Patch millrace = new Patch(args[0] + "/millrace");
     millrace.replaceServers();
     millrace.relaxHelpers();
@@ -37,11 +41,23 @@ public final class Patch {
     replace("kafka.server.QuorumTestHarness$", "verifyNoUnexpectedThreads", "{}");
   }
 
+  /** Every SASL test would load it, and with it an LDAP server. */
+  private void removeKerberosServer() throws Exception {
+    edit("kafka.api.SaslSetup", "\\$init\\$", method -> method.instrument(new ExprEditor() {
+      @Override
+      public void edit(MethodCall call) throws CannotCompileException {
+        if (call.getMethodName().equals("createConfig")) call.replace("$_ = null;");
+      }
+    }));
+  }
+
   private void replaceServers() throws Exception {
     Edit divert = method -> method.setBody("return ($r) suite.Node.call($0, \"" + method.getName() + "\", $type, $args);");
     edit("kafka.server.BrokerServer", SERVER_METHODS + "|" + BROKER_METHODS, divert);
     edit("kafka.server.ControllerServer", SERVER_METHODS + "|controller|controllerApis|registrationsPublisher", divert);
-    edit("kafka.server.SharedServer", "loader", divert);
+    edit("kafka.server.SharedServer", "loader|raftManager", divert);
+    // The class is final, and Internals needs a subclass.
+    edit("org.apache.kafka.raft.KafkaRaftClient", "leaderAndEpoch", method -> method.getDeclaringClass().setModifiers(Modifier.PUBLIC));
     replace("org.apache.kafka.common.test.KafkaClusterTestKit", "format", "{}");
     edit("org.apache.kafka.clients.admin.internals.AdminBootstrapAddresses", "fromConfig", method -> method.insertAfter(
         "if ($_.usingBootstrapControllers()) suite.Node.probe((java.net.InetSocketAddress) $_.addresses().get(0));"));
@@ -50,6 +66,7 @@ public final class Patch {
   private void relaxHelpers() throws Exception {
     // These switch a feature that Millrace always has, and read Kafka's metrics.
     replace("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas", "{}");
+    replace("org.apache.kafka.server.UncleanLeaderElectionTest", "disableEligibleLeaderReplicas", "{}");
     replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", "{}");
     replace("org.junit.jupiter.api.AssertionUtils", "objectsAreEqual", "return suite.Wording.areEqual($1, $2);");
   }

@@ -3,7 +3,7 @@ package suite;
 import java.io.File;
 import java.net.InetAddress;
 import java.nio.file.*;
-import java.security.KeyStore;
+import java.security.*;
 import java.security.cert.Certificate;
 import java.util.*;
 import javax.security.auth.login.*;
@@ -24,6 +24,14 @@ public final class Security {
   private static final Map<String, String> RULES_BY_BUILDER = Map.of(
       "kafka.api.SslEndToEndAuthorizationTest$TestPrincipalBuilder",
       "RULE:^O=A server.*$/server/,RULE:^.*CN=super-user$/server/,DEFAULT");
+
+  private static final Map<String, KeyPair> KEY_PAIRS = new HashMap<>();
+
+  /** Tests generate a key for every client, which takes seconds each. Their certificates can share one. */
+  public static synchronized KeyPair keyPair(String algorithm) throws NoSuchAlgorithmException {
+    if (!KEY_PAIRS.containsKey(algorithm)) KEY_PAIRS.put(algorithm, KeyPairGenerator.getInstance(algorithm).generateKeyPair());
+    return KEY_PAIRS.get(algorithm);
+  }
 
   public static JaasModule plainLoginFor(String kerberosPrincipal) {
     Map<String, String> users = Map.of("kafka", PASSWORD, "client", PASSWORD, "client2", PASSWORD);
@@ -56,8 +64,9 @@ public final class Security {
     if (rules != null) settings.put("ssl.principal.mapping.rules", rules);
     settings.keySet().removeIf(key -> key.endsWith(BUILDER_KEY));
     if (protocols.contains("SASL_PLAINTEXT")) setUsers(settings, logins);
-    for (String key : List.copyOf(settings.keySet())) {
-      if (key.matches(".*ssl\\.(key|trust)store\\.location")) convertStore(settings, key.replaceAll("location$", ""));
+    Map<String, String> given = Map.copyOf(settings);
+    for (String key : given.keySet()) {
+      if (key.matches(".*ssl\\.(key|trust)store\\.location")) convertStore(given, settings, key.replaceAll("location$", ""));
     }
   }
 
@@ -87,10 +96,11 @@ public final class Security {
   }
 
   /** Replaces a JKS file with a PEM file. The prefix is such as "ssl.keystore.". */
-  private static void convertStore(Map<String, String> settings, String prefix) throws Exception {
-    if (!settings.getOrDefault(prefix + "type", "JKS").equals("JKS")) return;
-    String password = settings.remove(prefix + "password");
-    KeyStore store = KeyStore.getInstance(new File(settings.get(prefix + "location")), password.toCharArray());
+  private static void convertStore(Map<String, String> given, Map<String, String> settings, String prefix) throws Exception {
+    File file = new File(given.get(prefix + "location"));
+    if (!file.exists() || !given.getOrDefault(prefix + "type", "JKS").equals("JKS")) return;
+    String password = given.getOrDefault(prefix + "password", given.get(prefix.replaceAll(".*ssl\\.", "ssl.") + "password"));
+    KeyStore store = KeyStore.getInstance(file, password.toCharArray());
     StringBuilder text = new StringBuilder();
     for (String alias : Collections.list(store.aliases())) {
       if (store.isKeyEntry(alias)) {

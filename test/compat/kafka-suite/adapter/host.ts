@@ -94,6 +94,8 @@ function acceptedFlags(settings: Record<string, string>, test: string) {
 function imageOf({ image, view }: Broker): object {
   return {
     endOffset: image.endOffset,
+    epoch: image.epoch,
+    leaderId: view.quorum.describe().leaderId,
     isActive: view.controller.isActive,
     brokers: [...image.brokers.values()],
     topics: [...image.topicsByName.values()],
