@@ -108,11 +108,17 @@ export function placeReplicas(
     replicationFactor >= 1 && replicationFactor <= brokers.length + offline.length,
     'The replication factor must not exceed the number of brokers',
   )
+  const positions = Array.from({ length: partitionCount }, (_, index) => start + firstIndex + index)
+  // Rotation alone is uneven with racks: a broker gets the turns of all that are skipped before it.
+  const loads = brokers.some(({ rack }) => rack !== null) ? new Map<number, number>() : null
+  const addLoad = (id: number): void => void loads?.set(id, (loads.get(id) ?? 0) + 1)
+  for (const position of positions) addLoad(brokers[position % brokers.length]!.id)
   const placed: number[][] = []
-  for (let index = firstIndex; index < firstIndex + partitionCount; index++) {
-    const leaderIndex = (start + index) % brokers.length
-    const round = Math.floor((start + index) / brokers.length)
-    placed.push(pickFrom(brokers, offline, leaderIndex, round, replicationFactor))
+  for (const position of positions) {
+    const round = Math.floor(position / brokers.length)
+    const replicas = pickFrom(brokers, offline, position % brokers.length, round, replicationFactor, loads)
+    for (const id of replicas.slice(1)) addLoad(id)
+    placed.push(replicas)
   }
   return placed
 }
@@ -122,12 +128,14 @@ export function offlineBrokers(image: ClusterImage): readonly BrokerImage[] {
   return [...image.brokers.values()].filter(({ id }) => !isAvailable(image, id)).sort((a, b) => a.id - b.id)
 }
 
+/** @param loads - Replicas by broker ID. If given, the least loaded followers are preferred. */
 function pickFrom(
   brokers: readonly BrokerImage[],
   offline: readonly BrokerImage[],
   leaderIndex: number,
   round: number,
   count: number,
+  loads: ReadonlyMap<number, number> | null,
 ): number[] {
   const leader = brokers[leaderIndex]!
   // The brokers after the leader, rotated by one more position in each round.
@@ -135,6 +143,7 @@ function pickFrom(
     const distance = 1 + ((step + round) % (brokers.length - 1))
     return brokers[(leaderIndex + distance) % brokers.length]!
   })
+  if (loads !== null) others.sort((a, b) => (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0))
   const picked = [leader]
   const domains = new FailureDomains(picked)
   const pick = (candidates: readonly BrokerImage[], overlapMax: Overlap): void => {
