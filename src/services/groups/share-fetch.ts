@@ -70,7 +70,7 @@ export async function handleShareFetch(
   const acknowledged = await commit()
   for (const target of targets) deliver(call, target)
   shares.sessions.keepAlive(session, 0)
-  const response = respond(call, targets, acknowledged)
+  const response = respond(call, targets, acknowledged, request.batchSize)
   return request.workerState === WORKER_STATES.unknown
     ? response
     : { ...response, backlog: backlogOf(targets) }
@@ -363,6 +363,7 @@ function respond(
   { services, context, session }: ShareCall,
   targets: readonly Target[],
   acknowledged: readonly (PartitionId & ShareFailure)[],
+  batchSize: number,
 ): Response {
   const results = new Map<string, PartitionId & { target?: Target; acknowledgement?: ShareFailure }>()
   for (const target of targets) {
@@ -394,21 +395,26 @@ function respond(
         failure === SUCCESS ? acknowledgement.error : failure.error,
       ),
       records: sent?.chunks ?? [],
-      acquiredRecords: acquiredRecordsOf(delivered),
+      acquiredRecords: acquiredRecordsOf(delivered, batchSize > 0 ? batchSize : Infinity),
     }
   })
   const acquisitionLockTimeoutMs = services.shares.configOf(session.groupId).lockDurationMs
   return { errorCode: errorCode('NONE'), acquisitionLockTimeoutMs, responses, nodeEndpoints: hints.endpoints }
 }
 
-/** Joins the ranges of consecutive batches. */
+/** Joins the ranges of consecutive batches until they have `batchSize` records. */
 function acquiredRecordsOf(
   ranges: readonly RecordRange[],
+  batchSize: number,
 ): { firstOffset: number; lastOffset: number; deliveryCount: number }[] {
   const acquired: ReturnType<typeof acquiredRecordsOf> = []
   for (const { startOffset, endOffset, deliveryCount } of ranges) {
     const last = acquired.at(-1)
-    if (last?.lastOffset === startOffset - 1 && last.deliveryCount === deliveryCount)
+    if (
+      last?.lastOffset === startOffset - 1 &&
+      last.deliveryCount === deliveryCount &&
+      startOffset - last.firstOffset < batchSize
+    )
       last.lastOffset = endOffset - 1
     else acquired.push({ firstOffset: startOffset, lastOffset: endOffset - 1, deliveryCount })
   }

@@ -390,7 +390,7 @@ describe('a group of one protocol', () => {
     await world.commitOffset('g', 5, { memberId, generation: generationId })
     await world.leaveClassic('g', memberId)
     const { memberEpoch } = await world.consumerHeartbeat('g', 'm')
-    expect(memberEpoch).toBe(1)
+    expect(memberEpoch).toBe(2)
     expect(await world.listed()).toEqual({ g: 'consumer Stable' })
     expect(await world.offsets('g')).toEqual({ 'orders-0': 5 })
     world.failOver()
@@ -403,7 +403,7 @@ describe('a group of one protocol', () => {
   test('can be joined by the other once it is empty, and keeps its offsets: consumer to classic', async () => {
     const world = new TestShard()
     await world.consumerHeartbeat('g', 'm')
-    await world.commitOffset('g', 5, { memberId: 'm', generation: 1 })
+    await world.commitOffset('g', 5, { memberId: 'm', generation: 2 })
     await world.consumerHeartbeat('g', 'm', { memberEpoch: -1 })
     const { memberId, generationId, error } = await world.joinClassic('g')
     expect(error).toBe('NONE')
@@ -463,7 +463,7 @@ describe('housekeeping', () => {
         await world.leaveClassic('g', memberId)
       } else {
         await world.consumerHeartbeat('g', 'm')
-        await world.commitOffset('g', 1, { memberId: 'm', generation: 1 })
+        await world.commitOffset('g', 1, { memberId: 'm', generation: 2 })
         await world.runFor(stayMs)
         expect(await world.offsets('g'), kind).toEqual({ 'orders-0': 1 })
         await world.consumerHeartbeat('g', 'm', { memberEpoch: -1 })
@@ -512,7 +512,7 @@ describe('housekeeping', () => {
   test('CG-5: a group that empties while the wall clock is behind keeps its offsets', async () => {
     const world = new TestShard({ orders: 3 }, { consumerSessionTimeoutMs: 30 * DAY_MS })
     await world.consumerHeartbeat('g', 'm')
-    await world.commitOffset('g', 1, { memberId: 'm', generation: 1 })
+    await world.commitOffset('g', 1, { memberId: 'm', generation: 2 })
     await world.runFor(10 * DAY_MS)
     world.wallOffMs = -10 * DAY_MS
     await world.consumerHeartbeat('g', 'm', { memberEpoch: -1 })

@@ -254,7 +254,10 @@ describe('upgrade', () => {
     const stranger = new Classic(world)
     expect(await stranger.join({}, ['orders'], 'sticky')).toBe('INCONSISTENT_GROUP_PROTOCOL')
     const unreadable = [{ name: 'range', metadata: Uint8Array.of(1, 2, 3) }]
-    const refused = world.shard.joinGroup({ ...joinRequest(GROUP), protocols: unreadable }, client(9))
+    const request = { ...joinRequest(GROUP), protocols: unreadable }
+    const named = await world.settle(world.shard.joinGroup(request, client(9)))
+    expect(nameOf(named)).toBe('MEMBER_ID_REQUIRED')
+    const refused = world.shard.joinGroup({ ...request, memberId: named.memberId }, client(9))
     expect(nameOf(await world.settle(refused))).toBe('INCONSISTENT_GROUP_PROTOCOL')
     classic.generation--
     expect(await classic.beat()).toBe('ILLEGAL_GENERATION')

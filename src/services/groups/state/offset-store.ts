@@ -180,7 +180,10 @@ export class OffsetStore {
     if (topics === null) return this.#fetchAll(groupId, image)
     // An offset can have 4 KiB of metadata, so a repeated partition that has one is reported once.
     const reported = new Set<CommittedOffset>()
-    return topics.map(({ name, topicId, partitionIndexes }) => {
+    // As in Kafka, unknown topic IDs come last.
+    const rank = ({ topicId }: FetchTopic): number => (byId && !image.topicsById.has(topicId) ? 1 : 0)
+    const ordered = [...topics].sort((a, b) => rank(a) - rank(b))
+    return ordered.map(({ name, topicId, partitionIndexes }) => {
       const topic = findTopic(image, { name, topicId }, byId)
       const committed = topic && this.#groups.get(groupId)?.get(topic.name)
       const error = topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'NONE'

@@ -10,20 +10,20 @@ async function pair(): Promise<{ shard: TestShard; epoch: number }> {
   const shard = new TestShard({ topics: { t: 4 } })
   await shard.join('x', ['t'])
   await shard.join('y', ['t'])
-  await shard.send({ memberId: 'x', memberEpoch: 1 })
-  await shard.send({ memberId: 'x', memberEpoch: 1, topicPartitions: [own('t', 0, 1)] })
-  await shard.send({ memberId: 'y', memberEpoch: 2 })
+  await shard.send({ memberId: 'x', memberEpoch: 2 })
+  await shard.send({ memberId: 'x', memberEpoch: 2, topicPartitions: [own('t', 0, 1)] })
+  await shard.send({ memberId: 'y', memberEpoch: 3 })
   expect(shard.state.name).toBe('Stable')
-  return { shard, epoch: 2 }
+  return { shard, epoch: 3 }
 }
 
 describe('joining', () => {
-  it('gives the first member everything, at epoch 1, in one batch', async () => {
+  it('gives the first member everything, at epoch 2, in one batch', async () => {
     const shard = new TestShard({ topics: { t: 3 } })
 
     const answer = await shard.join('x', ['t', 'missing'])
 
-    expect(answer).toMatchObject({ error: 'NONE', memberId: 'x', memberEpoch: 1 })
+    expect(answer).toMatchObject({ error: 'NONE', memberId: 'x', memberEpoch: 2 })
     expect(assignedBy(answer)).toEqual({ t: [0, 1, 2] })
     expect(shard.batches.length).toBe(1)
     expect(shard.lastBatch()).toEqual([
@@ -57,7 +57,7 @@ describe('joining', () => {
 
     const again = await shard.join('x', ['t'])
 
-    expect(again).toMatchObject({ error: 'NONE', memberEpoch: 1 })
+    expect(again).toMatchObject({ error: 'NONE', memberEpoch: 2 })
     expect(assignedBy(again)).toEqual({ t: [0, 1] })
     expect(shard.batches.length).toBe(1)
   })
@@ -78,7 +78,7 @@ describe('joining', () => {
     expect(shard.group.isBlank).toBe(true)
     shard.isRefusing = false
     await shard.sim.run(2 * SESSION_MS)
-    expect((await shard.join('x', ['t'])).memberEpoch).toBe(1)
+    expect((await shard.join('x', ['t'])).memberEpoch).toBe(2)
   })
 
   it('lets a member leave whatever it says of its rebalance timeout, as @platformatic/kafka does', async () => {
@@ -177,9 +177,9 @@ describe('heartbeats', () => {
   it('G3: of unknown members, of a group that is not there, and of epochs that were or never were, are refused', async () => {
     const { shard, epoch } = await pair()
 
-    expect((await shard.send({ memberId: 'z', memberEpoch: 1 })).error).toBe('UNKNOWN_MEMBER_ID')
+    expect((await shard.send({ memberId: 'z', memberEpoch: 2 })).error).toBe('UNKNOWN_MEMBER_ID')
     expect((await shard.send({ memberId: 'z', memberEpoch: -1 })).error).toBe('UNKNOWN_MEMBER_ID')
-    expect((await new TestShard().send({ memberId: 'z', memberEpoch: 4 })).error).toBe('UNKNOWN_MEMBER_ID')
+    expect((await new TestShard().send({ memberId: 'z', memberEpoch: 5 })).error).toBe('UNKNOWN_MEMBER_ID')
     expect((await shard.send({ memberId: 'x', memberEpoch: epoch + 1 })).error).toBe('FENCED_MEMBER_EPOCH')
     expect((await shard.send({ memberId: 'y', memberEpoch: epoch - 1 })).error).toBe('FENCED_MEMBER_EPOCH')
   })
@@ -202,7 +202,7 @@ describe('heartbeats', () => {
     const shard = new TestShard({ topics: { t: 2 }, commitMs: () => 10 })
     let answered = 0
     const joined = shard.join('x', ['t']).then(() => answered++)
-    const refused = shard.send({ memberId: 'x', memberEpoch: 7 }).then(() => answered++)
+    const refused = shard.send({ memberId: 'x', memberEpoch: 8 }).then(() => answered++)
     await shard.sim.run(5)
 
     expect(answered).toBe(0)
@@ -227,23 +227,23 @@ describe('reconciliation', () => {
     await shard.join('x', ['t'])
 
     const y = await shard.join('y', ['t'])
-    expect(y.memberEpoch).toBe(2)
+    expect(y.memberEpoch).toBe(3)
     expect(assignedBy(y)).toEqual({})
     expect(shard.state.members.get('y')!.state).toBe('unreleased')
 
-    const told = await shard.send({ memberId: 'x', memberEpoch: 1 })
-    expect(told.memberEpoch).toBe(1)
+    const told = await shard.send({ memberId: 'x', memberEpoch: 2 })
+    expect(told.memberEpoch).toBe(2)
     expect(assignedBy(told)).toEqual({ t: [0] })
     expect(shard.state.members.get('x')!.state).toBe('unrevoked')
     expect(shard.state.name).toBe('Reconciling')
     // Not having said what it owns is not having let go, nor is owning it still.
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
-    await shard.send({ memberId: 'x', memberEpoch: 1, topicPartitions: [own('t', 0, 1)] })
-    expect((await shard.send({ memberId: 'y', memberEpoch: 2 })).assignment).toBeNull()
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
+    await shard.send({ memberId: 'x', memberEpoch: 2, topicPartitions: [own('t', 0, 1)] })
+    expect((await shard.send({ memberId: 'y', memberEpoch: 3 })).assignment).toBeNull()
 
-    const freed = await shard.send({ memberId: 'x', memberEpoch: 1, topicPartitions: [own('t', 0)] })
-    expect(freed.memberEpoch).toBe(2)
-    expect(assignedBy(await shard.send({ memberId: 'y', memberEpoch: 2 }))).toEqual({ t: [1] })
+    const freed = await shard.send({ memberId: 'x', memberEpoch: 2, topicPartitions: [own('t', 0)] })
+    expect(freed.memberEpoch).toBe(3)
+    expect(assignedBy(await shard.send({ memberId: 'y', memberEpoch: 3 }))).toEqual({ t: [1] })
     expect(shard.state.name).toBe('Stable')
   })
 
@@ -253,7 +253,7 @@ describe('reconciliation', () => {
 
     const again = await shard.join('x', ['t'])
 
-    expect(again.memberEpoch).toBe(3)
+    expect(again.memberEpoch).toBe(4)
     expect(shard.state.members.get('x')!.revoking.size).toBe(0)
   })
 
@@ -261,29 +261,29 @@ describe('reconciliation', () => {
     const shard = new TestShard({ topics: { t: 2 } })
     await shard.join('x', ['t'], { rebalanceTimeoutMs: 10_000 })
     await shard.join('y', ['t'])
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
     for (let second = 1; second <= 9; second++) {
       await shard.sim.run(second * 1000)
-      expect((await shard.send({ memberId: 'x', memberEpoch: 1 })).error).toBe('NONE')
-      await shard.send({ memberId: 'y', memberEpoch: 2 })
+      expect((await shard.send({ memberId: 'x', memberEpoch: 2 })).error).toBe('NONE')
+      await shard.send({ memberId: 'y', memberEpoch: 3 })
     }
     await shard.sim.run(10_001)
 
-    const late = { memberId: 'x', memberEpoch: 1, topicPartitions: [own('t', 0)] }
+    const late = { memberId: 'x', memberEpoch: 2, topicPartitions: [own('t', 0)] }
     expect((await shard.send(late)).error).toBe('UNKNOWN_MEMBER_ID')
-    expect(assignedBy(await shard.send({ memberId: 'y', memberEpoch: 2 }))).toEqual({ t: [0, 1] })
+    expect(assignedBy(await shard.send({ memberId: 'y', memberEpoch: 3 }))).toEqual({ t: [0, 1] })
   })
 
   it('takes what a member does not subscribe to any more, and does not give it more of that', async () => {
     const shard = new TestShard({ topics: { a: 2, b: 2 } })
     await shard.join('x', ['a', 'b'])
 
-    const told = await shard.send({ memberId: 'x', memberEpoch: 1, subscribedTopicNames: ['b'] })
+    const told = await shard.send({ memberId: 'x', memberEpoch: 2, subscribedTopicNames: ['b'] })
     expect(assignedBy(told)).toEqual({ b: [0, 1] })
-    expect(told.memberEpoch).toBe(1)
-    const done = await shard.send({ memberId: 'x', memberEpoch: 1, topicPartitions: [own('b', 0, 1)] })
+    expect(told.memberEpoch).toBe(2)
+    const done = await shard.send({ memberId: 'x', memberEpoch: 2, topicPartitions: [own('b', 0, 1)] })
 
-    expect(done.memberEpoch).toBe(2)
+    expect(done.memberEpoch).toBe(3)
     expect(shard.state.name).toBe('Stable')
   })
 
@@ -294,8 +294,8 @@ describe('reconciliation', () => {
 
     expect(shard.group.describe().assignorName).toBe('range')
     expect([...shard.state.targets.get('x')!.values()]).toEqual([[0], [0]])
-    await shard.send({ memberId: 'x', memberEpoch: 1, serverAssignor: 'uniform' })
-    expect(shard.state.epoch).toBe(3)
+    await shard.send({ memberId: 'x', memberEpoch: 2, serverAssignor: 'uniform' })
+    expect(shard.state.epoch).toBe(4)
   })
 })
 
@@ -382,7 +382,7 @@ describe('static members', () => {
 
     const back = await shard.join('x2', ['t'], { instanceId: 'i' })
 
-    expect(back).toMatchObject({ error: 'NONE', memberId: 'x2', memberEpoch: 1 })
+    expect(back).toMatchObject({ error: 'NONE', memberId: 'x2', memberEpoch: 2 })
     expect(assignedBy(back)).toEqual({ t: [0, 1] })
     expect(shard.lastBatch()).toEqual([
       '-CurrentMemberAssignment x1',
@@ -393,7 +393,7 @@ describe('static members', () => {
       'CurrentMemberAssignment x2',
     ])
     expect([...shard.state.members.keys()]).toEqual(['x2'])
-    const old = { memberId: 'x1', memberEpoch: 1, instanceId: 'i' }
+    const old = { memberId: 'x1', memberEpoch: 2, instanceId: 'i' }
     expect((await shard.send(old)).error).toBe('FENCED_INSTANCE_ID')
     expect((await shard.send({ ...old, memberEpoch: -1 })).error).toBe('FENCED_INSTANCE_ID')
   })
@@ -404,7 +404,7 @@ describe('static members', () => {
 
     expect((await shard.join('x2', ['t'], { instanceId: 'i' })).error).toBe('UNRELEASED_INSTANCE_ID')
     expect((await shard.join('x1', ['t'], { instanceId: 'i' })).error).toBe('NONE')
-    expect((await shard.send({ memberId: 'x', memberEpoch: 1, instanceId: 'j' })).error).toBe(
+    expect((await shard.send({ memberId: 'x', memberEpoch: 2, instanceId: 'j' })).error).toBe(
       'UNKNOWN_MEMBER_ID',
     )
   })
@@ -416,7 +416,7 @@ describe('static members', () => {
     await shard.sim.run(SESSION_MS + 1)
 
     expect(shard.group.isEmpty).toBe(true)
-    expect((await shard.join('x2', ['t'], { instanceId: 'i' })).memberEpoch).toBe(3)
+    expect((await shard.join('x2', ['t'], { instanceId: 'i' })).memberEpoch).toBe(4)
   })
 })
 
@@ -426,12 +426,12 @@ describe('topics that change', () => {
     await shard.join('x', ['a', 'b'])
 
     shard.setTopics({ a: 2 })
-    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 1 }))).toEqual({ a: [0, 1] })
+    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 2 }))).toEqual({ a: [0, 1] })
     shard.setTopics({ a: 2, b: 1 })
-    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 2 }))).toEqual({ a: [0, 1], b: [0] })
+    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 3 }))).toEqual({ a: [0, 1], b: [0] })
     shard.setTopics({ b: 1 })
-    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 3 }))).toEqual({ b: [0] })
-    expect(shard.state.epoch).toBe(4)
+    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 4 }))).toEqual({ b: [0] })
+    expect(shard.state.epoch).toBe(5)
   })
 
   it('a topic made anew under its name is another topic', async () => {
@@ -439,7 +439,7 @@ describe('topics that change', () => {
     await shard.join('x', ['a'])
 
     shard.setTopics({ a: { id: 'another-topic-AAAAAAAA', partitionCount: 1 } })
-    const told = await shard.send({ memberId: 'x', memberEpoch: 1 })
+    const told = await shard.send({ memberId: 'x', memberEpoch: 2 })
 
     expect(told.assignment?.topicPartitions).toEqual([])
     expect(shard.state.members.get('x')!.state).toBe('unrevoked')
@@ -450,7 +450,7 @@ describe('topics that change', () => {
     await shard.join('x', ['a'])
     shard.setTopics({ a: 1, other: 3 })
 
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
 
     expect(shard.batches.length).toBe(1)
   })
@@ -461,7 +461,7 @@ describe('topics that change', () => {
     shard.setTopics({ a: 3 })
     shard.crash()
 
-    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 1 }))).toEqual({ a: [0, 1, 2] })
+    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 2 }))).toEqual({ a: [0, 1, 2] })
   })
 })
 
@@ -477,13 +477,13 @@ describe('target assignments that take long', () => {
     await shard.join('x', ['t'])
 
     const y = await shard.join('y', ['t'])
-    expect(y).toMatchObject({ error: 'NONE', memberEpoch: 1 })
-    expect(shard.state).toMatchObject({ epoch: 2, assignmentEpoch: 1, name: 'Assigning' })
+    expect(y).toMatchObject({ error: 'NONE', memberEpoch: 2 })
+    expect(shard.state).toMatchObject({ epoch: 3, assignmentEpoch: 2, name: 'Assigning' })
     nowMs += 20_000
-    await shard.send({ memberId: 'y', memberEpoch: 1 })
+    await shard.send({ memberId: 'y', memberEpoch: 2 })
 
-    expect(shard.state).toMatchObject({ epoch: 2, assignmentEpoch: 2 })
-    expect(shard.state.members.get('y')!.epoch).toBe(2)
+    expect(shard.state).toMatchObject({ epoch: 3, assignmentEpoch: 3 })
+    expect(shard.state.members.get('y')!.epoch).toBe(3)
   })
 })
 
@@ -514,7 +514,7 @@ describe('offsets', () => {
     expect(shard.group.findFetchFault({ memberId: null, memberEpoch: -1 })).toBeNull()
     expect(shard.group.findFetchFault({ memberId: 'x', memberEpoch: epoch })).toBeNull()
     expect(shard.group.findFetchFault({ memberId: 'x', memberEpoch: 0 })).toBe('STALE_MEMBER_EPOCH')
-    expect(shard.group.findFetchFault({ memberId: 'z', memberEpoch: 1 })).toBe('UNKNOWN_MEMBER_ID')
+    expect(shard.group.findFetchFault({ memberId: 'z', memberEpoch: 2 })).toBe('UNKNOWN_MEMBER_ID')
     expect(shard.group.findDeleteFault()).toBe('NON_EMPTY_GROUP')
     expect(shard.group.isSubscribedTo('t')).toBe(true)
     expect(shard.group.isSubscribedTo('u')).toBe(false)
@@ -531,7 +531,7 @@ describe('a load', () => {
     const shard = new TestShard({ topics: { t: 2 } })
     await shard.join('x', ['t'], { rebalanceTimeoutMs: 10_000 })
     await shard.join('y', ['t'])
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
     const before = contentOf(shard.state)
     await shard.sim.run(9_000)
 
@@ -573,14 +573,14 @@ describe('a description', () => {
     const shard = new TestShard({ topics: { t: 2 } })
     await shard.join('x', ['t'], { instanceId: 'i', rackId: 'r' })
     await shard.join('y', ['t'])
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
 
     const described = shard.group.describe()
 
     expect(described).toMatchObject({
       groupState: 'Reconciling',
-      groupEpoch: 2,
-      assignmentEpoch: 2,
+      groupEpoch: 3,
+      assignmentEpoch: 3,
       assignorName: 'uniform',
     })
     const [x] = described.members
@@ -588,7 +588,7 @@ describe('a description', () => {
       memberId: 'x',
       instanceId: 'i',
       rackId: 'r',
-      memberEpoch: 1,
+      memberEpoch: 2,
       clientId: 'client',
       memberType: 1,
     })

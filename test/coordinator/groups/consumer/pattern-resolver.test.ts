@@ -102,18 +102,18 @@ describe('a group that subscribes by regular expression', () => {
     await shard.join('x', ['b'], { subscribedTopicRegex: 'a.*' })
 
     shard.setTopics({ a1: 1, c: 1 })
-    await shard.send({ memberId: 'x', memberEpoch: 1 })
+    await shard.send({ memberId: 'x', memberEpoch: 2 })
     expect(shard.batches.length).toBe(1)
     shard.setTopics({ a1: 1, a2: 1, b: 1, c: 1 })
 
-    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 1 }))).toEqual({
+    expect(assignedBy(await shard.send({ memberId: 'x', memberEpoch: 2 }))).toEqual({
       a1: [0],
       a2: [0],
       b: [0],
     })
-    expect(shard.state.epoch).toBe(2)
+    expect(shard.state.epoch).toBe(3)
     shard.crash()
-    await shard.send({ memberId: 'x', memberEpoch: 2 })
+    await shard.send({ memberId: 'x', memberEpoch: 3 })
     expect(shard.batches.length).toBe(2)
   })
 
@@ -122,7 +122,7 @@ describe('a group that subscribes by regular expression', () => {
     await shard.join('x', [], byPattern('a'))
     await shard.join('y', [], byPattern('a'))
 
-    await shard.send({ memberId: 'y', memberEpoch: 2, subscribedTopicRegex: 'b' })
+    await shard.send({ memberId: 'y', memberEpoch: 3, subscribedTopicRegex: 'b' })
     expect([...shard.state.patterns.keys()].sort()).toEqual(['a', 'b'])
     await shard.send({ memberId: 'x', memberEpoch: -1 })
     expect([...shard.state.patterns.keys()]).toEqual(['b'])
@@ -150,16 +150,16 @@ describe('a group that subscribes by regular expression', () => {
     const shard = new TestShard({ topics: manyTopics(20), clock })
 
     const joined = await shard.join('x', [], byPattern('t.*'))
-    expect(joined).toMatchObject({ error: 'NONE', memberEpoch: 1 })
+    expect(joined).toMatchObject({ error: 'NONE', memberEpoch: 2 })
     expect(assignedBy(joined)).toEqual({})
     expect(shard.group.isSubscribedTo('t1')).toBe(true)
     clock.nowMs += 1000
     for (let turn = 0; turn < 10; turn++) {
       for (const { task } of clock.tasks.splice(0).filter(({ delayMs }) => delayMs < 1000)) task()
     }
-    const told = await shard.send({ memberId: 'x', memberEpoch: 1 })
+    const told = await shard.send({ memberId: 'x', memberEpoch: 2 })
 
-    expect(told.memberEpoch).toBe(2)
+    expect(told.memberEpoch).toBe(3)
     expect(told.assignment?.topicPartitions).toHaveLength(20)
   })
 })

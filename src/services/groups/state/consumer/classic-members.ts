@@ -124,8 +124,6 @@ export class ClassicMembers {
     if (fault !== null) return refuse(fault)
     if (request.protocolType !== CONSUMER_PROTOCOL_TYPE) return refuse('INCONSISTENT_GROUP_PROTOCOL')
     const claim = claimOf(request, client)
-    const read = readClaim(claim)
-    if (typeof read === 'string') return refuse('INCONSISTENT_GROUP_PROTOCOL')
 
     const { state, groupId } = this.#host
     const found = this.#findJoining(request, client)
@@ -142,6 +140,9 @@ export class ClassicMembers {
         return refuse('MEMBER_ID_REQUIRED', base.memberId)
       }
     }
+    // As in Kafka, a request that only asks for a member ID needs no valid subscription.
+    const read = readClaim(claim)
+    if (typeof read === 'string') return refuse('INCONSISTENT_GROUP_PROTOCOL')
     if (replaced !== null && !speaksClassic(replaced) && state.members.size - state.classicCount === 1) {
       // Its place was the last one of the consumer protocol, so that the group is on its way back.
       const removal = this.#host.remove([replaced], () => 'a classic member replaces the static member')

@@ -22,6 +22,9 @@ import { reconcile } from './reconciler.ts'
 import { chooseAssignor, computeTargets, hashTopics, namesOf, subscribesAlike } from './target-assignment.ts'
 import type { PatternVisibility } from './pattern-visibility.ts'
 
+/** Kafka reserves epoch 1 for a group that has no assignment yet. */
+const FIRST_MEMBER_EPOCH = 2
+
 /** What a step is made on, whoever makes it. */
 export interface StepGround {
   readonly context: GroupContext
@@ -107,7 +110,7 @@ export function decideStep(input: StepInput): StepDecision {
     const mustRaise =
       isNew || (hasSubscriptionChanged && isReadyToRead) || hasAssignorChanged || resolved.hasChanged
     if (mustRaise || hash !== state.metadataHash) {
-      epoch++
+      epoch = Math.max(epoch + 1, FIRST_MEMBER_EPOCH)
       if (isNew) rebalanceReason = `member ${updated.memberId} joined`
       else if (hasSubscriptionChanged) rebalanceReason = `member ${updated.memberId} changed its subscription`
       else if (hasAssignorChanged) rebalanceReason = 'the members prefer another assignor'
