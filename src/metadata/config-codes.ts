@@ -12,6 +12,7 @@ export const configSourceCodes: Readonly<Record<ConfigSource, number>> = {
   'dynamic default broker': 3,
   'static broker': 4,
   default: 5,
+  'dynamic client metrics': 7,
   'dynamic group': 8,
 }
 

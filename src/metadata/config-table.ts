@@ -21,6 +21,7 @@ export type ConfigType = 'boolean' | 'string' | 'int' | 'long' | 'double' | 'lis
 export type ConfigSource =
   | 'dynamic topic'
   | 'dynamic group'
+  | 'dynamic client metrics'
   | 'dynamic broker'
   | 'dynamic default broker'
   | 'static broker'

@@ -38,6 +38,13 @@ export function includesReplica(replicas: ThrottledReplicas, partition: number, 
   return replicas === '*' || (replicas.size > 0 && replicas.has(`${partition}:${brokerId}`))
 }
 
+/** As in Kafka, the list of a broker's configs has these only while they are set: tools take their presence for a throttle. */
+export const THROTTLE_RATE_KEYS: ReadonlySet<string> = new Set([
+  'leader.replication.throttled.rate',
+  'follower.replication.throttled.rate',
+  'replica.alter.log.dirs.io.max.bytes.per.second',
+])
+
 export const throttleRateShape = {
   leaderThrottledRate: longConfig({
     name: 'leader.replication.throttled.rate',

@@ -15,7 +15,13 @@ import type {
   PartitionImage,
   TopicImage,
 } from './cluster-image.ts'
-import { BROKER_RESOURCE, GROUP_RESOURCE, resourceKey, TOPIC_RESOURCE } from './cluster-image.ts'
+import {
+  BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
+  GROUP_RESOURCE,
+  resourceKey,
+  TOPIC_RESOURCE,
+} from './cluster-image.ts'
 import { FEATURES, isVersionFinalized, VersionLevel } from './features.ts'
 import { makeDelta } from './image-delta.ts'
 import type { ImageDelta } from './image-delta.ts'
@@ -302,6 +308,7 @@ export class ImageBuilder {
     if (
       resourceType !== TOPIC_RESOURCE &&
       resourceType !== BROKER_RESOURCE &&
+      resourceType !== CLIENT_METRICS_RESOURCE &&
       resourceType !== GROUP_RESOURCE
     ) {
       throw invalid(`unknown config resource type ${resourceType}`)

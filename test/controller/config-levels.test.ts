@@ -27,6 +27,15 @@ function alter(context, resourceType, name, value) {
   return [records.length, response.responses[0].errorMessage]
 }
 
+it('stores a client metrics subscription only from level 5 on, and only so many', async () => {
+  const subscribe = (context) => alter(context, 16, 'interval.ms', '100')
+  expect(subscribe(await atLevel(4))).toEqual([0, expect.stringContaining('requires millrace.version 5')])
+  expect(subscribe(await atLevel(5))).toEqual([1, null])
+  const record = { kind: 'config', resourceType: 16, name: 'metrics', value: '*' }
+  const many = Array.from({ length: 256 }, (_, index) => ({ ...record, resourceName: `s${index}` }))
+  expect(subscribe(await contextWith(many))).toEqual([0, expect.stringContaining('256 subscriptions')])
+})
+
 it.each([
   [2, 'compression.type', 'lz4'],
   [2, 'compression.lz4.level', '9'],

@@ -4,7 +4,7 @@ import { handleIncrementalAlterConfigs } from '../../../src/broker/handlers/clus
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { nameOf, SimBroker } from '../support/sim-broker.ts'
 
-const [BROKER, LOGGER, GROUP] = [4, 8, 32]
+const [BROKER, LOGGER, CLIENT_METRICS, GROUP] = [4, 8, 16, 32]
 
 function requestFor(resourceType, resourceName, changes, validateOnly = false) {
   const configs = Object.entries(changes).map(([name, value]) => ({
@@ -41,6 +41,32 @@ it('validates, stores and lists group configs', async () => {
   expect(await valueOf(host, GROUP, 'other', key)).toEqual(['9000', 4])
   const { configResources } = await host.call('ListConfigResources', 1, { resourceTypes: [GROUP] })
   expect(configResources).toEqual([{ resourceType: GROUP, resourceName: 'a:b' }])
+})
+
+it('validates, stores and lists client metrics subscriptions', async () => {
+  const host = await SimBroker.start()
+  for (const configs of [{ 'interval.ms': '99' }, { match: 'user=a' }, { other: '1' }])
+    expect(await alter(host, CLIENT_METRICS, 's', configs)).toBe('INVALID_CONFIG')
+  expect(await alter(host, CLIENT_METRICS, '', { metrics: '*' })).toBe('INVALID_REQUEST')
+  expect(await alter(host, CLIENT_METRICS, 's', { match: 'client_id=a.*' })).toBe('NONE')
+  await host.restart('power cut')
+  expect(await valueOf(host, CLIENT_METRICS, 's', 'match')).toEqual(['client_id=a.*', 7])
+  const { configResources } = await host.call('ListConfigResources', 0, {})
+  expect(configResources).toMatchObject([{ resourceName: 's' }])
+})
+
+it('lists a throttle rate only while it is set, but always describes it by name', async () => {
+  const key = 'leader.replication.throttled.rate'
+  const host = await SimBroker.start()
+  const listed = async () => {
+    const resources = [{ resourceType: BROKER, resourceName: '1', configurationKeys: null }]
+    const { results } = await host.call('DescribeConfigs', 4, { resources })
+    return results[0].configs.find(({ name }) => name === key)?.value
+  }
+  expect(await listed()).toBeUndefined()
+  expect(await valueOf(host, BROKER, '1', key)).toEqual(['9223372036854775807', 5])
+  await alter(host, BROKER, '1', { [key]: '7' })
+  expect(await listed()).toBe('7')
 })
 
 it('describes a cluster default that this broker overrides', async () => {

@@ -11,17 +11,20 @@ import type {
 import {
   ALL_BROKERS,
   BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
   configsOf,
   GROUP_RESOURCE,
   TOPIC_RESOURCE,
 } from '../../../metadata/cluster-image.ts'
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
+import { clientMetricsConfigs } from '../../../metadata/config-client-metrics.ts'
 import { describeConfig } from '../../../metadata/config-codes.ts'
 import { groupConfigs, groupLayers } from '../../../metadata/config-groups.ts'
 import { brokerLayers, explainConfig, topicLayers } from '../../../metadata/config-resolution.ts'
 import type { ConfigLayer } from '../../../metadata/config-resolution.ts'
 import { quote } from '../../../metadata/config-table.ts'
 import type { ConfigTable } from '../../../metadata/config-table.ts'
+import { THROTTLE_RATE_KEYS } from '../../../metadata/config-throttles.ts'
 import { topicConfigs } from '../../../metadata/topic-config.ts'
 import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -103,6 +106,10 @@ function describe(
     .filter(isRequested)
     .map((definition) => explainConfig(definition, found.layers))
     .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')
+    .filter(
+      ({ source, definition: { name } }) =>
+        source !== 'default' || !THROTTLE_RATE_KEYS.has(name) || keys?.includes(name) === true,
+    )
     .map((explained) =>
       describeConfig(explained, {
         withSynonyms: request.includeSynonyms,
@@ -150,7 +157,20 @@ function locate(services: BrokerServices, image: ClusterImage, resource: Resourc
     const entries = configsOf(image, { type: GROUP_RESOURCE, name: resourceName })
     return { table: groupConfigs, layers: groupLayers(entries, given), onlyDynamic: false }
   }
-  const message = `Cannot describe configs of resource type ${resourceType}: expected topic (2), broker (4), broker logger (8) or group (32)`
+  if (resourceType === CLIENT_METRICS_RESOURCE) {
+    if (resourceName === '')
+      return {
+        error: 'INVALID_REQUEST',
+        message: 'Cannot describe client metrics: the subscription name is empty',
+      }
+    const entries = configsOf(image, { type: CLIENT_METRICS_RESOURCE, name: resourceName })
+    return {
+      table: clientMetricsConfigs,
+      layers: [{ source: 'dynamic client metrics', entries }],
+      onlyDynamic: false,
+    }
+  }
+  const message = `Cannot describe configs of resource type ${resourceType}: expected topic (2), broker (4), broker logger (8), client metrics (16) or group (32)`
   return { error: 'INVALID_REQUEST', message }
 }
 

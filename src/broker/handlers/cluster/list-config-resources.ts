@@ -1,6 +1,6 @@
 /**
  * ListConfigResources (API key 74): names of the resources of a kind that can have settings (KIP-1142). Version 0 asks
- * for client-metrics resources, of which there are none.
+ * for client-metrics resources.
  */
 import type {
   ListConfigResourcesRequest,
@@ -8,6 +8,7 @@ import type {
 } from '../../../protocol/messages/list-config-resources.ts'
 import {
   BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
   GROUP_RESOURCE,
   resourceOfKey,
   TOPIC_RESOURCE,
@@ -20,7 +21,6 @@ import { CLUSTER_DENIED } from '../rule.ts'
 import { onCluster } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
 
-const CLIENT_METRICS_RESOURCE = 16
 const KNOWN_TYPES: readonly number[] = [
   TOPIC_RESOURCE,
   BROKER_RESOURCE,
@@ -54,9 +54,11 @@ export function handleListConfigResources(
   const types = new Set(asked.length === 0 ? KNOWN_TYPES : asked)
   const image = services.image()
   const brokerIds = [...image.brokers.keys()].map(String)
-  const groups = [...image.configs.keys()].map(resourceOfKey).filter(({ type }) => type === GROUP_RESOURCE)
+  const configured = [...image.configs.keys()]
+    .map(resourceOfKey)
+    .filter(({ type }) => type === GROUP_RESOURCE || type === CLIENT_METRICS_RESOURCE)
   const resources = [
-    ...groups.map(({ name }) => ({ resourceName: name, resourceType: GROUP_RESOURCE })),
+    ...configured.map(({ name, type }) => ({ resourceName: name, resourceType: type })),
     ...[...image.topicsByName.keys()].map((name) => ({ resourceName: name, resourceType: TOPIC_RESOURCE })),
     ...brokerIds.map((id) => ({ resourceName: id, resourceType: BROKER_RESOURCE })),
     ...brokerIds.map((id) => ({ resourceName: id, resourceType: BROKER_LOGGER_RESOURCE })),
