@@ -47,7 +47,7 @@ export async function withDerivedKeys(
     // Copies, so that the image does not keep the whole request alive.
     if (isImport)
       keys.set(upsertion, { storedKey: new Uint8Array(storedKey), serverKey: new Uint8Array(serverKey) })
-    else if (saltedPassword.length === HASH_BYTES[hash])
+    else if (saltedPassword.length > 0)
       keys.set(upsertion, await deriveKeys(cryptography, hash, saltedPassword))
   }
   return { ...request, keys, nowMs }
@@ -75,10 +75,18 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
     }
     const duplicates = repeated(changes.map(({ name }) => name))
     const records: MetadataRecordInput[] = []
-    const results = Array.from(new Map(changes.map((change) => [change.name, change])), ([user, change]) => {
-      const record = duplicates.has(user)
-        ? new Rejection('DUPLICATE_RESOURCE', 'The request names the user twice')
-        : recordFor(change, request.keys.get(change), image, request.nowMs)
+    const decisions = new Map<string, MetadataRecordInput | Rejection>()
+    for (const change of changes) {
+      // As in Kafka, a malformed change is reported even if its user is named twice.
+      if (isMalformed(decisions.get(change.name))) continue
+      const decision = recordFor(change, request.keys.get(change), image, request.nowMs)
+      const isDuplicate = duplicates.has(change.name) && !isMalformed(decision)
+      decisions.set(
+        change.name,
+        isDuplicate ? new Rejection('DUPLICATE_RESOURCE', 'The request names the user twice') : decision,
+      )
+    }
+    const results = Array.from(decisions, ([user, record]) => {
       if (record instanceof Rejection) return { user, ...outcomeOf(record.error, record.message) }
       records.push(record)
       const isDeleted =
@@ -91,6 +99,13 @@ export const alterScramCredentials: Operation<CredentialChanges, Response> = {
   },
 
   reject: rejectCredentialChanges,
+}
+
+function isMalformed(decision: MetadataRecordInput | Rejection | undefined): boolean {
+  return (
+    decision instanceof Rejection &&
+    ['UNACCEPTABLE_CREDENTIAL', 'UNSUPPORTED_SASL_MECHANISM'].includes(decision.error)
+  )
 }
 
 function recordFor(
@@ -123,7 +138,7 @@ function recordFor(
     return unacceptable(`The iteration count must be ${ITERATIONS_MIN} to ${ITERATIONS_MAX}`)
   if (salt.length === 0 || salt.length > SALT_BYTES_MAX)
     return unacceptable(`The salt must have 1 to ${SALT_BYTES_MAX} bytes`)
-  if (keys === undefined) return unacceptable('The salted password must be as long as the hash')
+  if (keys === undefined) return unacceptable('The salted password must not be empty')
   const { storedKey, serverKey } = keys
   return { kind: 'userScramCredential', name, mechanism, salt, iterations, storedKey, serverKey }
 }

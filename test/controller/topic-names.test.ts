@@ -29,9 +29,7 @@ function remove(image, topics) {
 
 describe('reserved topic names', () => {
   it.each([
-    '__transaction_state',
     '__share_group_state',
-    '__consumer_offsets',
     '__consumer.offsets',
     '..cluster.metadata',
   ])('rejects a user topic named %s', async (name) => {

@@ -120,7 +120,14 @@ export class SaslGate {
     if (request?.name === 'SaslHandshake') this.#handshake(exchange, request.header, request.body.mechanism)
     else if (request?.name === 'SaslAuthenticate' && state.kind === 'challenged')
       void this.#verify(exchange, request.header, state.step, request.body.authBytes)
+    else if (request?.name === 'ApiVersions') this.#rejectApiVersions(exchange, request.header)
     else this.#abort(`unexpected request with API key ${apiKey} before authentication`)
+  }
+
+  #rejectApiVersions(exchange: Exchange, { apiVersion, correlationId }: RequestHeader): void {
+    const body = { errorCode: errorCode('ILLEGAL_SASL_STATE'), apiKeys: [] }
+    const response = encodeResponse('ApiVersions', apiVersion, correlationId, body)
+    this.#reject(exchange, new SaslError('unexpected ApiVersions'), response, 0)
   }
 
   #handshake(exchange: Exchange, { apiVersion, correlationId }: RequestHeader, requested: string): void {
@@ -290,7 +297,8 @@ function decodeSaslRequest(
   frame: Uint8Array,
   apiKey: number,
 ): Exclude<RequestFrame, { kind: 'unserved' }> | null {
-  if (apiKey !== apis.SaslHandshake.key && apiKey !== apis.SaslAuthenticate.key) return null
+  if (![apis.SaslHandshake, apis.SaslAuthenticate, apis.ApiVersions].some(({ key }) => key === apiKey))
+    return null
   try {
     const request = decodeRequest(frame)
     return request.kind === 'unserved' ? null : request

@@ -34,10 +34,14 @@ export function describeQuorum(
     ({ topicName, partitions }) =>
       topicName === METADATA_TOPIC && partitions.some(({ partitionIndex }) => partitionIndex === 0),
   )
-  const brokers = isRequested && image !== null ? [...image.brokers.values()] : []
+  const voters = isRequested && quorum !== null ? quorum.voters : []
+  const nodes = voters.map(({ id, endpoints = [] }) => ({
+    id,
+    listeners: endpoints.length > 0 ? endpoints : (image?.brokers.get(id)?.listeners ?? []),
+  }))
   return {
     errorCode: errorCode(quorum === null ? 'NOT_CONTROLLER' : 'NONE'),
-    errorMessage: null,
+    errorMessage: quorum === null ? null : '',
     topics: request.topics.map(({ topicName, partitions }) => ({
       topicName,
       partitions: partitions.map(({ partitionIndex }) => {
@@ -47,7 +51,7 @@ export function describeQuorum(
         return described(quorum, clock)
       }),
     })),
-    nodes: brokers.map(({ id, listeners }) => ({
+    nodes: nodes.map(({ id, listeners }) => ({
       nodeId: id,
       // Kafka's tools take no other names than those in capitals.
       listeners: listeners.map(({ name, host, port }) => ({ name: name.toUpperCase(), host, port })),
@@ -86,7 +90,7 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
   return {
     partitionIndex: 0,
     errorCode: 0,
-    errorMessage: null,
+    errorMessage: '',
     leaderId: quorum.leaderId ?? NONE,
     leaderEpoch: quorum.leaderEpoch,
     highWatermark: quorum.highWatermark,

@@ -29,6 +29,8 @@ type PartitionRequest = Request['topics'][number]['partitions'][number]
 type PartitionResponse = Response['topics'][number]['partitions'][number]
 
 const NONE = -1
+/** With this replica ID, a tool asks a follower for its own offsets. */
+const DEBUGGING_REPLICA_ID = -2
 const TIMED_OUT = Symbol('timed out')
 /** Version from which an answer carries the leader epoch (KIP-320). */
 const EPOCH_SINCE_VERSION = 4
@@ -105,7 +107,7 @@ export async function handleListOffsets(
   await forEachInParallel(asked, async ({ name, wanted, index, answers }) => {
     answers[index] = repeated.has(`${name} ${wanted.partitionIndex}`)
       ? refused(wanted.partitionIndex, 'INVALID_REQUEST')
-      : await answer(services, name, wanted, request.isolationLevel, context.apiVersion, deadlineMs)
+      : await answer(services, name, wanted, request, context.apiVersion, deadlineMs)
   })
   return { throttleTimeMs: 0, topics }
 }
@@ -134,17 +136,19 @@ async function answer(
   services: BrokerServices,
   topic: string,
   wanted: PartitionRequest,
-  isolationLevel: number,
+  { isolationLevel, replicaId }: Request,
   apiVersion: number,
   deadlineMs: number,
 ): Promise<PartitionResponse> {
   const { partitionIndex, timestamp: asked } = wanted
   if (asked < 0 && (PLACES.get(asked) ?? Infinity) > apiVersion)
     return refused(partitionIndex, 'UNSUPPORTED_VERSION')
-  const partition = services.partitions.lookup(topic, partitionIndex)
+  const partition = services.partitions.lookupReplica(topic, partitionIndex)
   if (typeof partition === 'string') return refused(partitionIndex, partition)
   const fault = partition.checkEpoch(wanted.currentLeaderEpoch)
   if (fault !== null) return refused(partitionIndex, fault)
+  if (!partition.isLeader && !(partition.isFollower && replicaId === DEBUGGING_REPLICA_ID))
+    return refused(partitionIndex, 'NOT_LEADER_OR_FOLLOWER')
   const endOffset =
     isolationLevel === READ_COMMITTED ? partition.lastStableOffset : partition.visibleEndOffset
   if (!isCountSettled(services.image(), partition, wanted.partitionCount, endOffset))
@@ -158,7 +162,11 @@ async function answer(
     // What a new leader would say of the end might go back behind what its predecessor said (KIP-207). And who is cut off would say
     // where the log ended before another led: whoever reads up to there would miss what was committed since.
     const asksForEnd = asked === LATEST || asked === MAX_TIMESTAMP || (asked >= 0 && found === null)
-    if (asksForEnd && (partition.isEndUncertain || mayBeReplaced(services, partition))) {
+    if (
+      asksForEnd &&
+      partition.isLeader &&
+      (partition.isEndUncertain || mayBeReplaced(services, partition))
+    ) {
       const isKnown = apiVersion >= NOT_AVAILABLE_SINCE_VERSION
       return refused(partitionIndex, isKnown ? 'OFFSET_NOT_AVAILABLE' : 'LEADER_NOT_AVAILABLE')
     }

@@ -122,7 +122,6 @@ async function produce({ s, label, random, topic, log, producerId, fields }) {
   const bumped = { producerId, producerEpoch: producerEpoch + 1, sequence: 0 }
   const producer = random.pick([{}, {}, next, next, next, gap, bumped])
   const codec = random.pick(CODEC_NAMES)
-  log.hasZstd ||= codec === 'zstd'
   log.lastBatch = batch(records, { ...producer, codec })
   const { responses } = await requests.produce(s, `${label} ${codec}`, topic, log.lastBatch, fields)
   const { errorCode, baseOffset } = responses[0].partitionResponses[0]
@@ -131,10 +130,8 @@ async function produce({ s, label, random, topic, log, producerId, fields }) {
   if ('sequence' in producer) Object.assign(log, producer, { sequence: producer.sequence + records.length })
 }
 
-function fetch({ s, label, topic, log, offset, fields }) {
-  // Avoids `zstd-old-fetch` in ../deliberate.ts.
-  const version = log.hasZstd ? Math.max(fields.version, 10) : fields.version
-  return requests.fetch(s, `${label} offset ${offset}`, topic, offset, { ...fields, version })
+function fetch({ s, label, topic, offset, fields }) {
+  return requests.fetch(s, `${label} offset ${offset}`, topic, offset, fields)
 }
 
 function deleteRecords({ s, label, topic, log, offset, fields }) {
