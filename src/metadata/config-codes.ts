@@ -48,7 +48,10 @@ export function describeConfig(
   explained: ExplainedConfig,
   options: { readonly withSynonyms: boolean; readonly withDocumentation: boolean },
 ): DescribedConfig {
-  const { definition, candidates } = explained
+  const { definition } = explained
+  // Kafka lists no default beside the value of a subscription.
+  const candidates =
+    explained.source === 'dynamic client metrics' ? explained.candidates.slice(0, 1) : explained.candidates
   const shown = (value: string): string | null =>
     definition.isSensitive ? null : canonicalText(definition.type, value)
   return {

@@ -70,7 +70,12 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
         replicaDirectoryId: replica.directoryId,
         logEndOffset: replica.logEndOffset,
         lastFetchTimestamp: wallOf(replica.lastFetchMs),
-        lastCaughtUpTimestamp: wallOf(replica.lastCaughtUpMs),
+        // The leader records that time only when a fetch ends, and one at the end of the log may still be waiting.
+        lastCaughtUpTimestamp: wallOf(
+          replica.logEndOffset >= quorum.durableEndOffset
+            ? Math.max(replica.lastCaughtUpMs, replica.lastFetchMs)
+            : replica.lastCaughtUpMs,
+        ),
       },
     ]),
   )

@@ -51,6 +51,9 @@ it('validates, stores and lists client metrics subscriptions', async () => {
   expect(await alter(host, CLIENT_METRICS, 's', { match: 'client_id=a.*' })).toBe('NONE')
   await host.restart('power cut')
   expect(await valueOf(host, CLIENT_METRICS, 's', 'match')).toEqual(['client_id=a.*', 7])
+  const resources = [{ resourceType: CLIENT_METRICS, resourceName: 's', configurationKeys: ['match'] }]
+  const { results } = await host.call('DescribeConfigs', 4, { resources, includeSynonyms: true })
+  expect(results[0].configs[0].synonyms).toHaveLength(1)
   const { configResources } = await host.call('ListConfigResources', 0, {})
   expect(configResources).toMatchObject([{ resourceName: 's' }])
 })

@@ -108,3 +108,16 @@ it('lists the voters as the nodes of the quorum, also those that are not brokers
     nodes: [{ nodeId: 9, listeners: endpoints }],
   })
 })
+
+it('reports a replica whose first fetch waits at the end of the metadata log as caught up', () => {
+  const replicas = [5, 4].map((logEndOffset, id) => ({
+    id,
+    logEndOffset,
+    lastFetchMs: 7,
+    lastCaughtUpMs: -Infinity,
+  }))
+  const clock = { wallTimeMs: () => 10, monotonicMs: () => 10 }
+  const request = { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] }
+  const { topics } = describeQuorum(request, { voters: [], replicas, durableEndOffset: 5 }, null, clock)
+  expect(topics[0].partitions[0].observers.map((each) => each.lastCaughtUpTimestamp)).toEqual([7, -1])
+})

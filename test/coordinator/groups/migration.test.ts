@@ -374,6 +374,12 @@ describe('downgrade', () => {
     },
   )
 
+  test('is not what a classic member asks for by joining, so the policy disabled admits it', async () => {
+    const world = newWorld({ consumerMigrationPolicy: 'disabled' })
+    await beat(world, 'm', 0, [])
+    expect(await new Classic(world).join()).toBe('NONE')
+  })
+
   test('a static member that goes back to the classic protocol takes the last of the others along', async () => {
     const world = newWorld()
     const more = { instanceId: 'i', topicPartitions: [] }
