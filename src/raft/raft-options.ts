@@ -58,6 +58,8 @@ export interface QuorumDescription {
   /** This node's. */
   readonly durableEndOffset: number
   readonly voters: readonly Voter[]
+  /** This node's. The log of a sole voter does not have them. @internal */
+  readonly ownEndpoints?: readonly Endpoint[]
   /** See `VoterSet.renewal`. @internal */
   readonly renewal?: Voter | null
   /** The voter set at the high watermark. It differs from `voters` while a change is uncommitted. */

@@ -275,6 +275,7 @@ export class RaftQuorum implements MetadataQuorum {
       highWatermark,
       durableEndOffset: this.#log.durableEndOffset,
       voters: voters.latest.voters,
+      ownEndpoints: this.#core.state.ownEndpoints,
       renewal: voters.latest.renewal,
       committedVoters: voters.at(highWatermark).voters,
       isFounding: isBootstrapping,

@@ -35,10 +35,10 @@ export function describeQuorum(
       topicName === METADATA_TOPIC && partitions.some(({ partitionIndex }) => partitionIndex === 0),
   )
   const voters = isRequested && quorum !== null ? quorum.voters : []
-  const nodes = voters.map(({ id, endpoints = [] }) => ({
-    id,
-    listeners: endpoints.length > 0 ? endpoints : (image?.brokers.get(id)?.listeners ?? []),
-  }))
+  const nodes = voters.map(({ id, endpoints }) => {
+    const known = (id === quorum?.leaderId ? quorum.ownEndpoints : endpoints) ?? []
+    return { id, listeners: known.length > 0 ? known : (image?.brokers.get(id)?.listeners ?? []) }
+  })
   return {
     errorCode: errorCode(quorum === null ? 'NOT_CONTROLLER' : 'NONE'),
     errorMessage: quorum === null ? null : '',

@@ -100,12 +100,17 @@ it('answers ApiVersions in the middle of a login with ILLEGAL_SASL_STATE', async
 
 it('lists the voters as the nodes of the quorum, also those that are not brokers', () => {
   const endpoints = [{ name: 'CONTROLLER', host: 'controller', port: 9093 }]
-  const quorum = { leaderId: null, voters: [{ id: 9, endpoints }], replicas: [] }
+  const quorum = {
+    leaderId: 8,
+    ownEndpoints: endpoints,
+    voters: [{ id: 8 }, { id: 9, endpoints }],
+    replicas: [],
+  }
   const image = { brokers: new Map([[1, { id: 1, listeners: [] }]]) }
   const request = { topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }] }
-  expect(describeQuorum(request, quorum, image, {})).toMatchObject({
+  expect(describeQuorum(request, quorum, image, { wallTimeMs: () => 0 })).toMatchObject({
     errorMessage: '',
-    nodes: [{ nodeId: 9, listeners: endpoints }],
+    nodes: [8, 9].map((nodeId) => ({ nodeId, listeners: endpoints })),
   })
 })
 
