@@ -1,8 +1,8 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
 # on two cores. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(compat chaos mutants sweeps package long)
-declare -A SHARD_COUNTS=([compat]=3 [chaos]=2 [mutants]=6 [sweeps]=13 [package]=2 [long]=4)
+JOBS=(compat kafka chaos mutants sweeps package long)
+declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=13 [package]=2 [long]=4)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
@@ -20,6 +20,19 @@ job_compat() {
       compat_step differential 'comparison with Kafka' "$DIFFERENTIAL"
       DIFFERENTIAL_ONE_DOWN=1 compat_step one-down 'comparison with Kafka, with a broker down' "$DIFFERENTIAL"
       ;;
+  esac
+}
+
+# kafka_step <id> <name> <arguments of the suite...>
+kafka_step() {
+  COMPAT_JSON="$scratch/$1.vitest.json" SUITE_RESULTS="$scratch/$1" step "$1" 5400 "$2" bash test/compat/kafka-suite/run.sh "${@:3}"
+}
+
+job_kafka() {
+  command -v ip >/dev/null || apt_install iproute2 || true
+  case $1 in
+    [1-3]) kafka_step "kafka-$1" "Kafka's own tests: $1 of 3" --shard "$1/3" ;;
+    4) kafka_step kafka-4 "Kafka's own tests: the expected failures, on Kafka" --control --workers 2 ;;
   esac
 }
 

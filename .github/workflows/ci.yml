@@ -10,7 +10,7 @@ on:
     inputs:
       jobs:
         description: Jobs or shards of .ci/run
-        default: commit compat chaos mutants sweeps package long
+        default: commit compat kafka chaos mutants sweeps package long
 
 permissions:
   contents: read
@@ -58,6 +58,9 @@ jobs:
         with:
           go-version: stable
           cache: false
+      # Kafka's tests run in network namespaces, which Ubuntu denies to ordinary users.
+      - if: startsWith(matrix.shard, 'kafka-')
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: bash .ci/run "$NAME"
         env:
           NAME: ${{ matrix.shard }}

@@ -1,5 +1,5 @@
 // Runs Kafka's test classes on a pool of JVMs and compares the results with the lists. run.sh describes the arguments.
-import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -136,4 +136,16 @@ function report(): void {
   console.log(`\n${cases - failed} of ${cases} cases passed, ${reworded} of them with other wording.`)
   console.log(`${problems.length} differences from the lists. Results and logs are in ${flags.results}.`)
   process.exitCode = problems.length === 0 ? 0 : 1
+  const reportFile = process.env['COMPAT_JSON']
+  if (reportFile !== undefined) writeFileSync(reportFile, JSON.stringify(vitestReport(selected)))
+}
+
+/** One entry per method that passed and per problem. An expected failure counts as neither. */
+function vitestReport(selected: readonly Result[]): object {
+  const passed = selected.filter(({ caseCount, failures }) => caseCount > 0 && failures.length === 0)
+  const assertionResults = [
+    ...passed.map(({ test }) => ({ status: 'passed', fullName: test })),
+    ...problems.map((text) => ({ status: 'failed', fullName: "Kafka's tests", failureMessages: [text] })),
+  ]
+  return { testResults: [{ assertionResults }] }
 }

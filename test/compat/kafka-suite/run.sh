@@ -10,6 +10,7 @@
 #
 # SUITE_RESULTS    directory of results and logs. A run resumes from the results there, but runs named tests again
 # SUITE_LOG_LEVEL  of Kafka's Java code, in java.log; off if it is not set
+# COMPAT_JSON      where .ci/run wants a report in vitest's format
 # COMPAT_CACHE     where the jars are kept between runs
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../../.."
@@ -31,7 +32,7 @@ fi
 build=$results/build-$$
 trap 'rm -rf "$build"' EXIT
 mkdir -p "$build/dist"
-cp -r dist/lib dist/ws "$build/dist"
+cp -r dist/lib "$build/dist"
 cp -r package.json "$home/classes" "$build"
 ln -s "$PWD/node_modules" "$build"
 node_modules/.bin/rolldown "$suite/main.ts" "$suite/adapter/host.ts" --platform node --dir "$build" >/dev/null

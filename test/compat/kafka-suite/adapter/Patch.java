@@ -68,6 +68,8 @@ public final class Patch {
     replace("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas", "{}");
     replace("org.apache.kafka.server.UncleanLeaderElectionTest", "disableEligibleLeaderReplicas", "{}");
     replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", "{}");
+    // The test kit enables API versions that Kafka has not released.
+    replace("kafka.server.GroupCoordinatorBaseRequestTest", "isUnstableApiEnabled", "return false;");
     replace("org.junit.jupiter.api.AssertionUtils", "objectsAreEqual", "return suite.Wording.areEqual($1, $2);");
   }
 

@@ -20,6 +20,7 @@ public final class Security {
   /** Of every user that the adapter adds. login-port.ts has it too. */
   private static final String PASSWORD = "suite";
   private static final String PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+  private static final List<String> KERBEROS_USERS = List.of("kafka", "client", "client2");
   private static final String BUILDER_KEY = "principal.builder.class";
   private static final Map<String, String> RULES_BY_BUILDER = Map.of(
       "kafka.api.SslEndToEndAuthorizationTest$TestPrincipalBuilder",
@@ -34,8 +35,7 @@ public final class Security {
   }
 
   public static JaasModule plainLoginFor(String kerberosPrincipal) {
-    Map<String, String> users = Map.of("kafka", PASSWORD, "client", PASSWORD, "client2", PASSWORD);
-    return JaasModule.plainLoginModule(kerberosPrincipal.split("[/@]")[0], PASSWORD, false, users);
+    return JaasModule.plainLoginModule(kerberosPrincipal.split("[/@]")[0], PASSWORD, false, Map.of());
   }
 
   static Map<String, Object> superUserConfig(int port) {
@@ -72,6 +72,7 @@ public final class Security {
 
   private static void setUsers(Map<String, String> settings, List<Settings.Login> logins) {
     Map<String, Object> options = new TreeMap<>(Map.of("user_" + USER, PASSWORD));
+    for (String user : KERBEROS_USERS) options.put("user_" + user, PASSWORD);
     for (Settings.Login login : logins) options.put("user_" + login.user(), PASSWORD);
     for (AppConfigurationEntry entry : serverLoginEntries()) {
       Map<String, ?> given = entry.getOptions();

@@ -36,6 +36,8 @@ final class Settings {
     values.put("log.dir", node.config.metadataLogDir() + "/millrace");
     values.put("cluster.id", node.clusterId);
     values.put("cluster.secret", "only-for-this-test-suite");
+    // Tests wait for Kafka's default.
+    values.putIfAbsent("transaction.state.log.num.partitions", "50");
     // All nodes share one event loop on a busy machine.
     values.putIfAbsent("controller.quorum.fetch.timeout.ms", "10000");
   }
@@ -65,7 +67,10 @@ final class Settings {
     if (user != null) logins.add(new Login(node.port(name), boundPort, user));
     protocols.put(name, user == null ? endpoint.securityProtocol().name : "SASL_PLAINTEXT");
     bound.add(name + "://127.0.0.1:" + boundPort);
-    advertised.add(name + "://localhost:" + node.port(name));
+    advertised.add(Arrays.stream(values.getOrDefault("advertised.listeners", "").split(" *, *"))
+        .filter(given -> given.startsWith(name + "://") && !given.contains("://localhost:"))
+        .findFirst()
+        .orElse(name + "://localhost:" + node.port(name)));
   }
 
   private void setVoters() {
