@@ -303,6 +303,10 @@ describe('upgrade', () => {
   })
 })
 
+test('an assignment has the version of the subscription, up to 3', () => {
+  expect([0, 1, 9].map((version) => writeAssignment([], Uint8Array.of(0, version))[1])).toEqual([0, 1, 3])
+})
+
 describe('downgrade', () => {
   /** A group of both kinds of members, settled. */
   async function mixed(config: ConstructorParameters<typeof TestShard>[1] = {}) {

@@ -24,8 +24,8 @@ import { utf8Size } from '../../../../bytes/utf8.ts'
 const OWNED_VERSION = 1
 const GENERATION_VERSION = 2
 const RACK_VERSION = 3
-/** The version of assignments that we write. */
-const ASSIGNMENT_VERSION = 0
+/** Assignments have the same layout in every version up to this one. */
+const ASSIGNMENT_VERSION_MAX = 3
 /** What a subscription that does not say of which generation its partitions are is taken to say. */
 const NO_GENERATION = -1
 const NULL_LENGTH = -1
@@ -66,9 +66,11 @@ export function readAssignment(assignment: Uint8Array): readonly NamedPartitions
   return assignment.length === 0 ? [] : read(assignment, (reader) => readTopics(reader))
 }
 
-export function writeAssignment(topics: readonly NamedPartitions[]): Uint8Array {
+/** @param subscription - As in Kafka, the assignment gets its version. Without one: version 0. */
+export function writeAssignment(topics: readonly NamedPartitions[], subscription?: Uint8Array): Uint8Array {
   const writer = new ByteWriter()
-  writer.int16(ASSIGNMENT_VERSION)
+  const [high = 0, low = 0] = subscription ?? []
+  writer.int16(Math.min((high << 8) | low, ASSIGNMENT_VERSION_MAX))
   writer.int32(topics.length)
   for (const { topic, partitions } of topics) {
     const size = utf8Size(topic)

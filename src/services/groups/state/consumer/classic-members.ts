@@ -213,7 +213,10 @@ export class ClassicMembers {
     const answer = {
       ...syncFault('NONE'),
       ...{ protocolType: CONSUMER_PROTOCOL_TYPE, protocolName },
-      assignment: writeAssignment(toNamed(member.assigned, this.#context.image())),
+      assignment: writeAssignment(
+        toNamed(member.assigned, this.#context.image()),
+        member.classicMetadata.supportedProtocols[0]?.metadata,
+      ),
     }
     return whenCommitted(this.#context.write([]), answer, syncFault)
   }
