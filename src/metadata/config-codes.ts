@@ -12,6 +12,7 @@ export const configSourceCodes: Readonly<Record<ConfigSource, number>> = {
   'dynamic default broker': 3,
   'static broker': 4,
   default: 5,
+  'dynamic client metrics': 7,
   'dynamic group': 8,
 }
 
@@ -47,7 +48,10 @@ export function describeConfig(
   explained: ExplainedConfig,
   options: { readonly withSynonyms: boolean; readonly withDocumentation: boolean },
 ): DescribedConfig {
-  const { definition, candidates } = explained
+  const { definition } = explained
+  // Kafka lists no default beside the value of a subscription.
+  const candidates =
+    explained.source === 'dynamic client metrics' ? explained.candidates.slice(0, 1) : explained.candidates
   const shown = (value: string): string | null =>
     definition.isSensitive ? null : canonicalText(definition.type, value)
   return {

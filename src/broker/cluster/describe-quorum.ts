@@ -34,10 +34,14 @@ export function describeQuorum(
     ({ topicName, partitions }) =>
       topicName === METADATA_TOPIC && partitions.some(({ partitionIndex }) => partitionIndex === 0),
   )
-  const brokers = isRequested && image !== null ? [...image.brokers.values()] : []
+  const voters = isRequested && quorum !== null ? quorum.voters : []
+  const nodes = voters.map(({ id, endpoints }) => {
+    const known = (id === quorum?.leaderId ? quorum.ownEndpoints : endpoints) ?? []
+    return { id, listeners: known.length > 0 ? known : (image?.brokers.get(id)?.listeners ?? []) }
+  })
   return {
     errorCode: errorCode(quorum === null ? 'NOT_CONTROLLER' : 'NONE'),
-    errorMessage: null,
+    errorMessage: quorum === null ? null : '',
     topics: request.topics.map(({ topicName, partitions }) => ({
       topicName,
       partitions: partitions.map(({ partitionIndex }) => {
@@ -47,7 +51,7 @@ export function describeQuorum(
         return described(quorum, clock)
       }),
     })),
-    nodes: brokers.map(({ id, listeners }) => ({
+    nodes: nodes.map(({ id, listeners }) => ({
       nodeId: id,
       // Kafka's tools take no other names than those in capitals.
       listeners: listeners.map(({ name, host, port }) => ({ name: name.toUpperCase(), host, port })),
@@ -66,7 +70,12 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
         replicaDirectoryId: replica.directoryId,
         logEndOffset: replica.logEndOffset,
         lastFetchTimestamp: wallOf(replica.lastFetchMs),
-        lastCaughtUpTimestamp: wallOf(replica.lastCaughtUpMs),
+        // The leader records that time only when a fetch ends, and one at the end of the log may still be waiting.
+        lastCaughtUpTimestamp: wallOf(
+          replica.logEndOffset >= quorum.durableEndOffset
+            ? Math.max(replica.lastCaughtUpMs, replica.lastFetchMs)
+            : replica.lastCaughtUpMs,
+        ),
       },
     ]),
   )
@@ -86,7 +95,7 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
   return {
     partitionIndex: 0,
     errorCode: 0,
-    errorMessage: null,
+    errorMessage: '',
     leaderId: quorum.leaderId ?? NONE,
     leaderEpoch: quorum.leaderEpoch,
     highWatermark: quorum.highWatermark,

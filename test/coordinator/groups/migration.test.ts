@@ -254,7 +254,10 @@ describe('upgrade', () => {
     const stranger = new Classic(world)
     expect(await stranger.join({}, ['orders'], 'sticky')).toBe('INCONSISTENT_GROUP_PROTOCOL')
     const unreadable = [{ name: 'range', metadata: Uint8Array.of(1, 2, 3) }]
-    const refused = world.shard.joinGroup({ ...joinRequest(GROUP), protocols: unreadable }, client(9))
+    const request = { ...joinRequest(GROUP), protocols: unreadable }
+    const named = await world.settle(world.shard.joinGroup(request, client(9)))
+    expect(nameOf(named)).toBe('MEMBER_ID_REQUIRED')
+    const refused = world.shard.joinGroup({ ...request, memberId: named.memberId }, client(9))
     expect(nameOf(await world.settle(refused))).toBe('INCONSISTENT_GROUP_PROTOCOL')
     classic.generation--
     expect(await classic.beat()).toBe('ILLEGAL_GENERATION')
@@ -298,6 +301,10 @@ describe('upgrade', () => {
     expect(await beat(world, 'm', 0, [])).toMatchObject({ error: 'GROUP_ID_NOT_FOUND' })
     expect(await world.listed()).toEqual({ [GROUP]: 'classic Stable' })
   })
+})
+
+test('an assignment has the version of the subscription, up to 3', () => {
+  expect([0, 1, 9].map((version) => writeAssignment([], Uint8Array.of(0, version))[1])).toEqual([0, 1, 3])
 })
 
 describe('downgrade', () => {
@@ -370,6 +377,12 @@ describe('downgrade', () => {
       expect(await world.listed()).toEqual({ [GROUP]: 'consumer Empty' })
     },
   )
+
+  test('is not what a classic member asks for by joining, so the policy disabled admits it', async () => {
+    const world = newWorld({ consumerMigrationPolicy: 'disabled' })
+    await beat(world, 'm', 0, [])
+    expect(await new Classic(world).join()).toBe('NONE')
+  })
 
   test('a static member that goes back to the classic protocol takes the last of the others along', async () => {
     const world = newWorld()
