@@ -60,6 +60,7 @@ export type BrokerStatus = Pick<
   | 'isMetadataStalled'
   | 'isResponsive'
   | 'isNewController'
+  | 'isOutvoted'
   | 'diskConditions'
   | 'reportsOf'
 >

@@ -95,6 +95,8 @@ export class Controller {
   hasExited: (brokerId: number) => boolean = () => false
   /** Called before a session expiry fences a broker. True if this controller gives up its role instead. Set by the owner. @internal */
   resignsInsteadOfFencing: (isResponsive: (brokerId: number) => boolean) => boolean = () => false
+  /** Whether the other voters contradict a setting of this node's file. Set by the owner. @internal */
+  isOutvoted: (setting: string) => boolean = () => false
   /** Asks a broker for its disk usage; resolves with null if it does not respond. Set by the owner. */
   measureDisk: (brokerId: number) => Promise<DiskUsage | null> = () => Promise.resolve(null)
 
@@ -120,6 +122,7 @@ export class Controller {
       isMetadataStalled: (brokerId: number): boolean => this.#sessions.isMetadataStalled(brokerId),
       isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
       isNewController: () => this.#isNew,
+      isOutvoted: (setting) => this.isOutvoted(setting),
       diskConditions: () => this.#sessions.diskConditions(),
       reachOf: (brokerId) => this.#sessions.reachOf(brokerId),
       reportsOf: (image, topicId, partitionId) => this.#reports.of(image, topicId, partitionId),

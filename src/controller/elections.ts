@@ -36,7 +36,24 @@ export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerI
 
 /** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
 export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
-  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController'>>
+  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController' | 'isOutvoted'>>
+
+/** A value other than the default lets an election drop committed records. */
+const LOSSY_SETTINGS = [topicConfigs.shape.uncleanLeaderElectionEnable, topicConfigs.shape.durability].map(
+  ({ synonyms }) => synonyms[0]!.name,
+)
+
+function withoutOutvoted(layers: readonly ConfigLayer[], { isOutvoted }: ElectionContext): ConfigLayer[] {
+  return layers.map((layer) => {
+    const { source, entries } = layer
+    const outvoted = LOSSY_SETTINGS.filter(
+      (name) => source === 'static broker' && entries.has(name) && isOutvoted?.(name) === true,
+    )
+    return outvoted.length === 0
+      ? layer
+      : { source, entries: new Map([...entries].filter(([name]) => !outvoted.includes(name))) }
+  })
+}
 
 /**
  * Returns a lookup of each topic's election rules. It caches the last topic.
@@ -46,7 +63,7 @@ export function electionRules(
   context: ElectionContext,
   mayLead = (brokerId: number): boolean => isAvailable(context.image, brokerId),
 ): (topic: Pick<TopicImage, 'name'>) => ElectionRules {
-  const below = layersBelowTopic(context)
+  const below = withoutOutvoted(layersBelowTopic(context), context)
   const { durability, minInsyncReplicas, uncleanLeaderElectionEnable } = topicConfigs.shape
   const { image, isResponsive = (): boolean => false } = context
   const comparison: ComparisonRules | undefined = isVersionFinalized(image, VersionLevel.LOG_COMPARISON)

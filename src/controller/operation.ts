@@ -47,6 +47,8 @@ export interface DecisionContext {
   readonly isResponsive: (brokerId: number) => boolean
   /** Whether this controller has been active, or has had a running broker, for less than a session timeout. */
   readonly isNewController?: () => boolean
+  /** Whether the other voters contradict this setting of the controller's file. */
+  readonly isOutvoted?: (setting: string) => boolean
   /** What the responsive brokers report of their disks, by broker id. */
   readonly diskConditions: () => ReadonlyMap<number, DiskCondition>
   /** Which brokers this one reports that it can and cannot reach. */

@@ -8,7 +8,6 @@ import { topicConfigs } from '../../metadata/topic-config.ts'
 
 const { shape } = topicConfigs
 
-/** The last three are compared only for health. */
 const TOPIC_DEFAULTS = [
   shape.cleanupPolicy,
   shape.retentionMs,

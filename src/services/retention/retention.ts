@@ -106,6 +106,15 @@ export class Retention implements RetentionPort {
     return this.#witnesses.confirmExpiry(state)
   }
 
+  /** Whether another voter has reported, and no node has this node's value. A sole voter's file is the only one that counts. */
+  isOutvoted(setting: string): boolean {
+    const { latest } = this.#reports
+    return (
+      this.#node.config.quorumVoters.some(({ nodeId }) => latest.has(nodeId)) &&
+      [...latest.values()].every(({ settings }) => settings.get(setting) !== this.#settings.get(setting))
+    )
+  }
+
   noteBucketCheck(log: object, isHeldBack: boolean): void {
     if (isHeldBack) this.#heldInBucket.add(log)
     else this.#heldInBucket.delete(log)

@@ -11,6 +11,7 @@ export const retentionService: ServiceDefinition<{ readonly retention: Retention
   create(env, node) {
     const retention = new Retention(env.clock, node)
     node.logs.maintenance.guard = retention.logGuard
+    node.localController.isOutvoted = (setting) => retention.isOutvoted(setting)
     return {
       parts: { retention },
       coordinator: null,

@@ -345,3 +345,22 @@ describe('the bucket', () => {
     await world.run(() => world.remoteLog('t') === undefined)
   })
 })
+
+it.each([
+  [[3], null],
+  [[1, 3], 2],
+])('W1: the files of nodes %j that allow unclean elections make %s the leader', async (ids, leader) => {
+  const prepare = (cluster) => {
+    for (const id of ids) cluster.host(id).settings = { 'unclean.leader.election.enable': 'true' }
+  }
+  const { cluster, write, control } = await start({ replicas: [1, 2], prepare })
+  await control(3)
+  await cluster.untilWhole()
+  cluster.kill(cluster.host(2), 'power cut')
+  await cluster.pass(15_000)
+  await write()
+  cluster.kill(cluster.host(1), 'power cut')
+  await cluster.run(cluster.revive(cluster.host(2)))
+  await cluster.pass(60_000)
+  expect([cluster.controller.id, cluster.partition('t').leader], 'W1').toEqual([3, leader])
+})

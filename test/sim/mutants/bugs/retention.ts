@@ -12,6 +12,14 @@ function caughtBy(
 
 export const RETENTION_BUGS: readonly PlantedBug[] = [
   {
+    id: 'unclean-election-by-one-file',
+    file: 'src/services/retention/service.ts',
+    find: 'retention.isOutvoted(setting)',
+    replace: 'false',
+    what: 'one controller’s file allows an unclean election',
+    ...caughtBy('W1: the files of nodes'),
+  },
+  {
     id: 'retention-without-a-witness',
     file: 'src/log/cleanup/retention.ts',
     find: 'return Math.min(count, ownCount)',
