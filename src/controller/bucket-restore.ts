@@ -146,6 +146,13 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     for (const [partitionId, log] of logs.entries()) {
       const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
       yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)
+      if (isVersionFinalized(image, VersionLevel.COPY_ORIGINS) && !isInternalTopic(name))
+        yield {
+          kind: 'partitionChange',
+          topicId,
+          partitionId,
+          origins: [{ topicId: saved.id, firstOwnEpoch: leaderEpoch }],
+        }
       if (log.directory === '' && log.endOffset === 0) continue
       const directory = log.directory || `empty-${partitionId}-0-0`
       const version = eras?.firstVersionOf(log) ?? log.version + ERA_VERSIONS

@@ -15,6 +15,7 @@ import { brokerConfigs } from '../metadata/broker-config.ts'
 import {
   ALL_BROKERS,
   BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
   configsOf,
   GROUP_RESOURCE,
   resourceKey,
@@ -23,6 +24,7 @@ import {
 import type { ConfigResource } from '../metadata/cluster-image.ts'
 import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
+import { clientMetricsConfigs } from '../metadata/config-client-metrics.ts'
 import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
 import {
   checkTopicConstraints,
@@ -45,6 +47,7 @@ import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
+import { checkSubscription } from './client-metrics.ts'
 import { changesIn, isAvailable } from './elections.ts'
 import { checkRemoteConfigs } from './remote-configs.ts'
 import { isTieredTopic } from './remote-logs.ts'
@@ -198,6 +201,8 @@ function findTarget(
     const resourceName = name === ALL_BROKERS ? name : String(Number(name))
     return { resource: { type: BROKER_RESOURCE, name: resourceName }, table: brokerConfigs, inherited }
   }
+  if (resourceType === CLIENT_METRICS_RESOURCE)
+    return { resource: { type: resourceType, name }, table: clientMetricsConfigs, inherited: () => '' }
   if (resourceType === GROUP_RESOURCE) {
     if (name === '' || name.length > GROUP_ID_LENGTH_MAX)
       throw new Rejection(
@@ -209,7 +214,7 @@ function findTarget(
   }
   throw new Rejection(
     'INVALID_REQUEST',
-    `Cannot alter configs of resource type ${resourceType}: expected topic (2), broker (4) or group (32)`,
+    `Cannot alter configs of resource type ${resourceType}: expected topic (2), broker (4), client metrics (16) or group (32)`,
   )
 }
 
@@ -282,10 +287,11 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
       )
     }
   }
+  if (resource.type === CLIENT_METRICS_RESOURCE) checkSubscription(context.image, resource, after)
   checkConfigLevel(context.image, resource.type, changed)
   if (resource.type === TOPIC_RESOURCE) checkTopic(resource.name, before, after, context)
   else if (resource.type === BROKER_RESOURCE) checkBroker(resource.name, before, after, context)
-  else checkGroup(before, after, context)
+  else if (resource.type === GROUP_RESOURCE) checkGroup(before, after, context)
 }
 
 function changedEntries(before: ConfigEntries, after: ConfigEntries): ConfigEntries {

@@ -21,7 +21,12 @@ import {
 import { checkInternalEntries } from '../metadata/internal-configs.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { topicConfigs } from '../metadata/topic-config.ts'
-import { CONSUMER_OFFSETS_TOPIC, isInternalIn, isInternalTopic } from '../metadata/topic-name.ts'
+import {
+  CONSUMER_OFFSETS_TOPIC,
+  isInternalIn,
+  isInternalTopic,
+  TRANSACTION_STATE_TOPIC,
+} from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { layersBelowTopic, outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext, Outcome } from './operation.ts'
@@ -163,6 +168,9 @@ function checkInternalTopic(name: string, config: ConfigEntries): void {
 
 function checkedConfigs(topic: CreatableTopic, context: DecisionContext): ConfigEntries {
   const entries = new Map<string, string>()
+  // Tools for Kafka create its internal topics without configs.
+  if (topic.name === CONSUMER_OFFSETS_TOPIC || topic.name === TRANSACTION_STATE_TOPIC)
+    entries.set('cleanup.policy', 'compact')
   for (const { name, value } of topic.configs) {
     if (value === null) throw new Rejection('INVALID_CONFIG', `Cannot set ${quote(name)}: it has no value`)
     // As in Kafka, the last value of a repeated key applies.

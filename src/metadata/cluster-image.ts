@@ -120,9 +120,10 @@ export interface PartitionImage {
 }
 
 /** Kinds of resource that have settings, with Kafka's numbers. */
-export type ConfigResourceType = 2 | 4 | 32
+export type ConfigResourceType = 2 | 4 | 16 | 32
 export const TOPIC_RESOURCE = 2
 export const BROKER_RESOURCE = 4
+export const CLIENT_METRICS_RESOURCE = 16
 export const GROUP_RESOURCE = 32
 /** Resource name of the settings that all brokers share. */
 export const ALL_BROKERS = ''

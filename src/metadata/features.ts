@@ -63,8 +63,14 @@ export const VersionLevel = {
   COPY_ORIGINS: 5,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
+  /** Config records of client metrics subscriptions. */
+  CLIENT_METRICS: 5,
   /** The request with which a coordinator learns where the log of a share partition was truncated. */
   QUEUE_TRUNCATION: 5,
+  /** Quotas on IP addresses and on partition mutations. */
+  RATE_QUOTAS: 5,
+  /** The topic configs of Kafka 4.4. */
+  KAFKA_4_4_CONFIGS: 5,
   /** Retention that a second node confirms, and the requests that carry the confirmation. */
   RETENTION_WITNESS: 5,
   /** Inherited topic configs in restore points, and backups of format 4. */

@@ -264,6 +264,7 @@ export class BrokerComponents {
     }
     const work = this.partitions.apply(delta)
     listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
+    listeners.addressQuotas.update(after.quotas)
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)

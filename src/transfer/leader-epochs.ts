@@ -24,6 +24,7 @@ export async function takeOverEpochs(
   client: { admin(): Admin },
   topics: readonly RestoredTopic[],
   signal: AbortSignal,
+  isDryRun = false,
 ): Promise<string[]> {
   if (topics.length === 0) return []
   const admin = client.admin()
@@ -34,6 +35,12 @@ export async function takeOverEpochs(
   const features = await admin.describeFeatures({ signal })
   const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
   if (level < VersionLevel.COPY_ORIGINS) return noteOf(`feature level ${VersionLevel.COPY_ORIGINS}`)
+  if (isDryRun) {
+    const [mayAlter] = await admin.checkPermissions([{ operation: 'ALTER', resourceType: 'CLUSTER' }], {
+      signal,
+    })
+    return mayAlter === true ? [] : noteOf('ALTER on the cluster')
+  }
   const ids = new Map((await admin.listTopics({ signal })).map(({ name, topicId }) => [name, topicId]))
   const changes = topics.map(({ name, sourceTopicId = ZERO_UUID, leaderEpochs }) => ({
     ...{ ...RESTORED, topicId: ids.get(name) ?? ZERO_UUID, sourceTopicId },

@@ -35,6 +35,11 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = [
     reason: 'The findings of a copy name no key.',
   },
   {
+    file: 'test/cli/cluster/health.test.ts',
+    title: /is a note, and leaves the cluster healthy/,
+    reason: 'A further note says that min.insync.replicas exceeds the replicas.',
+  },
+  {
     file: 'test/client/admin/admin.test.ts',
     title: /deleteRecords.* S3: knows of/,
     reason: 'deleteRecords retries through a change of leader instead of failing.',

@@ -1,7 +1,14 @@
 /** Reports stored settings that this version cannot read, or that have no effect. metadata/config-resolution.ts decides what applies instead. */
 import type { Logger } from '../../env/index.ts'
 import { brokerConfigs } from '../../metadata/broker-config.ts'
-import { BROKER_RESOURCE, configsOf, GROUP_RESOURCE, TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import {
+  BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
+  configsOf,
+  GROUP_RESOURCE,
+  TOPIC_RESOURCE,
+} from '../../metadata/cluster-image.ts'
+import { clientMetricsConfigs } from '../../metadata/config-client-metrics.ts'
 import { groupConfigs } from '../../metadata/config-groups.ts'
 import { isValidConfig } from '../../metadata/config-table.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
@@ -10,6 +17,7 @@ import { topicConfigs } from '../../metadata/topic-config.ts'
 const TABLES = {
   [TOPIC_RESOURCE]: topicConfigs,
   [BROKER_RESOURCE]: brokerConfigs,
+  [CLIENT_METRICS_RESOURCE]: clientMetricsConfigs,
   [GROUP_RESOURCE]: groupConfigs,
 }
 

@@ -25,6 +25,7 @@ export const restoreBatchesApi: ApiDeclaration<'RestoreBatches'> = {
       { kind: 'restore' },
       services.clock.monotonicMs() + timeoutOf(request),
     ).catch((error: unknown) => outcomeOf(storageErrorOf(services.logger, error), null)),
+  quota: 'produced-bytes',
   pipelining: 'none',
   limits: FIXED,
   retryError: 'REQUEST_TIMED_OUT',

@@ -43,6 +43,7 @@ export const mirrorBatchesApi: ApiDeclaration<'MirrorBatches'> = {
     ),
   }),
   handle: handleMirrorBatches,
+  quota: 'produced-bytes',
   pipelining: 'none',
   limits: BY_REQUEST,
   retryError: 'REQUEST_TIMED_OUT',

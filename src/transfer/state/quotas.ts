@@ -1,4 +1,5 @@
 /** Copies client quotas. Before one that would apply to the mirror, it gives its own user and client ID a quota that never limits. */
+import { VersionLevel } from '../../metadata/features.ts'
 import type { AdminOptions, ValidatingOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -15,7 +16,6 @@ import type { Round } from './round.ts'
 import { compareSaved, emptyIfAbsent, itemsOf, nullIfEmpty } from './state-kind.ts'
 import type { FollowedKind } from './state-kind.ts'
 
-const LATER_RATES_LEVEL = 5
 const UNLIMITED: Quota = { producerByteRate: 1e15, consumerByteRate: 1e15, requestPercentage: 1e9 }
 const NONE: Quota = {}
 
@@ -108,7 +108,8 @@ async function fitTo(
 ): Promise<Record<'storable' | 'cut', Quota[]>> {
   const hasLimit = (quota: Quota): boolean => limitsOf(quota) !== limitsOf(NONE)
   const hasLater = (quota: Quota): boolean => limitsOf(withoutLaterRates(quota)) !== limitsOf(quota)
-  const lacksLater = quotas.some(hasLater) && (await readFeatureLevel(target, { signal })) < LATER_RATES_LEVEL
+  const lacksLater =
+    quotas.some(hasLater) && (await readFeatureLevel(target, { signal })) < VersionLevel.RATE_QUOTAS
   return {
     storable: (lacksLater ? quotas.map(withoutLaterRates) : quotas).filter(hasLimit),
     cut: quotas.filter((quota) => !hasLimit(quota) || (lacksLater && hasLater(quota))),

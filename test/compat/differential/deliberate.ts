@@ -60,18 +60,11 @@ export const DELIBERATE = {
     /^Produce \| larger than a segment \| .* \| RECORD_LIST_TOO_LARGE -> NONE$/,
   ],
   'duplicate-append-time': [/^Produce \| (duplicate.*|step \d+ \w+) \| \S+\/logAppendTimeMs \| T0\S+ -> -1$/],
-  'zstd-old-fetch': [
-    /^Fetch \| (version without zstd|zstd batch in an old version) \| .* \| NONE -> UNSUPPORTED_COMPRESSION_TYPE$/,
-  ],
   'deleted-max-timestamp': [/^ListOffsets \| partly deleted, time -3 \| .* \| (3 -> 4|T0\+202 -> T0\+201)$/],
   'large-integers': [/^OffsetFetch \| offset 2\^53\+1 \| \S+\/committedOffset \| \d+ -> 9007199254740992$/],
   'empty-group': [/^DeleteGroups \| unknown group \| .* \| NONE -> GROUP_ID_NOT_FOUND$/],
   'sync-without-protocol': [
     /^SyncGroup \| null protocol \| errorCode \| INCONSISTENT_GROUP_PROTOCOL -> NONE$/,
-  ],
-  'first-group-epoch': [
-    /^ConsumerGroup\w+ \| .*Epoch \| (2 -> 1|3 -> 2|4 -> 3|5 -> 4|6 -> 5)$/,
-    /^JoinGroup \| joins a consumer group \| generationId \| 3 -> 2$/,
   ],
   'rebalance-heartbeats': [/^ConsumerGroupHeartbeat \| .* \| heartbeatIntervalMs \| 5000 -> \d{3}$/],
   'repeated-assignment': [

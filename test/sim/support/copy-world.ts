@@ -138,9 +138,10 @@ export class CopyWorld extends MirrorWorld {
     ]) {
       await admin.setUser(user, { password: user, mechanism: 'SCRAM-SHA-256' })
       await admin.createAcls([grant(user, topic)])
-      await admin.alterQuotas({ user }, { producerByteRate: 1000 })
+      await admin.alterQuotas({ user }, { producerByteRate: 1000, controllerMutationRate: 3 })
       await client.keys().put(`config/${user}`, 'on')
     }
+    await admin.alterQuotas({ ip: '192.0.2.1' }, { connectionCreationRate: 5 })
   }
 
   /** The jobs that a worker gets within a few seconds. */

@@ -29,7 +29,7 @@ import { topicConfigs } from '../../../metadata/topic-config.ts'
 import { findTopicNameProblem } from '../../../metadata/topic-name.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import { brokerTable } from '../../config/broker-config.ts'
+import { derivedEntries, describedBrokerTable } from '../../config/derived-settings.ts'
 import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../../config/broker-loggers.ts'
 import type { BrokerServices } from '../../services.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
@@ -149,7 +149,8 @@ function locate(services: BrokerServices, image: ClusterImage, resource: Resourc
     const layers = brokerLayers(image, nodeId, given).filter(
       ({ source }) => !isShared || source !== 'dynamic broker',
     )
-    return { table: brokerTable, layers, onlyDynamic: isShared }
+    const derived: ConfigLayer = { source: 'static broker', entries: derivedEntries(services.config) }
+    return { table: describedBrokerTable, layers: [...layers, derived], onlyDynamic: isShared }
   }
   if (resourceType === GROUP_RESOURCE) {
     if (resourceName === '')

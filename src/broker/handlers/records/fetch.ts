@@ -28,7 +28,6 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import { openFetch } from './consumer-session.ts'
 import type { OpenedFetch, Wanted } from './consumer-session.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
-import { knownError, readableSlice } from './old-readers.ts'
 import { findCloserReplica } from './read-replica.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
 import { storageErrorOf } from '../../storage-error.ts'
@@ -51,6 +50,8 @@ const READ_COMMITTED = 1
 const NO_RECORDS = -1
 /** Version from which topics are named by id (KIP-516). */
 const TOPIC_IDS_SINCE_VERSION = 13
+/** Version from which a consumer knows KAFKA_STORAGE_ERROR (KIP-112). */
+const STORAGE_ERROR_SINCE_VERSION = 6
 /** Version from which a consumer names its rack (KIP-392). */
 const RACKS_SINCE_VERSION = 11
 /** Versions from which an answer has room for the leader, and for its address (KIP-951). */
@@ -87,6 +88,7 @@ export const fetchApi: ApiDeclaration<'Fetch'> = {
   // A session reads partitions that the request does not name, so the handler checks READ each time it resolves them.
   authorize: unrestricted,
   handle: handleFetch,
+  quota: 'fetched-bytes',
   pipelining: 'none',
   limits: {
     response: 'records',
@@ -158,15 +160,7 @@ async function handleFetch(
     targets: readonly Target[],
     readBytesMax: number,
   ): Response | null | Promise<Response | null> => {
-    const reading = readAll(
-      services,
-      targets,
-      readBytesMax,
-      request.isolationLevel,
-      context.apiVersion,
-      lease,
-      remote,
-    )
+    const reading = readAll(services, targets, readBytesMax, request.isolationLevel, lease, remote)
     if (!(reading instanceof Promise)) return conclude(targets, reading)
     const counted = user === null ? reading : limits.unsent.whileReading(user, readBytesMax, reading)
     return counted.then((results) => conclude(targets, results))
@@ -348,18 +342,15 @@ function readAll(
   targets: readonly Target[],
   bytesMax: number,
   isolationLevel: number,
-  apiVersion: number,
   lease: BufferLease | undefined,
   remote: RemoteWaits,
 ): ReadResults | Promise<ReadResults> {
   const slices: (LogSlice | ErrorName | null)[] = []
   let bytes = 0
   let hasError = false
-  const take = (found: LogSlice): void => {
-    const slice = readableSlice(found, apiVersion)
+  const take = (slice: LogSlice): void => {
     slices.push(slice)
-    if (typeof slice === 'string') hasError = true
-    else bytes += slice.bytes
+    bytes += slice.bytes
   }
   const start = (target: Target): LogSlice | Promise<LogSlice> | null => {
     const isReadable =
@@ -473,4 +464,10 @@ function partitionAnswer(
     preferredReadReplica: target.closerReplica,
     records: read === null ? [] : withFinalMarker(read, partition!.lastStableOffset),
   }
+}
+
+/** An older consumer gets an error that makes it look for the leader again. */
+function knownError(error: ErrorName, apiVersion: number): ErrorName {
+  const isUnknown = error === 'KAFKA_STORAGE_ERROR' && apiVersion < STORAGE_ERROR_SINCE_VERSION
+  return isUnknown ? 'NOT_LEADER_OR_FOLLOWER' : error
 }

@@ -78,10 +78,11 @@ function answer(
   wanted: Request['topics'][number]['partitions'][number],
   endOf: EndOf,
 ): EpochResponse {
-  const partition = services.partitions.lookup(topic, wanted.partition)
+  const partition = services.partitions.lookupReplica(topic, wanted.partition)
   if (typeof partition === 'string') return reply(wanted.partition, partition)
   const fault = partition.checkEpoch(wanted.currentLeaderEpoch)
   if (fault !== null) return reply(wanted.partition, fault)
+  if (!partition.isLeader) return reply(wanted.partition, 'NOT_LEADER_OR_FOLLOWER')
   // The current epoch has not ended: its end is where the next record goes.
   const isCurrent = wanted.leaderEpoch === partition.leaderEpoch
   const end = isCurrent

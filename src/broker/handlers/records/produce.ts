@@ -65,6 +65,7 @@ const NO_RECORD_ERRORS: PartitionResponse['recordErrors'] = []
 export const produceApi: ApiDeclaration<'Produce'> = {
   authorize: authorizeProduce,
   handle: handleProduce,
+  quota: 'produced-bytes',
   pipelining: 'record-writes',
   // Up to 1,000 record errors do not depend on the size of the request.
   limits: BY_STATE,

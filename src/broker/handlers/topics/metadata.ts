@@ -20,6 +20,7 @@ import { findClientAddress } from '../../config/client-addresses.ts'
 import type { PartitionRegistry } from '../../partitions/partition-registry.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from '../authorized-operations.ts'
+import { handleCreateTopics, STRICT_SINCE_VERSION } from './topic-mutations.ts'
 import { namedOnce } from '../named-once.ts'
 import { auditChanges, createdTopics, isAudited } from '../change-audit.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
@@ -121,11 +122,15 @@ async function createMissing(
   const creation = {
     topics: creatable.map((name) => ({ name, ...given })),
     timeoutMs: CREATION_TIMEOUT_MS,
+    defaultPartitions: 0,
+    defaultReplicationFactor: 0,
     validateOnly: false,
   }
-  const response = await services.limits.growMetadata('CreateTopics', creation, context, () =>
-    services.controller.call('CreateTopics', creation, CREATION_TIMEOUT_MS),
-  )
+  const response = await handleCreateTopics(services, creation, {
+    ...context,
+    apiVersion: STRICT_SINCE_VERSION.CreateTopics,
+  })
+  if (response === null) return new Map()
   if (isAudited(services, context))
     await auditChanges(
       services.authorizer.audit,
@@ -134,7 +139,11 @@ async function createMissing(
       context,
       response,
     )
-  return new Map(response.topics.map((topic) => [topic.name, topic.errorCode]))
+  // A throttled topic is reported as unknown, which every client retries.
+  const results = response.topics.filter(
+    (topic) => topic.errorCode !== errorCode('THROTTLING_QUOTA_EXCEEDED'),
+  )
+  return new Map(results.map((topic) => [topic.name, topic.errorCode ?? 0]))
 }
 
 function describeWanted(

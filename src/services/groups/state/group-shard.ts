@@ -186,10 +186,6 @@ export class GroupShard {
     const groups = this.#groups
     const consumer = groups.findConsumer(groupId)
     if (consumer?.isEmpty === false) {
-      // Who is a member stays one, whatever the policy has become.
-      const isMember = consumer.state.members.has(memberId)
-      const mayJoin = isMember || this.#context.config.consumerMigrationPolicy !== 'disabled'
-      if (!mayJoin) return refuse('INCONSISTENT_GROUP_PROTOCOL')
       const answer = consumer.classic.join(request, client)
       if (answer !== null) return answer
     }
