@@ -16,7 +16,11 @@ export default defineConfig({
     sourcemap: true,
     minify: true,
     reportCompressedSize: false,
-    // Without hashes, so that one build replaces the files of the one before.
-    rolldownOptions: { output: { chunkFileNames: '[name].js', minify: true } },
+    rolldownOptions: {
+      // The message declarations are constant, and are checked whenever Node loads them.
+      treeshake: { manualPureFunctions: ['checkMessage'] },
+      // Without hashes, so that one build replaces the files of the one before.
+      output: { chunkFileNames: '[name].js', minify: true },
+    },
   },
 })
