@@ -179,7 +179,8 @@ export class GroupHistory {
       ({ atMs, fields }) =>
         atMs >= sinceMs &&
         ((fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId) ||
-          (fields['event'] === 'group.session_expired' && fields['memberId'] === member.memberId)),
+          (['group.session_expired', 'group.rejoin_timeout'].includes(fields['event'] as string) &&
+            fields['memberId'] === member.memberId)),
     )
   }
 
