@@ -57,11 +57,11 @@ export class CommitPointSource {
   get isDue(): boolean {
     // The leader commits nothing before the partition epoch advances, so it must see a report through.
     if (this.#replica.leaderState?.isReportingPoint === true) return true
-    if (!this.#canReport) return false
-    const { leader, leaderEpoch, commitPoint } = this.#state!
+    if (this.#state === null) return false
+    const { leader, leaderEpoch, commitPoint } = this.#state
     const hasStopped = leader === null ? this.#ledEpoch === leaderEpoch - 1 : this.#replica.isUnderMinIsr
     // An earlier leader's point can include uncommitted records that only it had.
-    return hasStopped && this.#endOffset < (commitPoint?.endOffset ?? Infinity)
+    return hasStopped && this.#canReport && this.#endOffset < (commitPoint?.endOffset ?? Infinity)
   }
 
   /** Stops commits, and returns what to report; null unless `isDue`. */
