@@ -36,6 +36,6 @@ it('goes past answers without any record, however small they must be, and gives 
   expect(await read(0, 6, 1e6)).toMatchObject({ bytes: 61, endOffset: 6 })
   expect(await read(7)).toMatchObject({ startOffset: 9, endOffset: 10 })
   expect(await read(10)).toMatchObject({ startOffset: 10, endOffset: 12 })
-  expect(await read(0, 6)).toMatchObject({ bytes: 61, startOffset: 0 })
+  expect(await read(0, 6)).toMatchObject({ bytes: 61, startOffset: 5, endOffset: 6 })
   expect(await read(12)).toMatchObject({ bytes: 0 })
 })

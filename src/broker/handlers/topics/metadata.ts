@@ -143,7 +143,7 @@ async function createMissing(
   const results = response.topics.filter(
     (topic) => topic.errorCode !== errorCode('THROTTLING_QUOTA_EXCEEDED'),
   )
-  return new Map(results.map((topic) => [topic.name, topic.errorCode ?? 0]))
+  return new Map(results.map((topic) => [topic.name, topic.errorCode]))
 }
 
 function describeWanted(
