@@ -208,7 +208,9 @@ describe('A pass that spills its keys', () => {
       const { disk } = life.node
       let writes = 0
       disk.onOperation = (_, kind, path) => {
-        if (kind === 'append' && path === SCRATCH && ++writes === 2) disk.flipBit(SCRATCH, position, 1)
+        // The first bucket has been read by now. The end of the file belongs to the last ones.
+        if (kind === 'append' && path === SCRATCH && ++writes === 2)
+          disk.flipBit(SCRATCH, disk.find(SCRATCH).live.size - position, 1)
       }
       expect(await compact(life)).toBe(0)
       expect([life.log.failure, life.log.damage]).toEqual([null, null])
