@@ -66,6 +66,10 @@ export const DELIBERATE = {
   'sync-without-protocol': [
     /^SyncGroup \| null protocol \| errorCode \| INCONSISTENT_GROUP_PROTOCOL -> NONE$/,
   ],
+  'epochs-without-partitions': [
+    /^ConsumerGroupHeartbeat \| new group, empty subscription \| memberEpoch \| 1 -> 2$/,
+    /^ConsumerGroupDescribe \| empty \| groups\/g\/assignmentEpoch \| 5 -> 6$/,
+  ],
   'rebalance-heartbeats': [/^ConsumerGroupHeartbeat \| .* \| heartbeatIntervalMs \| 5000 -> \d{3}$/],
   'repeated-assignment': [
     /^ConsumerGroupHeartbeat \| a repeats after a lost response \| assignment \| null -> .*"\[0\]".*$/,

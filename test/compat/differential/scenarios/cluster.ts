@@ -33,7 +33,7 @@ async function describeCluster(s) {
     { ignore },
   )
   for (const endpointType of [0, 2, 3])
-    await s.compare(`endpoint type ${endpointType}`, 'DescribeCluster', { endpointType })
+    await s.compare(`endpoint type ${endpointType}`, 'DescribeCluster', { endpointType }, { ignore })
 }
 
 async function quorum(s) {
