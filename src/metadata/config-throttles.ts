@@ -38,7 +38,10 @@ export function includesReplica(replicas: ThrottledReplicas, partition: number, 
   return replicas === '*' || (replicas.size > 0 && replicas.has(`${partition}:${brokerId}`))
 }
 
-/** As in Kafka, the list of a broker's configs has these only while they are set: tools take their presence for a throttle. */
+/**
+ * Kafka's tools take the presence of these in a broker's configs for a throttle, so they get them only while they are set.
+ * Millrace's client always gets them: its command refuses to set a key that is not listed.
+ */
 export const THROTTLE_RATE_KEYS: ReadonlySet<string> = new Set([
   'leader.replication.throttled.rate',
   'follower.replication.throttled.rate',

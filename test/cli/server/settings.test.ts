@@ -85,3 +85,14 @@ it.each(['', 'controller.quorum.voters=1@localhost:9093'])(
     expect(broker.image.topicsByName.has('orders')).toBe(true)
   },
 )
+
+it('sets a throttle rate that was unset', async () => {
+  await using broker = await start('', { ephemeral: true })
+  const flags = [
+    '-c',
+    'leader.replication.throttled.rate=12345',
+    '-b',
+    `127.0.0.1:${broker.listeners[0].port}`,
+  ]
+  expect((await runCommand(['broker', 'config', '1', ...flags])).out).toContain('12345')
+})

@@ -34,6 +34,13 @@ export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVe
   ...READ_ONLY,
 })
 
+const ownClients = new WeakSet<object>()
+
+/** Whether the client calls itself Millrace's. That is assumed for a forwarded request, which does not say. */
+export function isOwnClient({ channel, isForwarded }: RequestContext): boolean {
+  return isForwarded || ownClients.has(channel)
+}
+
 export function handleApiVersions(
   services: BrokerServices,
   request: ApiVersionsRequest,
@@ -50,6 +57,7 @@ export function handleApiVersions(
       finalizedFeatures: [],
     }
   }
+  if (request.clientSoftwareName === 'millrace') ownClients.add(context.channel)
   const image = services.image()
   const derived = derivedLevels(image)
   const supported = [

@@ -31,7 +31,8 @@ import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import { derivedEntries, describedBrokerTable } from '../../config/derived-settings.ts'
 import { BROKER_LOGGER_RESOURCE, describeLoggers, findLogLevels } from '../../config/broker-loggers.ts'
-import type { BrokerServices } from '../../services.ts'
+import type { BrokerServices, RequestContext } from '../../services.ts'
+import { isOwnClient } from './api-versions.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toConfiguredBroker } from '../routes.ts'
 import { configRules } from './config-rules.ts'
@@ -69,10 +70,13 @@ export const describeConfigsApi: ApiDeclaration<'DescribeConfigs'> = {
 export function handleDescribeConfigs(
   services: BrokerServices,
   request: Request,
+  context: RequestContext,
 ): DescribeConfigsResponseInput {
   const image = services.image()
   return {
-    results: eachOnce(request.resources).map((resource) => describe(services, image, resource, request)),
+    results: eachOnce(request.resources).map((resource) =>
+      describe(services, image, resource, request, context),
+    ),
   }
 }
 
@@ -91,6 +95,7 @@ function describe(
   image: ClusterImage,
   resource: ResourceRequest,
   request: Request,
+  context: RequestContext,
 ): ResourceResponse {
   const keys = resource.configurationKeys
   const isRequested = ({ name }: { readonly name: string }): boolean =>
@@ -108,7 +113,10 @@ function describe(
     .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')
     .filter(
       ({ source, definition: { name } }) =>
-        source !== 'default' || !THROTTLE_RATE_KEYS.has(name) || keys?.includes(name) === true,
+        source !== 'default' ||
+        !THROTTLE_RATE_KEYS.has(name) ||
+        keys?.includes(name) === true ||
+        isOwnClient(context),
     )
     .map((explained) =>
       describeConfig(explained, {
