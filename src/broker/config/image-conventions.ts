@@ -10,10 +10,11 @@ import { baseKey, overrideKey } from './listener-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { staticConfigShape } from './static-config.ts'
+import { tlsSettingsShape } from './tls-settings.ts'
 
 /** The variables that are read here, and name no setting. */
 export const IMAGE_VARIABLE =
-  /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|CLIENT_(USERS|PASSWORDS))$/
+  /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
 const SECRETS = '/etc/kafka/secrets'
 const BITNAMI_CERTIFICATES = ['/opt/bitnami/kafka/config/certs', '/bitnami/kafka/config/certs']
@@ -37,7 +38,9 @@ interface Container {
 }
 
 export function imageSettings(container: Container): GivenSetting[] {
-  return [listeners, dataVolume, keystores, users].flatMap((convention) => [...convention(container)])
+  return [listeners, dataVolume, keystores, clientCertificates, users].flatMap((convention) => [
+    ...convention(container),
+  ])
 }
 
 /** The settings file that Apache's image reads, below the variables. It never leads a broker away from its data. */
@@ -101,6 +104,42 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
     cause = 'this user cannot write to it. Change its owner'
   if (cause === null) yield { name: 'log.dir', value: directory, source: `the volume ${volume}` }
   else report.advise(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
+}
+
+/** Earlier releases start with an explicit keystore and no ZooKeeper, so a convention must not change whom that node trusts. */
+function hasOwnTls(given: GivenSettings): boolean {
+  return (
+    (given.get('zookeeper.connect')?.value ?? '') === '' &&
+    [...given.keys()].some((key) => /^ssl\.keystore\.(location|key)$/.test(baseKey(key)))
+  )
+}
+
+/** Bitnami's image requires client certificates by default. */
+function* clientCertificates({ environment, given, files, report }: Container): Generator<GivenSetting> {
+  const { name: key, parse } = tlsSettingsShape.sslClientAuth
+  const found = new Map<string, GivenSetting>()
+  const directory = BITNAMI_CERTIFICATES.find((path) =>
+    files?.list(path).some((name) => name.startsWith('kafka.keystore.')),
+  )
+  if (directory !== undefined) found.set(key, { name: key, value: 'required', source: directory })
+  for (const [source, value] of environment) {
+    const match = /^KAFKA_(?:CFG_)?TLS_(?:(\w+)_)?CLIENT_AUTH$/.exec(source)
+    const name = match?.[1] === undefined ? key : overrideKey(match[1], key)
+    if (match !== null && value !== '') found.set(name, { name, value: value.trim(), source })
+  }
+  for (const setting of found.values()) {
+    const { name, value, source } = setting
+    if (given.has(name)) continue
+    if (hasOwnTls(given))
+      report.advise(
+        `Not applying ${name}=${value}: the keystore is set explicitly. Set this too (from ${source})`,
+      )
+    else if (parse(value) !== undefined) yield setting
+    else {
+      report.advise(`Requiring client certificates: ${source} must be required, requested or none`)
+      yield { ...setting, value: 'required' }
+    }
+  }
 }
 
 function* keystores({ environment, given, files, report }: Container): Generator<GivenSetting> {

@@ -71,6 +71,19 @@ describe('the conventions of images', () => {
     })
   })
 
+  it.each([
+    [{}, 'required'],
+    [{ KAFKA_TLS_CLIENT_AUTH: 'none' }, 'none'],
+    [{ KAFKA_CFG_TLS_CLIENT_AUTH: 'requested' }, 'requested'],
+    [{ KAFKA_TLS_CLIENT_AUTH: 'yes' }, 'required'],
+    [{ KAFKA_CFG_SSL_CLIENT_AUTH: 'none' }, 'none'],
+    [{ KAFKA_CFG_SSL_KEYSTORE_LOCATION: '/k' }, 'none'],
+  ])('ask for client certificates as Bitnami does with %j', (variables, expected) => {
+    const names = ['keystore.pem', 'keystore.key', 'truststore.pem']
+    const files = Object.fromEntries(names.map((name) => [`/bitnami/kafka/config/certs/kafka.${name}`, '']))
+    expect(load({ KAFKA_CFG_LISTENERS: 'SSL://:9093', ...variables }, files).sslClientAuth).toBe(expected)
+  })
+
   it('list every edit at once', () => {
     const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
     expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
