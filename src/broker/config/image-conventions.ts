@@ -145,6 +145,9 @@ function* clientCertificates({ environment, given, files, report }: Container): 
 function* keystores({ environment, given, files, report }: Container): Generator<GivenSetting> {
   const hasKeystore = given.has('ssl.keystore.location') || given.has('ssl.keystore.key')
   const hasTruststore = given.has('ssl.truststore.location') || given.has('ssl.truststore.certificates')
+  const asksClients = [...given].some(
+    ([key, { value }]) => baseKey(key) === 'ssl.client.auth' && value !== 'none',
+  )
   for (const store of ['keystore', 'key', 'truststore']) {
     const variable = `KAFKA_SSL_${store.toUpperCase()}`
     const [location, password] = [`ssl.${store}.location`, `ssl.${store}.password`]
@@ -154,7 +157,11 @@ function* keystores({ environment, given, files, report }: Container): Generator
       const [found] = BITNAMI_CERTIFICATES.flatMap((directory) =>
         names.filter((name) => files?.list(directory).includes(name)).map((name) => `${directory}/${name}`),
       )
-      if (filename !== undefined)
+      if (hasOwnTls(given) && !(store === 'truststore' && asksClients)) {
+        const ignored = filename ?? found
+        if (ignored !== undefined)
+          report.advise(`Ignoring ${ignored}: a keystore is set explicitly. To use it, set ${location}`)
+      } else if (filename !== undefined)
         yield { name: location, value: `${SECRETS}/${filename}`, source: `${variable}_FILENAME` }
       else if (found !== undefined) yield { name: location, value: found, source: 'a mounted file' }
     }

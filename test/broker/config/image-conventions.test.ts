@@ -84,6 +84,14 @@ describe('the conventions of images', () => {
     expect(load({ KAFKA_CFG_LISTENERS: 'SSL://:9093', ...variables }, files).sslClientAuth).toBe(expected)
   })
 
+  it('add a truststore to an explicit keystore only if client certificates need one', () => {
+    const variables = { ...tls, KAFKA_SSL_KEYSTORE_LOCATION: '/k', KAFKA_SSL_TRUSTSTORE_FILENAME: 't' }
+    expect(load(variables, { '/k': '' }).sslTruststoreLocation).toBe('')
+    expect(
+      load({ ...variables, KAFKA_SSL_CLIENT_AUTH: 'required' }, { '/k': '' }).sslTruststoreLocation,
+    ).toBe('/etc/kafka/secrets/t')
+  })
+
   it('list every edit at once', () => {
     const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
     expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
