@@ -32,7 +32,7 @@ import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 import { excludedConfig } from '../../metadata/config-runtime.ts'
-import { imageSettings, mountedSettingsFile } from './image-conventions.ts'
+import { imageSettings, reportMountedSettings } from './image-conventions.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
@@ -153,14 +153,9 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
 /** The settings of each source, lowest precedence first. */
 function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting[][] {
   const { file, flags, environment = new Map<string, string>() } = sources
-  const mounted =
-    sources.kafkaEnvironment === true ? mountedSettingsFile(sources.localFiles, report) : undefined
-  // Only the defaults of Millrace's own image rank below the mounted file.
-  const files = file?.path === '/etc/millrace/broker.properties' ? [file, mounted] : [file ?? mounted]
+  if (sources.kafkaEnvironment === true) reportMountedSettings(sources.localFiles, file?.path, report)
   return [
-    ...files.map((each) =>
-      each === undefined ? [] : readProperties(each, (name) => isKnownKey(brokerTable, name), report),
-    ),
+    file === undefined ? [] : readProperties(file, (name) => isKnownKey(brokerTable, name), report),
     readKafkaVariables(environment, sources.kafkaEnvironment === true, brokerTable, report),
     readMillraceVariables(environment, brokerTable, report),
     [...(flags ?? [])].map(([name, { value, flag }]) => ({ name, value: value.trim(), source: flag })),

@@ -17,7 +17,8 @@ export const IMAGE_VARIABLE =
   /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
 const SECRETS = '/etc/kafka/secrets'
-const BITNAMI_CERTIFICATES = ['/opt/bitnami/kafka/config/certs', '/bitnami/kafka/config/certs']
+const BITNAMI_CONFIG = ['/opt/bitnami/kafka/config', '/bitnami/kafka/config']
+const BITNAMI_CERTIFICATES = BITNAMI_CONFIG.map((directory) => `${directory}/certs`)
 /** Mount points, each with the path of the data directory below it. */
 const VOLUMES = [
   ['/var/lib/kafka/data', ''],
@@ -43,20 +44,15 @@ export function imageSettings(container: Container): GivenSetting[] {
   ])
 }
 
-/** The settings file that Apache's image reads, below the variables. It never leads a broker away from its data. */
-export function mountedSettingsFile(
+/** They are not read unasked: earlier releases ignore them, and one could change the identity or retention of a broker with data. */
+export function reportMountedSettings(
   files: LocalFiles | undefined,
+  usedPath: string | undefined,
   report: ConfigReport,
-): { path: string; text: string } | undefined {
-  const path = '/mnt/shared/config/server.properties'
-  const text = readText(files, path)
-  if (files === undefined || text === null) return undefined
-  if (!/^\s*log\.dir/m.test(text) || files.list(staticConfigShape.dataDirectory.fallback).length === 0)
-    return { path, text }
-  report.warnings.push(
-    `Ignoring ${path}: the broker already has data in another directory. Pass the file with --config`,
-  )
-  return undefined
+): void {
+  for (const path of ['/mnt/shared/config', ...BITNAMI_CONFIG].map((each) => `${each}/server.properties`))
+    if (path !== usedPath && readText(files, path) !== null)
+      report.advise(`Ignoring ${path}: to apply it, add --config ${path}`)
 }
 
 function* listeners({ given }: Container): Generator<GivenSetting> {

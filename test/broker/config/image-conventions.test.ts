@@ -92,6 +92,14 @@ describe('the conventions of images', () => {
     ).toBe('/etc/kafka/secrets/t')
   })
 
+  it.each(['/mnt/shared', '/bitnami/kafka'])('name the settings file in %s without applying it', (root) => {
+    const path = `${root}/config/server.properties`
+    expect(load({}, { [path]: 'node.id=7' })).toMatchObject({
+      nodeId: 1,
+      warnings: [expect.stringContaining(`--config ${path}`)],
+    })
+  })
+
   it('list every edit at once', () => {
     const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
     expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
