@@ -3,7 +3,7 @@
  * listens, where its data is, what an acknowledgement means. The log goes to stderr.
  */
 import { Command, Option } from 'commander'
-import type { Broker, StartBrokerOptions } from '../../src/index.ts'
+import type { Broker, BrokerConfig, StartBrokerOptions } from '../../src/index.ts'
 import { parseWhole } from '../arguments.ts'
 import { addBrokerOptions, brokerSources } from './broker-settings.ts'
 import type { BrokerOptions } from './broker-settings.ts'
@@ -94,15 +94,23 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       'Cannot start: --secure stores certificates on disk and conflicts with --ephemeral',
       'Remove one of the options',
     )
-  const { loadBrokerConfig } = await import('../../src/index.ts')
   const secure =
     options.secure === true
-      ? await prepareSecureStart(loadBrokerConfig(await brokerSources(options, context.environment)))
+      ? await prepareSecureStart(await loadForWriting(options, context.environment))
       : undefined
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
   if (options.brokers === undefined && (options.processes ?? 1) === 1)
     await startSingle(context, effective, secure)
   else await startSeveral(context, effective, secure)
+}
+
+/** For a start that writes to the data directory before a broker has checked it. */
+async function loadForWriting(
+  options: StartOptions,
+  environment: Context['environment'],
+): Promise<BrokerConfig> {
+  const { loadBrokerConfig } = await import('../../src/index.ts')
+  return loadBrokerConfig({ ...(await brokerSources(options, environment)), refusesKafkaDirectory: true })
 }
 
 async function startSingle(
@@ -185,10 +193,7 @@ async function startSeveral(
       'Remove one of the options; set durability=memory on topics that need no persistence',
     )
   }
-  const { loadBrokerConfig } = await import('../../src/index.ts')
-  const config = loadBrokerConfig(
-    await brokerSources(options, { ...context.environment, ...secure?.variables }),
-  )
+  const config = await loadForWriting(options, { ...context.environment, ...secure?.variables })
   const flags = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),

@@ -33,6 +33,7 @@ import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts
 import { staticConfigShape } from './static-config.ts'
 import { excludedConfig } from '../../metadata/config-runtime.ts'
 import { imageSettings, reportMountedSettings } from './image-conventions.ts'
+import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
@@ -63,6 +64,8 @@ export interface ConfigSources {
   readonly localFiles?: LocalFiles
   /** Also fail if several later steps of the start would. @internal */
   readonly isStarting?: boolean
+  /** Also fail if the data directory is Apache Kafka's. @internal */
+  readonly refusesKafkaDirectory?: boolean
 }
 
 /** Settings as a program gives them, by key, such as `{ 'num.partitions': 3 }`. */
@@ -147,6 +150,12 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
   report.throwIfAny()
+  if (
+    sources.refusesKafkaDirectory === true &&
+    sources.localFiles !== undefined &&
+    isKafkaDirectory(sources.localFiles, config.dataDirectory)
+  )
+    throw new ConfigError('CONFIG_INVALID', 'log.dir', kafkaDirectoryProblem(config.dataDirectory))
   return { config, given }
 }
 

@@ -94,7 +94,7 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   if (given.has('log.dir')) cause = 'log.dirs names another directory'
   else if (files.list(current).length > 0)
     cause = `the broker already has data. To use the volume, stop the broker and move the data to ${directory}`
-  else if (isKafkaDirectory(files, directory))
+  else if (isKafkaDirectory(files, directory) || isKafkaDirectory(files, volume))
     cause = 'it holds the data of Apache Kafka. Mount an empty volume, and copy topics with "millrace mirror"'
   else if (used === undefined && !files.isWritable(volume) && !files.isWritable(directory))
     cause = 'this user cannot write to it. Change its owner'

@@ -8,7 +8,7 @@ const JAAS = `// users
 KafkaServer{ a.ScramLoginModule required username="x"; a.PlainLoginModule required user_ada="p;}\\"w"; };
 Client { a.PlainLoginModule required user_eve="pw"; };`
 
-function load(variables, files = {}, isWritable = true) {
+function load(variables, files = {}, isWritable = true, volume = VOLUME) {
   return loadBrokerConfig({
     kafkaEnvironment: true,
     isStarting: true,
@@ -19,7 +19,7 @@ function load(variables, files = {}, isWritable = true) {
         Object.keys(files)
           .filter((path) => path.startsWith(`${directory}/`))
           .map((path) => path.slice(directory.length + 1)),
-      isMountPoint: (path) => path === VOLUME,
+      isMountPoint: (path) => path === volume,
       isWritable: () => isWritable,
     },
   })
@@ -98,6 +98,12 @@ describe('the conventions of images', () => {
       nodeId: 1,
       warnings: [expect.stringContaining(`--config ${path}`)],
     })
+  })
+
+  it('create no directory inside that of Kafka', () => {
+    expect(load({}, { '/kafka/bootstrap.checkpoint': '' }, true, '/kafka').dataDirectory).toBe(
+      'millrace-data',
+    )
   })
 
   it('list every edit at once', () => {

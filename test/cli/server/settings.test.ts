@@ -59,7 +59,10 @@ it('leaves a directory that Kafka formatted untouched', async () => {
   mkdirSync(path)
   writeFileSync(join(path, 'bootstrap.checkpoint'), '')
   await expect(start(`log.dirs=${path}`)).rejects.toThrow('Apache Kafka formatted it')
-  expect(readdirSync(path)).toEqual(['bootstrap.checkpoint'])
+  for (const flag of ['--secure', '--brokers=2', '--processes=2']) {
+    expect((await runCommand(['start', flag, '--data-dir', path])).err).toContain('Apache Kafka formatted it')
+    expect(readdirSync(path)).toEqual(['bootstrap.checkpoint'])
+  }
 })
 
 it.each(['', 'controller.quorum.voters=1@localhost:9093'])(
