@@ -19,6 +19,7 @@ import type { FeatureRange } from '../metadata/features.ts'
 import { RaftQuorum } from '../raft/raft-quorum.ts'
 import { Peers } from '../rpc/peers.ts'
 import { Admission, type AdmissionView } from '../broker/cluster/admission.ts'
+import { ImageUsers } from '../broker/authentication/image-users.ts'
 import { CopyGuard } from '../broker/cluster/copy-guard.ts'
 import { addressHash } from '../broker/cluster/node-address.ts'
 import { advertisedAddresses, endpointsOf } from '../broker/cluster/registration.ts'
@@ -123,6 +124,7 @@ export class Broker {
     const disk = new DiskWatchdog(env, directory, config.diskTimeoutMs || config.brokerSessionTimeoutMs)
     const { files } = disk
     await checkClusterConfig(files, config, directory)
+    const imageUsers = config.hasImageUsers === true ? await ImageUsers.read(files, directory) : null
     const logs = await LogManager.open(
       { clock, files, logger, random },
       {
@@ -190,6 +192,7 @@ export class Broker {
       listeners = await Listeners.open(env, {
         config,
         findCredentials: (user) => broker?.image.scramCredentials.get(user),
+        allowsBootstrapUsers: () => imageUsers?.isAccepted !== false,
         certificates,
         readConsoleFile: env.readConsoleFile,
         brokers: () => broker?.image.brokers.values() ?? [],
@@ -276,6 +279,8 @@ export class Broker {
             await copyGuard?.checkOriginal()
           throw error
         })
+      if (imageUsers !== null)
+        await imageUsers.decide(logs.withReserve(files), logger, started.image.scramCredentials.size > 0)
       return started
     } catch (error) {
       if (broker !== null && broker.#failure !== null) await broker.#failed() // it stops by itself

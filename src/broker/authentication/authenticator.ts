@@ -24,7 +24,10 @@ import { TokenVerifier } from './token-verifier.ts'
 export type AuthenticatorPorts = Pick<Env, 'clock' | 'random' | 'logger' | 'cryptography' | 'readUrl'>
 
 /** What all listeners of a broker share. */
-export interface SharedAuthentication extends Pick<CredentialStoreOptions, 'queue' | 'findStored'> {
+export interface SharedAuthentication extends Pick<
+  CredentialStoreOptions,
+  'queue' | 'findStored' | 'allowsBootstrapUsers'
+> {
   readonly audit: AuditLog
   /** The time up to which a user's tokens are revoked, on the wall clock. */
   readonly findRevocation: (user: string) => number | undefined

@@ -32,6 +32,8 @@ export interface CredentialStoreOptions {
   readonly queue: PasswordQueue
   readonly findStored: (user: string) => UserCredentials | undefined
   readonly bootstrapUsers: ReadonlyMap<string, string>
+  /** Absent: always. */
+  readonly allowsBootstrapUsers?: (() => boolean) | undefined
   /** Determines the salts of decoys and bootstrap users. */
   readonly saltSecret: string
 }
@@ -129,7 +131,10 @@ export class CredentialStore {
   }
 
   #credentialsOf(user: string): UserCredentials | undefined {
-    return this.#options.findStored(user) ?? this.#bootstrap.get(user)
+    return (
+      this.#options.findStored(user) ??
+      (this.#options.allowsBootstrapUsers?.() === false ? undefined : this.#bootstrap.get(user))
+    )
   }
 
   async #decoy(user: string, { name, hash }: ScramVariant): Promise<ScramCredentialImage> {

@@ -47,6 +47,8 @@ export interface BrokerConfig
   readonly warnings: readonly string[]
   /** `log.dir` as written, if quotes, escapes, a comment or `~` make it differ from `dataDirectory`; otherwise null. */
   readonly literalDataDirectory: string | null
+  /** The bootstrap users come from an image's conventions, not from a setting. @internal */
+  readonly hasImageUsers?: boolean
 }
 
 export interface ConfigSources {
@@ -117,7 +119,7 @@ export function explainBrokerConfig(sources: ConfigSources = {}): readonly Expla
 
 function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSettings } {
   const report = new ConfigReport()
-  const { given, literalDataDirectory } = merge(sources, report)
+  const { given, literalDataDirectory, hasImageUsers } = merge(sources, report)
   const own = [...given].filter(([name]) => brokerTable.find(name) !== undefined)
   const entries = new Map(own.map(([name, { value }]) => [name, value]))
   const typed = resolveConfigs({ ...staticConfigShape, ...clusterConfigShape }, [
@@ -140,6 +142,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
     warnings: report.warnings,
     literalDataDirectory,
+    ...(hasImageUsers && { hasImageUsers }),
   }
   checkSecurity(config, report)
   checkRemoteSettings(config, given, report)
@@ -175,7 +178,7 @@ function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting
 function merge(
   sources: ConfigSources,
   report: ConfigReport,
-): { given: GivenSettings; literalDataDirectory: string | null } {
+): { given: GivenSettings; literalDataDirectory: string | null; hasImageUsers: boolean } {
   const given = new Map<string, GivenSetting>()
   let literalDataDirectory: string | null = null
   for (const setting of readSources(sources, report).flatMap((each) =>
@@ -207,11 +210,11 @@ function merge(
     }
   }
   const { kafkaEnvironment, environment = new Map<string, string>(), localFiles: files } = sources
-  if (kafkaEnvironment === true)
-    for (const setting of imageSettings({ environment, given, files, report }))
-      given.set(setting.name, setting)
+  const derived = kafkaEnvironment === true ? imageSettings({ environment, given, files, report }) : []
+  for (const setting of derived) given.set(setting.name, setting)
+  const hasImageUsers = derived.some(({ name }) => baseKey(name) === 'sasl.bootstrap.users')
   applyDefaultListener(given, report)
-  return { given, literalDataDirectory }
+  return { given, literalDataDirectory, hasImageUsers }
 }
 
 /** Kafka's rules within one source: log.dirs overrides log.dir, and broker.id is -1 or equal to node.id. */

@@ -55,6 +55,8 @@ export interface ListenersOptions {
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
+  /** @internal */
+  readonly allowsBootstrapUsers?: () => boolean
   /** Absent: the console is not served. */
   readonly readConsoleFile?: ReadConsoleFile | undefined
   /** The registered brokers, whose console pages may connect. */
@@ -120,6 +122,7 @@ export class Listeners {
         audit: listeners.#audit,
         queue: new PasswordQueue(ports.clock, options.config.failedLoginsPerSecondMax),
         findStored: options.findCredentials,
+        allowsBootstrapUsers: options.allowsBootstrapUsers,
         findRevocation: (user: string) => listeners.#revocations.get(user),
       }
       for (const { name } of options.config.listeners.filter(usesSasl))

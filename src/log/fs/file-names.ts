@@ -46,6 +46,7 @@ export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 export const NO_FAILURE = '.millrace_no_failure'
 export const RESERVE_FILE = '.millrace_reserve'
 export const INCOMPLETE_MARKER = '.millrace_incomplete'
+export const IMAGE_USERS_MARKER = '.millrace_image_users'
 export const STRAY_LEVEL_PREFIX = '.millrace_level_'
 
 /** Kafka's name of the metadata log's topic. Its directory is in the data directory, but the quorum opens it. */
@@ -85,6 +86,7 @@ const OWN_FILE_NAMES: ReadonlySet<string> = new Set([
   NO_FAILURE,
   RESERVE_FILE,
   INCOMPLETE_MARKER,
+  IMAGE_USERS_MARKER,
   'quorum-state',
 ])
 

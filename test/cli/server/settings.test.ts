@@ -99,3 +99,24 @@ it('sets a throttle rate that was unset', async () => {
   ]
   expect((await runCommand(['broker', 'config', '1', ...flags])).out).toContain('12345')
 })
+
+it.each([true, false])(
+  'admits the users of an image only if they preceded stored users (%s)',
+  async (wereFirst) => {
+    const text = `log.dirs=${join(directory, `users-${wereFirst}`)}\nlistener.security.protocol.map=ANY:SASL_PLAINTEXT`
+    const image = {
+      kafkaEnvironment: true,
+      environment: new Map(Object.entries({ KAFKA_CLIENT_USERS: 'ada', KAFKA_CLIENT_PASSWORDS: 'pw' })),
+    }
+    const sasl = { mechanism: 'PLAIN', username: 'ada', password: 'pw' }
+    {
+      await using broker = await start(wereFirst ? text : `${text}\nsasl.bootstrap.users=ada=pw`, image)
+      await using client = new Client({ bootstrap: `127.0.0.1:${broker.listeners[0].port}`, sasl })
+      await client.admin().setUser('bob', { password: 'secret' })
+    }
+    await using broker = await start(text, image)
+    await using client = new Client({ bootstrap: `127.0.0.1:${broker.listeners[0].port}`, sasl })
+    if (wereFirst) await client.connect()
+    else await expect(client.connect()).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' })
+  },
+)
