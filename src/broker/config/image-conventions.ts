@@ -65,6 +65,9 @@ function* listeners({ given }: Container): Generator<GivenSetting> {
     !hasDefaultListeners(given)
   )
     return
+  // Bitnami's image keeps Kafka's default port, whichever is advertised.
+  if (advertised.source.startsWith('KAFKA_CFG_') && specs.length === 1 && specs[0]!.name === 'PLAINTEXT')
+    return
   yield {
     name: 'listeners',
     value: specs.map(({ name, port }) => `${name}://0.0.0.0:${port}`).join(),
@@ -180,7 +183,11 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
     ),
   )?.[0]
   const options = ['KAFKA_OPTS', 'EXTRA_ARGS'].map((name) => environment.get(name) ?? '').join(' ')
-  const path = /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1]
+  const path =
+    /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1] ??
+    BITNAMI_CONFIG.map((directory) => `${directory}/kafka_jaas.conf`).find(
+      (each) => readText(files, each) !== null,
+    )
   if (path !== undefined) {
     const text = readText(files, path)
     const sections = text === null ? undefined : parseJaasFile(text)

@@ -106,6 +106,15 @@ describe('the conventions of images', () => {
     )
   })
 
+  it('follow the default port and the JAAS path of Bitnami', () => {
+    const config = load(
+      { KAFKA_CFG_ADVERTISED_LISTENERS: 'PLAINTEXT://a:19092' },
+      { '/opt/bitnami/kafka/config/kafka_jaas.conf': JAAS },
+    )
+    expect(config.listeners).toMatchObject([{ host: '0.0.0.0', port: 9092 }])
+    expect(config.saslBootstrapUsers.has('ada')).toBe(true)
+  })
+
   it('list every edit at once', () => {
     const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
     expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
