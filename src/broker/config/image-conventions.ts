@@ -176,7 +176,7 @@ function* keystores({ environment, given, files, report }: Container): Generator
 
 /** They become initial users, which neither replace nor lock out a user that the cluster stores. */
 function* users({ environment, given, files, report }: Container): Generator<GivenSetting> {
-  const { saslPlainUsers, saslBootstrapUsers } = saslSettingsShape
+  const { saslPlainUsers, saslBootstrapUsers, saslMechanisms } = saslSettingsShape
   let definedBy = [...given].find(([key, { value }]) =>
     [saslPlainUsers, saslBootstrapUsers].some(
       ({ name, parse }) => baseKey(key) === name && (parse(value)?.size ?? 0) > 0,
@@ -209,6 +209,18 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
           value: formatUsers([...found]),
           source: path,
         }
+      }
+      // As in Kafka, PLAIN users have no access to a listener without that mechanism.
+      const specs = ['listeners', 'advertised.listeners'].flatMap(
+        (key) => parseListenerSpecs(given.get(key)?.value ?? '') ?? [],
+      )
+      for (const name of new Set(specs.map((spec) => spec.name))) {
+        const enabled = given.get(overrideKey(name, saslMechanisms.name)) ?? given.get(saslMechanisms.name)
+        if (enabled === undefined || saslMechanisms.parse(enabled.value)?.includes('PLAIN') === true) continue
+        report.advise(
+          `Ignoring the JAAS file ${path} on listener ${name}: PLAIN is not enabled. Set ${saslBootstrapUsers.name} for the first SCRAM user`,
+        )
+        yield { name: overrideKey(name, saslBootstrapUsers.name), value: '', source: path }
       }
     }
   }

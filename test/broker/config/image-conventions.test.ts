@@ -1,6 +1,8 @@
 /** Settings written for Kafka's images and for its releases with ZooKeeper. */
 import { describe, expect, it } from 'vitest'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
+import { listenerSettings } from '../../../src/broker/config/listener-settings.ts'
+import { saslSettingsShape } from '../../../src/broker/config/sasl-settings.ts'
 
 const VOLUME = '/var/lib/kafka/data'
 const OPTS = { KAFKA_OPTS: '-Xmx1g -Djava.security.auth.login.config=/jaas' }
@@ -113,6 +115,21 @@ describe('the conventions of images', () => {
     )
     expect(config.listeners).toMatchObject([{ host: '0.0.0.0', port: 9092 }])
     expect(config.saslBootstrapUsers.has('ada')).toBe(true)
+  })
+
+  it('keep PLAIN users off a listener with only SCRAM', () => {
+    const config = load(
+      {
+        ...OPTS,
+        KAFKA_LISTENERS: 'IN://:1,OUT://:2',
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: 'IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT',
+        KAFKA_LISTENER_NAME_OUT_SASL_ENABLED_MECHANISMS: 'SCRAM-SHA-512',
+      },
+      { '/jaas': JAAS },
+    )
+    expect(
+      ['IN', 'OUT'].map((name) => listenerSettings(config, name, saslSettingsShape).saslBootstrapUsers.size),
+    ).toEqual([1, 0])
   })
 
   it('list every edit at once', () => {
