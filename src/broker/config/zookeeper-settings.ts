@@ -70,11 +70,15 @@ export function checkZooKeeper(given: GivenSettings, report: ConfigReport): void
     )
   const edits =
     'For a cluster, give every broker an empty data directory, its own broker.id, and the same controller.quorum.voters (ID@HOST:PORT of each inter-broker listener), cluster.id (22 letters or digits) and cluster.secret (at least 16 characters)'
+  // Listeners that were derived from the setting would disappear with it.
+  const kept = [...given.values()]
+    .filter((each) => each !== setting && each.source === setting.source)
+    .map(({ name, value }) => ` and set ${name}=${value}`)
   const sign = CLUSTER_SIGNS.map((key) => given.get(key)).find((each) => Number(each?.value) > 1)
   if (sign === undefined) report.warnings.push(`Running as a single broker: ZooKeeper is not used. ${edits}`)
   else
     report.reject(
       setting,
-      `ZooKeeper is not used, so this node would not join the cluster that ${sign.name}=${sign.value} suggests. ${edits}. For a single broker, remove the setting`,
+      `ZooKeeper is not used, so this node would not join the cluster that ${sign.name}=${sign.value} suggests. ${edits}. For a single broker, remove the setting${kept.join('')}`,
     )
 }

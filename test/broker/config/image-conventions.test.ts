@@ -132,6 +132,12 @@ describe('the conventions of images', () => {
     ).toEqual([1, 0])
   })
 
+  it('name the address to keep when ZooKeeper must be removed', () => {
+    expect(() =>
+      load({ KAFKA_ZOOKEEPER_CONNECT: 'z', KAFKA_BROKER_ID: '42', KAFKA_ADVERTISED_HOST_NAME: 'a' }),
+    ).toThrow('advertised.listeners=PLAINTEXT://a:9092')
+  })
+
   it('list every edit at once', () => {
     const variables = { ...tls, KAFKA_CONTROLLER_QUORUM_VOTERS: '1@a:9093,2@b:9093' }
     expect(() => load(variables, { '/etc/kafka/secrets/k': '\xfe\xed\xfe\xed' })).toThrow(
