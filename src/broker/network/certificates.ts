@@ -41,7 +41,11 @@ export class Certificates {
       if (spec === undefined || !usesTls(spec) || this.#entries.has(spec.name)) continue
       const settings = tlsSettingsOf(this.#config, spec)
       const loaded = await this.#load(settings).catch((error: unknown) => {
-        const message = `Cannot use TLS on listener ${spec.name}: ${(error as Error).message}`
+        const cause = (error as Error).message
+        const advice = cause.includes('md too weak')
+          ? '. Replace the certificates that are signed with SHA-1 or MD5'
+          : ''
+        const message = `Cannot use TLS on listener ${spec.name}: ${cause}${advice}`
         throw new NetworkError('NETWORK_TLS_FAILED', message, { cause: error })
       })
       const credentials = { ...loaded.credentials, ...settings.options }

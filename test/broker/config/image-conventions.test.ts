@@ -1,6 +1,7 @@
 /** Settings written for Kafka's images and for its releases with ZooKeeper. */
 import { describe, expect, it } from 'vitest'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
+import { Certificates } from '../../../src/broker/network/certificates.ts'
 import { listenerSettings } from '../../../src/broker/config/listener-settings.ts'
 import { saslSettingsShape } from '../../../src/broker/config/sasl-settings.ts'
 
@@ -136,6 +137,11 @@ describe('the conventions of images', () => {
     expect(() =>
       load({ KAFKA_ZOOKEEPER_CONNECT: 'z', KAFKA_BROKER_ID: '42', KAFKA_ADVERTISED_HOST_NAME: 'a' }),
     ).toThrow('advertised.listeners=PLAINTEXT://a:9092')
+  })
+
+  it('name the edit for a weak signature', async () => {
+    const loadKeystores = () => Promise.reject(new Error('SSL routines::ca md too weak'))
+    await expect(new Certificates({ loadKeystores }, load(tls)).open()).rejects.toThrow('signed with SHA-1')
   })
 
   it('list every edit at once', () => {
