@@ -32,7 +32,8 @@ import { checkSecurity } from './security-checks.ts'
 import { intendedDirectory, intendedValue, plainValue } from './setting-value.ts'
 import { staticConfigShape } from './static-config.ts'
 import { excludedConfig } from '../../metadata/config-runtime.ts'
-import { imageSettings, mountedSettingsFile } from './image-conventions.ts'
+import { imageSettings, reportMountedSettings } from './image-conventions.ts'
+import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
@@ -46,6 +47,8 @@ export interface BrokerConfig
   readonly warnings: readonly string[]
   /** `log.dir` as written, if quotes, escapes, a comment or `~` make it differ from `dataDirectory`; otherwise null. */
   readonly literalDataDirectory: string | null
+  /** The bootstrap users come from an image's conventions, not from a setting. @internal */
+  readonly hasImageUsers?: boolean
 }
 
 export interface ConfigSources {
@@ -63,6 +66,8 @@ export interface ConfigSources {
   readonly localFiles?: LocalFiles
   /** Also fail if several later steps of the start would. @internal */
   readonly isStarting?: boolean
+  /** Also fail if the data directory is Apache Kafka's. @internal */
+  readonly refusesKafkaDirectory?: boolean
 }
 
 /** Settings as a program gives them, by key, such as `{ 'num.partitions': 3 }`. */
@@ -114,7 +119,7 @@ export function explainBrokerConfig(sources: ConfigSources = {}): readonly Expla
 
 function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSettings } {
   const report = new ConfigReport()
-  const { given, literalDataDirectory } = merge(sources, report)
+  const { given, literalDataDirectory, hasImageUsers } = merge(sources, report)
   const own = [...given].filter(([name]) => brokerTable.find(name) !== undefined)
   const entries = new Map(own.map(([name, { value }]) => [name, value]))
   const typed = resolveConfigs({ ...staticConfigShape, ...clusterConfigShape }, [
@@ -137,6 +142,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
     warnings: report.warnings,
     literalDataDirectory,
+    ...(hasImageUsers && { hasImageUsers }),
   }
   checkSecurity(config, report)
   checkRemoteSettings(config, given, report)
@@ -147,20 +153,21 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
   report.throwIfAny()
+  if (
+    sources.refusesKafkaDirectory === true &&
+    sources.localFiles !== undefined &&
+    isKafkaDirectory(sources.localFiles, config.dataDirectory)
+  )
+    throw new ConfigError('CONFIG_INVALID', 'log.dir', kafkaDirectoryProblem(config.dataDirectory))
   return { config, given }
 }
 
 /** The settings of each source, lowest precedence first. */
 function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting[][] {
   const { file, flags, environment = new Map<string, string>() } = sources
-  const mounted =
-    sources.kafkaEnvironment === true ? mountedSettingsFile(sources.localFiles, report) : undefined
-  // Only the defaults of Millrace's own image rank below the mounted file.
-  const files = file?.path === '/etc/millrace/broker.properties' ? [file, mounted] : [file ?? mounted]
+  if (sources.kafkaEnvironment === true) reportMountedSettings(sources.localFiles, file?.path, report)
   return [
-    ...files.map((each) =>
-      each === undefined ? [] : readProperties(each, (name) => isKnownKey(brokerTable, name), report),
-    ),
+    file === undefined ? [] : readProperties(file, (name) => isKnownKey(brokerTable, name), report),
     readKafkaVariables(environment, sources.kafkaEnvironment === true, brokerTable, report),
     readMillraceVariables(environment, brokerTable, report),
     [...(flags ?? [])].map(([name, { value, flag }]) => ({ name, value: value.trim(), source: flag })),
@@ -171,7 +178,7 @@ function readSources(sources: ConfigSources, report: ConfigReport): GivenSetting
 function merge(
   sources: ConfigSources,
   report: ConfigReport,
-): { given: GivenSettings; literalDataDirectory: string | null } {
+): { given: GivenSettings; literalDataDirectory: string | null; hasImageUsers: boolean } {
   const given = new Map<string, GivenSetting>()
   let literalDataDirectory: string | null = null
   for (const setting of readSources(sources, report).flatMap((each) =>
@@ -203,11 +210,11 @@ function merge(
     }
   }
   const { kafkaEnvironment, environment = new Map<string, string>(), localFiles: files } = sources
-  if (kafkaEnvironment === true)
-    for (const setting of imageSettings({ environment, given, files, report }))
-      given.set(setting.name, setting)
+  const derived = kafkaEnvironment === true ? imageSettings({ environment, given, files, report }) : []
+  for (const setting of derived) given.set(setting.name, setting)
+  const hasImageUsers = derived.some(({ name }) => baseKey(name) === 'sasl.bootstrap.users')
   applyDefaultListener(given, report)
-  return { given, literalDataDirectory }
+  return { given, literalDataDirectory, hasImageUsers }
 }
 
 /** Kafka's rules within one source: log.dirs overrides log.dir, and broker.id is -1 or equal to node.id. */

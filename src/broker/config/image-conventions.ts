@@ -10,13 +10,15 @@ import { baseKey, overrideKey } from './listener-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
 import { saslSettingsShape } from './sasl-settings.ts'
 import { staticConfigShape } from './static-config.ts'
+import { tlsSettingsShape } from './tls-settings.ts'
 
 /** The variables that are read here, and name no setting. */
 export const IMAGE_VARIABLE =
-  /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|CLIENT_(USERS|PASSWORDS))$/
+  /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
 const SECRETS = '/etc/kafka/secrets'
-const BITNAMI_CERTIFICATES = ['/opt/bitnami/kafka/config/certs', '/bitnami/kafka/config/certs']
+const BITNAMI_CONFIG = ['/opt/bitnami/kafka/config', '/bitnami/kafka/config']
+const BITNAMI_CERTIFICATES = BITNAMI_CONFIG.map((directory) => `${directory}/certs`)
 /** Mount points, each with the path of the data directory below it. */
 const VOLUMES = [
   ['/var/lib/kafka/data', ''],
@@ -37,23 +39,20 @@ interface Container {
 }
 
 export function imageSettings(container: Container): GivenSetting[] {
-  return [listeners, dataVolume, keystores, users].flatMap((convention) => [...convention(container)])
+  return [listeners, dataVolume, keystores, clientCertificates, users].flatMap((convention) => [
+    ...convention(container),
+  ])
 }
 
-/** The settings file that Apache's image reads, below the variables. It never leads a broker away from its data. */
-export function mountedSettingsFile(
+/** They are not read unasked: earlier releases ignore them, and one could change the identity or retention of a broker with data. */
+export function reportMountedSettings(
   files: LocalFiles | undefined,
+  usedPath: string | undefined,
   report: ConfigReport,
-): { path: string; text: string } | undefined {
-  const path = '/mnt/shared/config/server.properties'
-  const text = readText(files, path)
-  if (files === undefined || text === null) return undefined
-  if (!/^\s*log\.dir/m.test(text) || files.list(staticConfigShape.dataDirectory.fallback).length === 0)
-    return { path, text }
-  report.warnings.push(
-    `Ignoring ${path}: the broker already has data in another directory. Pass the file with --config`,
-  )
-  return undefined
+): void {
+  for (const path of ['/mnt/shared/config', ...BITNAMI_CONFIG].map((each) => `${each}/server.properties`))
+    if (path !== usedPath && readText(files, path) !== null)
+      report.advise(`Ignoring ${path}: to apply it, add --config ${path}`)
 }
 
 function* listeners({ given }: Container): Generator<GivenSetting> {
@@ -65,6 +64,9 @@ function* listeners({ given }: Container): Generator<GivenSetting> {
     specs.some(({ isKafkaStyle }) => isKafkaStyle !== true) ||
     !hasDefaultListeners(given)
   )
+    return
+  // Bitnami's image keeps Kafka's default port, whichever is advertised.
+  if (advertised.source.startsWith('KAFKA_CFG_') && specs.length === 1 && specs[0]!.name === 'PLAINTEXT')
     return
   yield {
     name: 'listeners',
@@ -95,7 +97,7 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   if (given.has('log.dir')) cause = 'log.dirs names another directory'
   else if (files.list(current).length > 0)
     cause = `the broker already has data. To use the volume, stop the broker and move the data to ${directory}`
-  else if (isKafkaDirectory(files, directory))
+  else if (isKafkaDirectory(files, directory) || isKafkaDirectory(files, volume))
     cause = 'it holds the data of Apache Kafka. Mount an empty volume, and copy topics with "millrace mirror"'
   else if (used === undefined && !files.isWritable(volume) && !files.isWritable(directory))
     cause = 'this user cannot write to it. Change its owner'
@@ -103,9 +105,48 @@ function* dataVolume({ given, files, report }: Container): Generator<GivenSettin
   else report.advise(`Keeping the data in ${current}, not on the volume ${volume}: ${cause}`)
 }
 
+/** Earlier releases start with an explicit keystore and no ZooKeeper, so a convention must not change whom that node trusts. */
+function hasOwnTls(given: GivenSettings): boolean {
+  return (
+    (given.get('zookeeper.connect')?.value ?? '') === '' &&
+    [...given.keys()].some((key) => /^ssl\.keystore\.(location|key)$/.test(baseKey(key)))
+  )
+}
+
+/** Bitnami's image requires client certificates by default. */
+function* clientCertificates({ environment, given, files, report }: Container): Generator<GivenSetting> {
+  const { name: key, parse } = tlsSettingsShape.sslClientAuth
+  const found = new Map<string, GivenSetting>()
+  const directory = BITNAMI_CERTIFICATES.find((path) =>
+    files?.list(path).some((name) => name.startsWith('kafka.keystore.')),
+  )
+  if (directory !== undefined) found.set(key, { name: key, value: 'required', source: directory })
+  for (const [source, value] of environment) {
+    const match = /^KAFKA_(?:CFG_)?TLS_(?:(\w+)_)?CLIENT_AUTH$/.exec(source)
+    const name = match?.[1] === undefined ? key : overrideKey(match[1], key)
+    if (match !== null && value !== '') found.set(name, { name, value: value.trim(), source })
+  }
+  for (const setting of found.values()) {
+    const { name, value, source } = setting
+    if (given.has(name)) continue
+    if (hasOwnTls(given))
+      report.advise(
+        `Not applying ${name}=${value}: the keystore is set explicitly. Set this too (from ${source})`,
+      )
+    else if (parse(value) !== undefined) yield setting
+    else {
+      report.advise(`Requiring client certificates: ${source} must be required, requested or none`)
+      yield { ...setting, value: 'required' }
+    }
+  }
+}
+
 function* keystores({ environment, given, files, report }: Container): Generator<GivenSetting> {
   const hasKeystore = given.has('ssl.keystore.location') || given.has('ssl.keystore.key')
   const hasTruststore = given.has('ssl.truststore.location') || given.has('ssl.truststore.certificates')
+  const asksClients = [...given].some(
+    ([key, { value }]) => baseKey(key) === 'ssl.client.auth' && value !== 'none',
+  )
   for (const store of ['keystore', 'key', 'truststore']) {
     const variable = `KAFKA_SSL_${store.toUpperCase()}`
     const [location, password] = [`ssl.${store}.location`, `ssl.${store}.password`]
@@ -115,7 +156,11 @@ function* keystores({ environment, given, files, report }: Container): Generator
       const [found] = BITNAMI_CERTIFICATES.flatMap((directory) =>
         names.filter((name) => files?.list(directory).includes(name)).map((name) => `${directory}/${name}`),
       )
-      if (filename !== undefined)
+      if (hasOwnTls(given) && !(store === 'truststore' && asksClients)) {
+        const ignored = filename ?? found
+        if (ignored !== undefined)
+          report.advise(`Ignoring ${ignored}: a keystore is set explicitly. To use it, set ${location}`)
+      } else if (filename !== undefined)
         yield { name: location, value: `${SECRETS}/${filename}`, source: `${variable}_FILENAME` }
       else if (found !== undefined) yield { name: location, value: found, source: 'a mounted file' }
     }
@@ -131,14 +176,18 @@ function* keystores({ environment, given, files, report }: Container): Generator
 
 /** They become initial users, which neither replace nor lock out a user that the cluster stores. */
 function* users({ environment, given, files, report }: Container): Generator<GivenSetting> {
-  const { saslPlainUsers, saslBootstrapUsers } = saslSettingsShape
+  const { saslPlainUsers, saslBootstrapUsers, saslMechanisms } = saslSettingsShape
   let definedBy = [...given].find(([key, { value }]) =>
     [saslPlainUsers, saslBootstrapUsers].some(
       ({ name, parse }) => baseKey(key) === name && (parse(value)?.size ?? 0) > 0,
     ),
   )?.[0]
   const options = ['KAFKA_OPTS', 'EXTRA_ARGS'].map((name) => environment.get(name) ?? '').join(' ')
-  const path = /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1]
+  const path =
+    /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1] ??
+    BITNAMI_CONFIG.map((directory) => `${directory}/kafka_jaas.conf`).find(
+      (each) => readText(files, each) !== null,
+    )
   if (path !== undefined) {
     const text = readText(files, path)
     const sections = text === null ? undefined : parseJaasFile(text)
@@ -160,6 +209,18 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
           value: formatUsers([...found]),
           source: path,
         }
+      }
+      // As in Kafka, PLAIN users have no access to a listener without that mechanism.
+      const specs = ['listeners', 'advertised.listeners'].flatMap(
+        (key) => parseListenerSpecs(given.get(key)?.value ?? '') ?? [],
+      )
+      for (const name of new Set(specs.map((spec) => spec.name))) {
+        const enabled = given.get(overrideKey(name, saslMechanisms.name)) ?? given.get(saslMechanisms.name)
+        if (enabled === undefined || saslMechanisms.parse(enabled.value)?.includes('PLAIN') === true) continue
+        report.advise(
+          `Ignoring the JAAS file ${path} on listener ${name}: PLAIN is not enabled. Set ${saslBootstrapUsers.name} for the first SCRAM user`,
+        )
+        yield { name: overrideKey(name, saslBootstrapUsers.name), value: '', source: path }
       }
     }
   }

@@ -1,6 +1,9 @@
 /** Settings written for Kafka's images and for its releases with ZooKeeper. */
 import { describe, expect, it } from 'vitest'
 import { loadBrokerConfig } from '../../../src/broker/config/broker-config.ts'
+import { Certificates } from '../../../src/broker/network/certificates.ts'
+import { listenerSettings } from '../../../src/broker/config/listener-settings.ts'
+import { saslSettingsShape } from '../../../src/broker/config/sasl-settings.ts'
 
 const VOLUME = '/var/lib/kafka/data'
 const OPTS = { KAFKA_OPTS: '-Xmx1g -Djava.security.auth.login.config=/jaas' }
@@ -8,7 +11,7 @@ const JAAS = `// users
 KafkaServer{ a.ScramLoginModule required username="x"; a.PlainLoginModule required user_ada="p;}\\"w"; };
 Client { a.PlainLoginModule required user_eve="pw"; };`
 
-function load(variables, files = {}, isWritable = true) {
+function load(variables, files = {}, isWritable = true, volume = VOLUME) {
   return loadBrokerConfig({
     kafkaEnvironment: true,
     isStarting: true,
@@ -19,7 +22,7 @@ function load(variables, files = {}, isWritable = true) {
         Object.keys(files)
           .filter((path) => path.startsWith(`${directory}/`))
           .map((path) => path.slice(directory.length + 1)),
-      isMountPoint: (path) => path === VOLUME,
+      isMountPoint: (path) => path === volume,
       isWritable: () => isWritable,
     },
   })
@@ -69,6 +72,76 @@ describe('the conventions of images', () => {
       sslKeystoreLocation: '/etc/kafka/secrets/k',
       sslKeystorePassword: 'pw',
     })
+  })
+
+  it.each([
+    [{}, 'required'],
+    [{ KAFKA_TLS_CLIENT_AUTH: 'none' }, 'none'],
+    [{ KAFKA_CFG_TLS_CLIENT_AUTH: 'requested' }, 'requested'],
+    [{ KAFKA_TLS_CLIENT_AUTH: 'yes' }, 'required'],
+    [{ KAFKA_CFG_SSL_CLIENT_AUTH: 'none' }, 'none'],
+    [{ KAFKA_CFG_SSL_KEYSTORE_LOCATION: '/k' }, 'none'],
+  ])('ask for client certificates as Bitnami does with %j', (variables, expected) => {
+    const names = ['keystore.pem', 'keystore.key', 'truststore.pem']
+    const files = Object.fromEntries(names.map((name) => [`/bitnami/kafka/config/certs/kafka.${name}`, '']))
+    expect(load({ KAFKA_CFG_LISTENERS: 'SSL://:9093', ...variables }, files).sslClientAuth).toBe(expected)
+  })
+
+  it('add a truststore to an explicit keystore only if client certificates need one', () => {
+    const variables = { ...tls, KAFKA_SSL_KEYSTORE_LOCATION: '/k', KAFKA_SSL_TRUSTSTORE_FILENAME: 't' }
+    expect(load(variables, { '/k': '' }).sslTruststoreLocation).toBe('')
+    expect(
+      load({ ...variables, KAFKA_SSL_CLIENT_AUTH: 'required' }, { '/k': '' }).sslTruststoreLocation,
+    ).toBe('/etc/kafka/secrets/t')
+  })
+
+  it.each(['/mnt/shared', '/bitnami/kafka'])('name the settings file in %s without applying it', (root) => {
+    const path = `${root}/config/server.properties`
+    expect(load({}, { [path]: 'node.id=7' })).toMatchObject({
+      nodeId: 1,
+      warnings: [expect.stringContaining(`--config ${path}`)],
+    })
+  })
+
+  it('create no directory inside that of Kafka', () => {
+    expect(load({}, { '/kafka/bootstrap.checkpoint': '' }, true, '/kafka').dataDirectory).toBe(
+      'millrace-data',
+    )
+  })
+
+  it('follow the default port and the JAAS path of Bitnami', () => {
+    const config = load(
+      { KAFKA_CFG_ADVERTISED_LISTENERS: 'PLAINTEXT://a:19092' },
+      { '/opt/bitnami/kafka/config/kafka_jaas.conf': JAAS },
+    )
+    expect(config.listeners).toMatchObject([{ host: '0.0.0.0', port: 9092 }])
+    expect(config.saslBootstrapUsers.has('ada')).toBe(true)
+  })
+
+  it('keep PLAIN users off a listener with only SCRAM', () => {
+    const config = load(
+      {
+        ...OPTS,
+        KAFKA_LISTENERS: 'IN://:1,OUT://:2',
+        KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: 'IN:SASL_PLAINTEXT,OUT:SASL_PLAINTEXT',
+        KAFKA_LISTENER_NAME_OUT_SASL_ENABLED_MECHANISMS: 'SCRAM-SHA-512',
+      },
+      { '/jaas': JAAS },
+    )
+    expect(
+      ['IN', 'OUT'].map((name) => listenerSettings(config, name, saslSettingsShape).saslBootstrapUsers.size),
+    ).toEqual([1, 0])
+  })
+
+  it('name the address to keep when ZooKeeper must be removed', () => {
+    expect(() =>
+      load({ KAFKA_ZOOKEEPER_CONNECT: 'z', KAFKA_BROKER_ID: '42', KAFKA_ADVERTISED_HOST_NAME: 'a' }),
+    ).toThrow('advertised.listeners=PLAINTEXT://a:9092')
+  })
+
+  it('name the edit for a weak signature', async () => {
+    const loadKeystores = () => Promise.reject(new Error('SSL routines::ca md too weak'))
+    await expect(new Certificates({ loadKeystores }, load(tls)).open()).rejects.toThrow('signed with SHA-1')
   })
 
   it('list every edit at once', () => {

@@ -59,7 +59,10 @@ it('leaves a directory that Kafka formatted untouched', async () => {
   mkdirSync(path)
   writeFileSync(join(path, 'bootstrap.checkpoint'), '')
   await expect(start(`log.dirs=${path}`)).rejects.toThrow('Apache Kafka formatted it')
-  expect(readdirSync(path)).toEqual(['bootstrap.checkpoint'])
+  for (const flag of ['--secure', '--brokers=2', '--processes=2']) {
+    expect((await runCommand(['start', flag, '--data-dir', path])).err).toContain('Apache Kafka formatted it')
+    expect(readdirSync(path)).toEqual(['bootstrap.checkpoint'])
+  }
 })
 
 it.each(['', 'controller.quorum.voters=1@localhost:9093'])(
@@ -83,5 +86,37 @@ it.each(['', 'controller.quorum.voters=1@localhost:9093'])(
     }
     await using broker = await start(text)
     expect(broker.image.topicsByName.has('orders')).toBe(true)
+  },
+)
+
+it('sets a throttle rate that was unset', async () => {
+  await using broker = await start('', { ephemeral: true })
+  const flags = [
+    '-c',
+    'leader.replication.throttled.rate=12345',
+    '-b',
+    `127.0.0.1:${broker.listeners[0].port}`,
+  ]
+  expect((await runCommand(['broker', 'config', '1', ...flags])).out).toContain('12345')
+})
+
+it.each([true, false])(
+  'admits the users of an image only if they preceded stored users (%s)',
+  async (wereFirst) => {
+    const text = `log.dirs=${join(directory, `users-${wereFirst}`)}\nlistener.security.protocol.map=ANY:SASL_PLAINTEXT`
+    const image = {
+      kafkaEnvironment: true,
+      environment: new Map(Object.entries({ KAFKA_CLIENT_USERS: 'ada', KAFKA_CLIENT_PASSWORDS: 'pw' })),
+    }
+    const sasl = { mechanism: 'PLAIN', username: 'ada', password: 'pw' }
+    {
+      await using broker = await start(wereFirst ? text : `${text}\nsasl.bootstrap.users=ada=pw`, image)
+      await using client = new Client({ bootstrap: `127.0.0.1:${broker.listeners[0].port}`, sasl })
+      await client.admin().setUser('bob', { password: 'secret' })
+    }
+    await using broker = await start(text, image)
+    await using client = new Client({ bootstrap: `127.0.0.1:${broker.listeners[0].port}`, sasl })
+    if (wereFirst) await client.connect()
+    else await expect(client.connect()).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' })
   },
 )
