@@ -68,12 +68,13 @@ export async function copyCut(
     const stuck = await awaitCopy(sides, work, cut)
     if (stuck === 'overtaken') return null
     if (stuck !== null) return { timestampMs: null, findings: [noCut(`${nameOf(stuck)} is stuck`)] }
-    const obstacle = await copyBeforeCut(sides, work.stateCopiers)
+    const topics = new Set(cut.ranges.map(({ topic }) => topic))
+    const obstacle = await copyBeforeCut(sides, work.stateCopiers, topics)
     if (obstacle !== null) return { timestampMs: null, findings: [noCut(obstacle)] }
     const hasPins = cut.ranges.some(({ isPinned }) => isPinned)
     if (hasPins && (await atSource(renewCut(source.requests, cut, signal))).length > 0) return null
     const recreated = uncopied.map(({ name }) => name)
-    const waiting = await findEntangled(sides, recreated, [...new Set(cut.ranges.map(({ topic }) => topic))])
+    const waiting = await findEntangled(sides, recreated, [...topics])
     if (waiting.size > 0) {
       // Any position may belong to output in the topics that wait.
       const rest = {

@@ -30,15 +30,20 @@ export async function copyState(
 }
 
 /**
- * Copies the schemas that the records of a cut may name. Call it after the cut was taken, and before it is published. A conflict or a
- * missing permission does not hold the records back; `copyState` reports it.
+ * Copies the schemas that the records of a cut may name. Call it after the cut was taken, and before it is published.
  *
  * @returns Why the cut must wait; or null.
  */
-export async function copyBeforeCut(sides: Sides, copiers: readonly StateCopier[]): Promise<string | null> {
+export async function copyBeforeCut(
+  sides: Sides,
+  copiers: readonly StateCopier[],
+  cutTopics: ReadonlySet<string>,
+): Promise<string | null> {
   for (const copier of copiers.filter(({ precedesRecords }) => precedesRecords)) {
     try {
-      await copier.copy({ ...roundOf(sides, true), isForCut: true })
+      const findings = await copier.copy({ ...roundOf(sides, true), cutTopics })
+      const denial = findings.find(({ code }) => code === 'state-denied')
+      if (denial !== undefined) return `access to its ${copier.name} is denied. ${denial.remedy}`
     } catch (error) {
       if (sides.signal.aborted || !(error instanceof Error)) throw error
       return `its ${copier.name} are not copied yet. ${error.message}`

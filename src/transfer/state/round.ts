@@ -11,8 +11,8 @@ export interface Round {
   readonly signal: AbortSignal
   /** Reads the topics that this mirror has switched to the target. Default: none. */
   readonly listSwitched?: () => Promise<readonly string[]>
-  /** Readers wait for this round, so it does only what the records need, and fails if it cannot. */
-  readonly isForCut?: boolean
+  /** Their readers wait for this round, so it does only what the records need, and fails if it cannot. */
+  readonly cutTopics?: ReadonlySet<string>
 }
 
 /** It keeps nothing in memory that the next instance would need. */

@@ -1,4 +1,5 @@
 /** Copies a schema registry with its IDs, versions and settings: that of a Millrace source, or a Confluent-compatible one. */
+import { findTopicOfSubject } from '../../base/subject-names.ts'
 import { ClientError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
 import { SchemaRegistryError } from '../../client/schemas/schema-registry-error.ts'
@@ -7,7 +8,9 @@ import type { SchemaExport } from '../../client/schemas/schema-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
 import { SCHEMAS_TOPIC } from '../../metadata/topic-name.ts'
 import { versionIdOf } from '../../schemas/core/used-schemas.ts'
-import { notCopied } from './follow.ts'
+import { someNames } from '../reporter.ts'
+import { TransferError } from '../transfer-error.ts'
+import { byId, notCopied } from './follow.ts'
 import type { Reconcile } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
@@ -49,6 +52,8 @@ export const schemaKind: FollowedKind<Version, SchemaExport> = {
 function openFollower({ registry: remote }: FollowOptions): Follower {
   const last = new LastPass()
   let highestId = 0
+  /** The subjects with a version that the last copy could not bring. */
+  let incomplete: readonly string[] = []
   const open = (source: Client): SchemaRegistry => source.schemas(remote ?? undefined)
   return {
     precedesRecords: true,
@@ -61,7 +66,10 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
           ? await readLogEnds(round)
           : await probe(registry, highestId, round.signal)
       const skipped = isCopy ? last.skip(sign) : null
-      if (skipped !== null) return skipped
+      if (skipped !== null) {
+        checkCut(round, incomplete)
+        return skipped
+      }
       const unread = new Map<string, ClientError>()
       const contents = await registry
         .export({
@@ -74,25 +82,25 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
         })
       if (contents === null) return []
       const failure = [...unread.values()].find(({ retriable }) => retriable)
-      if (round.isForCut === true && failure !== undefined) throw failure
+      if (round.cutTopics !== undefined && failure !== undefined) throw failure
       highestId = contents.highestId
       if (isCopy) await storeContinuation(round, IDS, highestId)
       // What was copied from one registry says nothing about another.
       const suffix =
         remote === null ? '' : `@${digestOf(remote.url.replace(/\/\/[^/]*@/, '//').replace(/\/+$/, ''))}`
+      const from = { round, registry, contents, unread: new Set(unread.keys()), suffix }
+      const passed = await pass(from, reconcile, isCopy)
+      if (isCopy) incomplete = [...new Set([...unread.keys(), ...passed.incomplete])]
       const findings = [
         ...Array.from(unread, ([subject, error]) => unreadable(subject, error)),
-        ...(await pass(
-          { round, registry, contents, unread: new Set(unread.keys()), suffix },
-          reconcile,
-          isCopy,
-        )),
+        ...passed.findings,
         ...listOmitted(contents),
       ]
-      if (isCopy && highestId === 0 && round.isForCut !== true) await createRegistry(round)
+      if (isCopy && highestId === 0 && round.cutTopics === undefined) await createRegistry(round)
       const requestCount = contents.versions.length + REQUESTS_PER_SUBJECT * contents.subjects.length
       if (isCopy && failure === undefined)
         last.store(sign, findings, remote === null ? Infinity : requestCount / REQUESTS_PER_ROUND)
+      checkCut(round, incomplete)
       return findings
     },
     async beforeOpening(round) {
@@ -110,6 +118,20 @@ function openFollower({ registry: remote }: FollowOptions): Follower {
   }
 }
 
+/** A subject that is named after no topic may describe the records of any. */
+function checkCut({ cutTopics }: Round, incomplete: readonly string[]): void {
+  if (cutTopics === undefined) return
+  const needed = incomplete.filter((subject) => {
+    const topic = findTopicOfSubject(subject.replace(/^:[^:]*:/, ''))
+    return topic === null || cutTopics.has(topic)
+  })
+  if (needed.length > 0)
+    throw new TransferError(
+      'failed',
+      `The target lacks versions of ${someNames(needed)}. Resolve their findings, or pass --skip schemas`,
+    )
+}
+
 /** A failover writes to the target's registry, whose topic cannot be created while a broker is down. A reserved ID can still be imported. */
 async function createRegistry({ target, signal }: Round): Promise<void> {
   await target
@@ -124,7 +146,7 @@ async function pass(
   from: Omit<RegistryPair, 'copy'>,
   reconcile: Reconcile,
   isCopy: boolean,
-): Promise<MirrorFinding[]> {
+): Promise<{ readonly findings: MirrorFinding[]; readonly incomplete: string[] }> {
   const { target, signal } = from.round
   const read = async (): Promise<RegistryPair> => ({
     ...from,
@@ -140,7 +162,12 @@ async function pass(
       return versions.apply(changes)
     },
   })
-  return [...findings, ...(await reconcile(settingItems(isCopy && isChanged ? await read() : pair)))]
+  const after = isCopy && isChanged ? await read() : pair
+  const copies = byId(after.copy.versions, versionIdOf)
+  const incomplete = [...versions.source]
+    .filter(([place, { id }]) => copies.get(place)?.id !== id || versions.target.get(place)?.isOther === true)
+    .map(([, { subject }]) => subject)
+  return { findings: [...findings, ...(await reconcile(settingItems(after)))], incomplete }
 }
 
 /** Every change of a Millrace registry is a record in its topic. @returns Null if that topic is missing or hidden. */

@@ -261,6 +261,25 @@ describe('a mirror', () => {
     expect(await world.run(world.decode(west)), 'CP1').toContain('{"account":9}')
   })
 
+  it.each([
+    ['orders-value', 4],
+    ['com.example.Order', 4],
+    ['unmirrored-value', 5],
+  ])('CP1: with a conflict in subject %s shows %i records until it is resolved', async (subject, count) => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    const [source, target] = [east, west].map((cluster) => world.client(cluster).schemas())
+    await follow(world, { isConsistent: true })
+    await world.run(target.register('own-value', { schema: schemaOf('cents') }))
+    await world.run(source.register(subject, { schema: schemaOf('account') }))
+    await world.send(east, 'orders', ['new'])
+    await world.pass(ROUND_MS)
+    expect((await world.read(west, 'orders')).flat(), 'CP1').toHaveLength(count)
+    for (const permanent of [false, true]) await world.run(target.delete('own-value', { permanent }))
+    await world.pass(ROUND_MS)
+    expect((await world.read(west, 'orders')).flat()).toHaveLength(5)
+  })
+
   it('CP2: keeps everything when its source restarts empty', async () => {
     const world = await CopyWorld.filled()
     const { east, west } = world
