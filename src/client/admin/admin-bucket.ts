@@ -27,6 +27,8 @@ export interface BucketRestoreOptions extends AdminOptions {
   readonly replicationFactor?: number | undefined
   /** Whether group positions are restored. Default true. */
   readonly groups?: boolean | undefined
+  /** Whether `topics` get their schemas. The restore then fails if their IDs belong to other schemas. Default true. */
+  readonly schemas?: boolean | undefined
   /** Takes the bucket from a running cluster, replaces existing internal topics, and accepts losses if no point is intact. */
   readonly force?: boolean | undefined
   /** The `id` of a restore point. Default: the newest that is intact. */

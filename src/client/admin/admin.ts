@@ -91,6 +91,7 @@ import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
+import { restoreWithSchemas } from './admin-bucket-schemas.ts'
 import * as bucket from './admin-bucket.ts'
 import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
 
@@ -595,12 +596,12 @@ export class Admin {
   }
 
   /**
-   * Restores the cluster, or single topics with their group positions, from the brokers' bucket. Kafka does not have this request.
+   * Restores the cluster, or single topics with their schemas and group positions, from the brokers' bucket. Kafka does not have this request.
    *
    * @throws {ClientError} `TOPIC_ALREADY_EXISTS`, `RESOURCE_NOT_FOUND`, `INVALID_REQUEST` and others.
    */
   async restoreFromBucket(options: BucketRestoreOptions = {}): Promise<BucketRestoreResult> {
-    return bucket.restoreFromBucket(this.#requests, options)
+    return restoreWithSchemas(this.#requests, options)
   }
 
   /**

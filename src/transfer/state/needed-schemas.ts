@@ -1,16 +1,14 @@
 /** Restored records name their schemas by ID, so they need them also in a cluster that has a registry of its own. */
 import type { AdminOptions, ValidatingOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
-import { contextOf } from '../../schemas/core/subject-contexts.ts'
-import { withReferences } from '../../schemas/core/used-schemas.ts'
-import { counted } from '../reporter.ts'
+import { missingVersions } from '../../client/schemas/missing-versions.ts'
 import { TransferError } from '../transfer-error.ts'
 import { isRefusal } from './follow.ts'
 import type { Version } from './schema-versions.ts'
 import { schemaKind } from './schemas.ts'
 
 /**
- * Writes nothing. A version joins an existing subject as soft-deleted: records can be read, and the subject's latest version stays.
+ * Writes nothing.
  *
  * @returns The versions to write. @throws {TransferError} If the cluster has another schema in the place of one.
  */
@@ -20,35 +18,23 @@ export async function planNeededSchemas(
   options: AdminOptions,
 ): Promise<Version[]> {
   if (needed.length === 0) return []
-  const existing = await schemaKind.list(client, options)
-  const contentOf = ({ subject, id, type, schema, references }: Version): string =>
-    JSON.stringify([
-      contextOf(subject),
-      id,
-      type,
-      schema,
-      references.map((one) => [one.name, one.subject, one.version]),
-    ])
-  const readable = new Set(existing.map(contentOf))
-  const subjects = new Set(existing.map(({ subject }) => subject))
-  const missing = withReferences(needed, (version) => !readable.has(contentOf(version))).map((version) =>
-    subjects.has(version.subject) ? { ...version, isDeleted: true } : version,
-  )
+  const missing = missingVersions(needed, await schemaKind.list(client, options))
   const trial: ValidatingOptions = { ...options, validateOnly: true }
   try {
     if (missing.length > 0) await schemaKind.write(client, missing, trial)
     return missing
   } catch (error) {
-    if (!isRefusal(error)) throw error
-    throw new TransferError(
-      'as its cause',
-      `Cannot restore records without their schemas. ${error.message}`,
-      'Nothing was written. Use a cluster without these schema IDs, or pass --skip schemas if no reader will use its registry',
-      { cause: error },
-    )
+    throw explainRefusal(error)
   }
 }
 
-export function describeNeeded(versions: readonly Version[]): string {
-  return `The records need ${counted(versions.length, 'schema version')}, which the restore adds to the cluster's registry`
+/** @param error - Of the trial import. */
+export function explainRefusal(error: unknown): unknown {
+  if (!isRefusal(error)) return error
+  return new TransferError(
+    'as its cause',
+    `Cannot restore records without their schemas. ${error.message}`,
+    'Nothing was written. Use a cluster without these schema IDs, or pass --skip schemas if no reader will use its registry',
+    { cause: error },
+  )
 }

@@ -98,7 +98,7 @@ function identityOf(item: object): string {
   return JSON.stringify(item, ['subject', 'version', 'id', 'isDeleted', 'settings', ...Object.keys(SETTINGS)])
 }
 
-export function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
+function parseVersion(value: unknown, at: string): SchemaExport['versions'][number] {
   const fields = object(value, at)
   const { schema, isDeleted, metadata, ruleSet, messageIndexes } = fields
   const type = TYPES.find((one) => one === fields['type'])

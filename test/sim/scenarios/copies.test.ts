@@ -145,7 +145,7 @@ describe('a restore', () => {
       await expect(fromBucket(world, { topics: TOPICS, validateOnly })).rejects.toThrow('is running')
     expect(await world.run(world.admin(world.west).listTopics({ includeInternal: true }))).toEqual([])
     await loseEast(world)
-    await fromBucket(world, { topics: TOPICS })
+    await world.run(world.admin(world.west).restoreFromBucket({ topics: TOPICS }))
     await world.pass(8000)
     expect(await world.viewOf(world.west), 'CP1').toEqual({
       ...original,
@@ -154,6 +154,15 @@ describe('a restore', () => {
       quotas: [],
       keys: [],
     })
+  })
+
+  it('CP1: in steps brings the registry with the last one', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const original = await world.run(world.decode(world.east))
+    await loseEast(world)
+    await world.run(world.admin(world.west).restoreFromBucket({ topics: ['orders'], groups: false }))
+    await fromBucket(world)
+    expect(await world.run(world.decode(world.west)), 'CP1').toEqual(original)
   })
 
   it('CP1: from a point without defaults keeps its records and its compaction', async () => {
@@ -190,6 +199,8 @@ describe('a restore', () => {
     )
     await expect(world.run(load(world, reader)), 'CP1').rejects.toThrow('without their schemas')
     await expect(fromBucket(world, { topics: ['orders'] }), 'CP1').rejects.toThrow('without their schemas')
+    const byProgram = world.admin(world.west).restoreFromBucket({ topics: ['orders'] })
+    await expect(world.run(byProgram), 'CP1').rejects.toThrow('Cannot import')
     expect(await world.run(world.admin(world.west).listTopics())).toEqual([])
     await world.run(load(world, reader, { skip: ['schemas'], prefix: 'a-' }))
     await fromBucket(world, { topics: ['jobs'] })

@@ -1,0 +1,54 @@
+/** Single topics from the bucket get their schemas first, so that an interrupted restore can be repeated. */
+import { describeNeeded, missingVersions } from '../schemas/missing-versions.ts'
+import { SchemaRegistry } from '../schemas/schema-registry.ts'
+import type { SchemaExport } from '../schemas/schema-types.ts'
+import { restoreFromBucket } from './admin-bucket.ts'
+import type { BucketRestoreOptions, BucketRestoreResult } from './admin-bucket.ts'
+import type { AdminRequests } from './admin-requests.ts'
+
+/** @param explain - Turns the registry's refusal into the error to throw. */
+export async function restoreWithSchemas(
+  requests: AdminRequests,
+  options: BucketRestoreOptions,
+  explain = (error: unknown): unknown => error,
+): Promise<BucketRestoreResult> {
+  const isSkipped = options.topics === undefined || options.schemas === false
+  const notes = isSkipped ? [] : await addSchemas(requests, options, explain)
+  const result = await restoreFromBucket(requests, options)
+  return { ...result, notes: [...result.notes, ...notes] }
+}
+
+/** @returns Notes. */
+async function addSchemas(
+  requests: AdminRequests,
+  options: BucketRestoreOptions,
+  explain: (error: unknown) => unknown,
+): Promise<string[]> {
+  const { signal } = options
+  const trial = { ...options, validateOnly: true }
+  let saved: SchemaExport['versions'] = []
+  await restoreFromBucket(requests, trial, (json) => {
+    // Brokers before 0.4.0 send none. The import validates them.
+    if (json.length > 0) saved = JSON.parse(new TextDecoder().decode(json)) as typeof saved
+  })
+  if (saved.length === 0) return []
+  const registry = new SchemaRegistry(requests.cluster, undefined)
+  const existing = await registry.export({ signal })
+  // The last step of a restore in steps brings the whole registry, and would find its topic taken.
+  if (options.groups === false && existing.highestId === 0)
+    return [
+      'The records need schemas, which come with the restore of the whole cluster. Register none until then',
+    ]
+  const versions = missingVersions(saved, existing.versions)
+  if (versions.length === 0) return []
+  const contents = { highestId: 0, settings: {}, subjects: [], versions }
+  await registry.import(contents, { signal, validateOnly: true }).catch((error: unknown) => {
+    throw explain(error)
+  })
+  if (options.validateOnly !== true) {
+    // Unlike the first trial, this one fails if the bucket's owner is running.
+    await restoreFromBucket(requests, trial)
+    await registry.import(contents, { signal })
+  }
+  return [describeNeeded(versions)]
+}
