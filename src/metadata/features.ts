@@ -61,6 +61,8 @@ export const VersionLevel = {
   MIRRORS: 4,
   /** The origin of a copied partition, whose leader epochs continue above its source's. */
   COPY_ORIGINS: 5,
+  /** Brokers guard the salt of a mirror's ledgers. */
+  LEDGER_SALT: 5,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
   /** Config records of client metrics subscriptions. */

@@ -23,7 +23,9 @@ import type { Subject } from '../../security/permissions.ts'
 import { principalText } from '../../security/principal.ts'
 import type { Principal, PrincipalScope } from '../../security/principal.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
+import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
 
+const SALT_RESOURCE = KEY_RESOURCE_PREFIX + MIRROR_SALT_KEY
 const READ = operationBit('READ')
 const DESCRIBE = operationBit('DESCRIBE')
 
@@ -147,6 +149,7 @@ export class Access {
     const inScope = scope === undefined ? EVERY_OPERATION : scopeOperations(scope, type, name)
     let mask = inScope & this.#byAcls(type, name)
     if (type === 'TOPIC' && (mask & READ) !== 0 && this.#hidesStore(name)) mask &= ~READ
+    if (type === 'TOPIC' && name === SALT_RESOURCE && !this.#mayReadSalt()) mask &= ~READ
     this.#last = { type, name, mask }
     return mask
   }
@@ -188,8 +191,13 @@ export class Access {
     return this.#mayReadStore.get(name) !== true
   }
 
-  #mayReadAllKeys(): boolean {
-    const names = [KEY_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)]
+  /** Such a client can learn the names of all keys anyway. */
+  #mayReadSalt(): boolean {
+    return this.allows('ALTER', 'CLUSTER') || this.#mayReadAllKeys(SALT_RESOURCE)
+  }
+
+  #mayReadAllKeys(except?: string): boolean {
+    const names = [KEY_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)].filter((name) => name !== except)
     return names.every((name) => !name.startsWith(KEY_RESOURCE_PREFIX) || this.allows('READ', 'TOPIC', name))
   }
 

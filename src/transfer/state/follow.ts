@@ -81,7 +81,7 @@ export async function follow<Item>(
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
   const { section, source, target } = items
-  const ledger = await Ledger.read(round, section)
+  const ledger = await Ledger.read(round, section, true)
   const evidence = await readEvidence(round, items, ledger, !inherited.has(section), accepted)
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
@@ -91,7 +91,7 @@ export async function follow<Item>(
   }
   if (items.isPartial !== true) ledger.keepOnly([...source.keys(), ...target.keys()])
   const isCopied = (id: string): boolean =>
-    ledger.find(id)?.includes(items.digestOf(target.get(id)!)) === true
+    ledger.hasValue(id, items.digestOf(target.get(id)!))
   const { followed: differing, left } = await splitDifferences(round, items, ledger)
   const refusals =
     (differing.length > 0 ? await items.screen?.(differing, isCopied, left) : null) ??
@@ -128,7 +128,7 @@ export async function compare<Item>(
   items: Items<Item>,
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
-  const ledger = await Ledger.read(round, items.section)
+  const ledger = await Ledger.read(round, items.section, false)
   const differing = differences(items)
   const evidence = await readEvidence(round, items, ledger, true, accepted)
   const otherSource = findOtherSource(evidence)
@@ -137,7 +137,7 @@ export async function compare<Item>(
     const [original, digest] = [items.source.get(id), items.digestOf(items.target.get(id)!)]
     return (
       (original !== undefined && items.digestOf(original) === digest) ||
-      ledger.find(id)?.includes(digest) === true
+      ledger.hasValue(id, digest)
     )
   }
   const { followed, left } = await splitDifferences(round, items, ledger)
@@ -154,8 +154,9 @@ export async function compare<Item>(
     if (screened?.get(id)?.severity === 'note' || screened?.get(id)?.code === 'state-conflict')
       return screened.get(id)!
     const subject = items.subjectOf((to ?? from)!)
-    if (to === null && ledger.find(id) === undefined) {
-      const message = `Only the target has ${subject}`
+    if (to === null && !ledger.has(id)) {
+      const doubt = ledger.lacksSalt ? '. Only a user who may read all keys can tell whether it was copied' : ''
+      const message = `Only the target has ${subject}${doubt}`
       return {
         code: 'state-only-on-target',
         severity: 'note',
@@ -164,7 +165,7 @@ export async function compare<Item>(
         remedy: 'Remove it there if it is not wanted',
       }
     }
-    if (from !== null && !isCopied(id)) return conflict(items, { id, from, to })
+    if (from !== null && !isCopied(id) && !ledger.lacksSalt) return conflict(items, { id, from, to })
     const message =
       from === null
         ? `The target lacks ${subject}`
@@ -188,7 +189,8 @@ async function readEvidence<Item>(
   inherits: boolean,
   accepted: readonly string[],
 ): Promise<SourceEvidence> {
-  const isSuccessor = inherits && (await ledger.inherit())
+  const current = (): [string, string][] => Array.from(items.target, ([id, item]) => [id, items.digestOf(item)])
+  const isSuccessor = inherits && (await ledger.inherit(current))
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null
   // A source that has copied the target since continues its history. If it replaces another one, that copy may be incomplete.
@@ -203,7 +205,7 @@ async function splitDifferences<Item>(
   items: Items<Item>,
   ledger: Ledger,
 ): Promise<Record<'followed' | 'left', Change<Item>[]>> {
-  const differing = differences(items).filter(({ id, to }) => to !== null || ledger.find(id) !== undefined)
+  const differing = differences(items).filter(({ id, to }) => to !== null || ledger.has(id))
   // Read after the source's items, so a cleanup that follows a switch is never seen without the switch.
   const topics = differing.length === 0 ? [] : ((await round.listSwitched?.()) ?? [])
   if (topics.length === 0) return { followed: differing, left: [] }
@@ -219,9 +221,10 @@ function removalsIn<Item>(items: Items<Item>, changes: readonly Change<Item>[], 
     new Set(some.map((id) => items.unitOf?.(items.target.get(id)!) ?? id)).size
   const ids = changes.filter(({ to }) => to === null).map(({ id }) => id)
   const isLiveCopy = (id: string): boolean =>
-    ledger.find(id) !== undefined && items.isCurrent?.(items.target.get(id)!, null) !== true
+    ledger.has(id) && items.isCurrent?.(items.target.get(id)!, null) !== true
   return {
     ids,
+    token: ledger.conceal(JSON.stringify([items.section, ids.toSorted()])),
     count: countOf(ids),
     copiedCount: ids.length === 0 ? 0 : countOf([...items.target.keys()].filter(isLiveCopy)),
     isSourceEmpty: items.source.size === 0 && items.isEmptyTrusted !== true,

@@ -6,6 +6,8 @@
  *   inherited  the digest of the opposite direction's ledger that was merged into this one
  *   source     the founding of the source that the items came from; or `doubted` while a mass removal is held (source-doubts.ts)
  *
+ * From feature level 5, the digests of keys and ACLs are hashed again with a secret salt, and end in `s`. Older ones are converted.
+ *
  * A value that cannot be parsed counts as empty, so damage never causes a deletion.
  */
 import { sha256 } from '@noble/hashes/sha2.js'
@@ -14,14 +16,19 @@ import { MIRROR_LEDGER_PREFIX } from '../../base/mirror-keys.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import { hasKeyStore } from '../cluster-queries.ts'
 import { codeOf } from '../transfer-error.ts'
+import { ensureSalt, findSalt } from './ledger-salt.ts'
 import type { Round } from './round.ts'
 
 /** 256 keys of at most 256 KiB hold about a million items. */
 const BUCKET_DIGITS = 2
+const BUCKET_BYTES_MAX = 256 * 1024
 const DIGEST_DIGITS = 20
 const INHERITED = 'inherited'
 const SOURCE = 'source'
 const PUTS_AT_ONCE = 32
+/** Their items have the names of keys. */
+const SALTED_SECTIONS = ['keys', 'acls']
+const SALTED = /^[0-9a-f]{20}s$/
 
 type Entries = Map<string, readonly string[]>
 
@@ -40,34 +47,54 @@ export class Ledger {
   /** By the last part of the key. */
   readonly #stored: Map<string, string>
   readonly #entries: Entries
+  readonly #salt: string | null
+  #isConverting: boolean
   #inherited: string | undefined
 
-  private constructor(round: Round, section: string, prefix: string, keys: readonly KeyEntry<Buffer>[]) {
+  private constructor(round: Round, section: string, prefix: string, keys: readonly KeyEntry<Buffer>[], salt: string | null) {
+    this.#salt = salt
     this.#round = round
     this.#section = section
     this.#prefix = prefix
     this.#stored = new Map(
       keys.map(({ key, value }) => [key.slice(prefix.length), new TextDecoder().decode(value)]),
     )
-    this.#entries = parseEntries(keys)
-    this.#inherited = this.#stored.get(INHERITED)
+    const entries = parseEntries(keys)
+    this.#isConverting = salt !== null && [...entries.keys()].some((name) => !SALTED.test(name))
+    this.#entries = this.#isConverting ? withSalt(entries, salt) : entries
+    const inherited = this.#stored.get(INHERITED)
+    this.#inherited = inherited === undefined ? undefined : salted(inherited, salt)
     this.source = this.#stored.get(SOURCE)
   }
 
-  static async read(round: Round, section: string): Promise<Ledger> {
+  static async read(round: Round, section: string, isForWriting: boolean): Promise<Ledger> {
     const { source, target, mirror, signal } = round
     const { clusterId } = await source.admin().describeCluster({ signal })
     const prefix = `${prefixOf(clusterId, section)}${encodeURIComponent(mirror)}/`
-    return new Ledger(round, section, prefix, (await target.keys().list(prefix, { signal })).entries)
+    const { entries } = await target.keys().list(prefix, { signal })
+    const readSalt = isForWriting ? ensureSalt : findSalt
+    const salt = SALTED_SECTIONS.includes(section) ? await readSalt(target, signal) : null
+    return new Ledger(round, section, prefix, entries, salt)
+  }
+
+  /** Without the salt, no item counts as copied. */
+  get lacksSalt(): boolean {
+    return this.#salt === null && hasSalt(this.#entries)
+  }
+
+  /** A digest that may be shown to anyone. */
+  conceal(text: string): string {
+    return salted(digestOf(text), this.#salt)
   }
 
   /**
    * Adds what the source once copied from the target. A returned primary then follows what changed while it was away. Each state
    * of that ledger is merged once, so an item that an operator adds to the target again stays.
    *
+   * @param current - The IDs and digests of the target's items. The other ledger has another salt, so it can only be asked about them.
    * @returns Whether the source has copied from the target since the last call.
    */
-  async inherit(): Promise<boolean> {
+  async inherit(current: () => Iterable<readonly [string, string]>): Promise<boolean> {
     const { source, target, isSourceMillrace, signal } = this.#round
     if (!isSourceMillrace || !(await hasKeyStore(source, { signal }))) return false
     const { clusterId } = await target.admin().describeCluster({ signal })
@@ -80,28 +107,41 @@ export class Ledger {
         throw error
       })
     const entries = parseEntries(listing.entries)
-    const digest = digestOf(JSON.stringify([...entries]))
+    const digest = this.conceal(JSON.stringify([...entries]))
     if (entries.size === 0 || digest === this.#inherited) return false
-    for (const [name, values] of entries) add(this.#entries, name, values)
+    if (hasSalt(entries)) {
+      const salt = await findSalt(source, signal)
+      if (salt === null) return false
+      const theirs = withSalt(entries, salt)
+      for (const [id, value] of current()) {
+        const isCopy = theirs.get(salted(digestOf(id), salt))?.includes(salted(value, salt))
+        if (isCopy !== undefined) add(this.#entries, this.conceal(id), isCopy ? [salted(value, this.#salt)] : [])
+      }
+    } else for (const [name, values] of withSalt(entries, this.#salt)) add(this.#entries, name, values)
     this.#inherited = digest
     return true
   }
 
-  /** The digests of the values that count as copied; undefined if the item never was. */
-  find(id: string): readonly string[] | undefined {
-    return this.#entries.get(digestOf(id))
+  /** Whether the item was ever copied. */
+  has(id: string): boolean {
+    return this.#entries.has(this.conceal(id))
+  }
+
+  /** Whether this value of the item counts as copied. */
+  hasValue(id: string, digest: string): boolean {
+    return this.#entries.get(this.conceal(id))?.includes(salted(digest, this.#salt)) === true
   }
 
   set(id: string, digests: readonly string[]): void {
-    this.#entries.set(digestOf(id), [...new Set(digests)])
+    this.#entries.set(this.conceal(id), Array.from(new Set(digests), (digest) => salted(digest, this.#salt)))
   }
 
   delete(id: string): void {
-    this.#entries.delete(digestOf(id))
+    this.#entries.delete(this.conceal(id))
   }
 
   keepOnly(ids: Iterable<string>): void {
-    const kept = new Set(Array.from(ids, digestOf))
+    const kept = new Set(Array.from(new Set(ids), (id) => this.conceal(id)))
     for (const name of this.#entries.keys()) if (!kept.has(name)) this.#entries.delete(name)
   }
 
@@ -127,6 +167,13 @@ export class Ledger {
     const names = [...new Set([...buckets.keys(), ...this.#stored.keys()])].filter(
       (one) => one !== INHERITED && one !== SOURCE,
     )
+    // The salt moves entries to other keys. They are added there first, so that a crash loses none.
+    for (const [name, entries] of this.#isConverting ? buckets : []) {
+      const stored = parseEntries([{ key: name, value: Buffer.from(this.#stored.get(name) ?? '') }])
+      const text = JSON.stringify({ ...Object.fromEntries(stored), ...entries })
+      if (text.length <= BUCKET_BYTES_MAX) await write(name, text)
+    }
+    this.#isConverting = false
     await mapConcurrently(names, PUTS_AT_ONCE, (name) =>
       write(name, buckets.has(name) ? JSON.stringify(buckets.get(name)) : undefined),
     )
@@ -139,7 +186,21 @@ function prefixOf(sourceClusterId: string | null, section: string): string {
   return `${MIRROR_LEDGER_PREFIX}${encodeURIComponent(sourceClusterId ?? '')}/${section}/`
 }
 
-function parseEntries(keys: readonly KeyEntry<Buffer>[]): Entries {
+function salted(digest: string, salt: string | null): string {
+  return salt === null || SALTED.test(digest) ? digest : `${digestOf(salt + digest)}s`
+}
+
+function hasSalt(entries: Entries): boolean {
+  return [...entries.keys()].some((name) => SALTED.test(name))
+}
+
+function withSalt(entries: Entries, salt: string | null): Entries {
+  const converted: Entries = new Map()
+  for (const [name, values] of entries) add(converted, salted(name, salt), values.map((value) => salted(value, salt)))
+  return converted
+}
+
+function parseEntries(keys: readonly Pick<KeyEntry<Buffer>, 'key' | 'value'>[]): Entries {
   const entries: Entries = new Map()
   for (const { key, value } of keys) {
     if (key.endsWith(`/${INHERITED}`) || key.endsWith(`/${SOURCE}`)) continue

@@ -20,6 +20,8 @@ export interface SourceEvidence {
 
 export interface Removals {
   readonly ids: readonly string[]
+  /** With it, an operator accepts exactly these. */
+  readonly token: string
   /** Here and in `copiedCount`, a user with two credentials counts once. */
   readonly count: number
   readonly copiedCount: number
@@ -48,13 +50,12 @@ export function findOtherSource({
 /** @returns Why nothing may be removed or overwritten, or null; and the ledger's next `source`. */
 export function judgeRemovals(
   { section, known, founding, accepted }: SourceEvidence,
-  { ids, count, copiedCount, isSourceEmpty }: Removals,
+  { token, count, copiedCount, isSourceEmpty }: Removals,
 ): { readonly hold: MirrorFinding | null; readonly source: string | undefined } {
   const isProven = founding === known
   // A new cluster has no founding for its first moments.
   const hasLostFounding = founding === null && known !== undefined && known !== DOUBTED
   const isMass = count > 1 && (isSourceEmpty || (!isProven && 2 * count > copiedCount))
-  const token = digestOf(JSON.stringify([section, ids.toSorted()]))
   if (count === 0 || !(isMass || hasLostFounding || known === DOUBTED) || accepted.includes(token))
     return { hold: null, source: hasLostFounding ? known : (founding ?? undefined) }
   const hold: MirrorFinding = {

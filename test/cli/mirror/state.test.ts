@@ -1,6 +1,7 @@
 /** What a mirror copies besides topics and positions, between embedded brokers. */
 import { expect, it, onTestFinished } from 'vitest'
 import { STATE_NAMES, stateCopiers } from '../../../src/transfer/state/copiers.ts'
+import { digestOf } from '../../../src/transfer/state/ledger.ts'
 import { startBroker } from '../../../src/testing.ts'
 import { recordRequests } from '../../support/record-requests.ts'
 import { overridesOf } from '../backup/support.ts'
@@ -390,6 +391,24 @@ it('CP3: lets applications read its keys, but not change them', async () => {
     () => application.lock('__mirror/dr/active', () => undefined),
   ])
     await expect(attempt(), 'CP3').rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
+})
+
+it('CP3: continues an unsalted ledger, and lets no reader confirm a denied name', async () => {
+  const [source, target] = await pair()
+  const { clusterId } = await source.admin().describeCluster()
+  const [name, value] = ['hidden/a', 'old'].map(digestOf)
+  await source.keys().put('hidden/a', 'new')
+  await target.keys().put('hidden/a', 'old')
+  await target.keys().put(`__mirror/copied/${clusterId}/keys/dr/${name.slice(0, 2)}`, JSON.stringify({ [name]: [value] }))
+  expect(await mirror(source, target, { only: ['keys'] }).copy()).toEqual([])
+  expect(await valueOf(target, 'hidden/a')).toBe('new')
+  const denial = acl('@keys/hidden/', { patternType: 'PREFIXED', permission: 'DENY' })
+  const reader = await target.as('reader', [acl('*'), acl('@keys/__mirror/salt'), denial])
+  const seen = (await reader.keys().list()).entries.map((entry) => entry.key + entry.value).join()
+  const salt = await valueOf(await target.as('auditor', [acl('*')]), '__mirror/salt')
+  expect(seen).toContain(digestOf(salt + name))
+  for (const secret of [name, digestOf('new'), salt]) expect(seen, 'CP3').not.toContain(secret)
+  await expect(reader.keys().get('__mirror/salt')).rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
 })
 
 it('CP3: names no key in the findings of a copy', async () => {

@@ -1,0 +1,33 @@
+/** The secret that keeps the readers of a ledger from confirming a guessed key name. One for each cluster; it never changes. */
+import { MIRROR_SALT_KEY } from '../../base/mirror-keys.ts'
+import type { Client } from '../../client/client.ts'
+import { MILLRACE_VERSION, VersionLevel } from '../../metadata/features.ts'
+import { requestsOf } from '../cluster-queries.ts'
+import { codeOf } from '../transfer-error.ts'
+
+/** @returns Null if there is none, or if the user may not read it. */
+export async function findSalt(client: Client, signal: AbortSignal): Promise<string | null> {
+  try {
+    return await readSalt(client, signal)
+  } catch (error) {
+    if (codeOf(error).endsWith('_AUTHORIZATION_FAILED')) return null
+    throw error
+  }
+}
+
+/** @returns Null while a broker of 0.3.0 might show it to everyone. */
+export async function ensureSalt(client: Client, signal: AbortSignal): Promise<string | null> {
+  const stored = await readSalt(client, signal)
+  if (stored !== null) return stored
+  const features = await client.admin().describeFeatures({ signal })
+  const level = features.find(({ name }) => name === MILLRACE_VERSION)?.finalizedLevel ?? 0
+  if (level < VersionLevel.LEDGER_SALT) return null
+  const [key, value] = [MIRROR_SALT_KEY, requestsOf(client).cluster.ports.random.uuid()]
+  await client.keys().compareAndSet([{ key, revision: 0 }], [{ key, value }], { signal })
+  return readSalt(client, signal)
+}
+
+async function readSalt(client: Client, signal: AbortSignal): Promise<string | null> {
+  const entry = await client.keys().get(MIRROR_SALT_KEY, { signal })
+  return entry && new TextDecoder().decode(entry.value)
+}
