@@ -80,6 +80,10 @@ export function resyncCommand(context: Context): Command {
             ...(await optionsOf(context, flags)),
             isFromStart: flags.fromStart ?? false,
             undoesSwitch: flags.undoSwitch ?? false,
+            async beforeUndo(topics) {
+              const question = `Make ${counted(topics.length, 'switched topic')} read-only, and follow the source again?`
+              if (flags.yes !== true) await askToContinue(context, 'undo the switch', question)
+            },
           }),
         )
       }),

@@ -14,7 +14,7 @@ import type { Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { isSelected } from './topic-filter.ts'
-import { hasTakenOver, undoTakeover } from './undo-takeover.ts'
+import { findPlannedSwitch, hasTakenOver, undoTakeover } from './undo-takeover.ts'
 
 const { FOLLOWING, SEALED, RETURNING } = MirrorState
 
@@ -24,6 +24,8 @@ export interface ResyncOptions extends RejoinOptions {
   readonly isFromStart: boolean
   /** Acts on switched topics, even if they have records of their own. */
   readonly undoesSwitch?: boolean
+  /** Called before open topics become read-only without `undoesSwitch`. It throws to decline. */
+  readonly beforeUndo?: (topics: readonly string[]) => Promise<void>
 }
 
 export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<RejoinReport> {
@@ -40,6 +42,10 @@ export function resyncTopics(sides: Sides, options: ResyncOptions): Promise<Rejo
     if (undoesSwitch || (!options.isFromStart && !own.some(isNamed) && opened.some(isNamed))) {
       const copies = own.filter(({ clusterIds }) => clusterIds[0] === seen.sourceId)
       const named = selectLinks([...opened, ...copies], filter, `the topics of mirror ${mirror}`)
+      if (!undoesSwitch) {
+        throwIfAny(named.flatMap((link) => findPlannedSwitch(seen, link)))
+        if (!options.isDryRun) await options.beforeUndo?.(named.map(({ name }) => name))
+      }
       return undoTakeover(held, seen, named, options, undoesSwitch)
     }
     const selected = selectLinks(own, options.filter, `the unswitched topics of mirror ${mirror}`)

@@ -28,6 +28,15 @@ export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link):
   )
 }
 
+/** A source that was made read-only has handed over on purpose, even if nobody has written since. */
+export function findPlannedSwitch({ sourceLinks }: Survey, { name }: Link): MirrorFinding | [] {
+  if (sourceLinks.get(name)?.state !== READ_ONLY) return []
+  return {
+    ...finding('no-topic', name, `Cannot resync ${name}: it was switched, and the source is read-only`),
+    remedy: 'To open the source and follow it again, add --undo-switch',
+  }
+}
+
 /** @param isForced - Also if the topics have records of their own. */
 export async function undoTakeover(
   held: Sides,

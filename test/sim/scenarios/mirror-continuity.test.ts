@@ -183,7 +183,10 @@ describe('every procedure has a way on', () => {
     expect([await world.values(west, tails[0].keptIn), resumeOffsets.get('t-0')]).toEqual([['1:own'], 1])
     await world.send(east, 't', ['b'])
     await world.command(command)
-    await world.command('resync')
+    await expect(world.command('resync', east, west, { beforeUndo: beforeTruncation })).rejects.toThrow(
+      command === 'switch' ? 'the source is read-only' : 'declined',
+    )
+    await world.command('resync', east, west, { undoesSwitch: command === 'switch' })
     await followAwhile(world, { isConsistent })
     expect(await world.values(west, 't')).toEqual(['0:a', '1:b'])
     await world.command('switch')
