@@ -89,6 +89,19 @@ export function withInherited({ own, inherited }: SourceConfigs, targetDefaults:
   return { ...Object.fromEntries(differing), ...own }
 }
 
+/** The retention limits that a copy inherits from its source, where the target's default would keep more. */
+export function stricterInherited(configs: Configs, own: Configs, targetDefaults: Configs): string[] {
+  const limitOf = (value: string | undefined): number => (Number(value) < 0 ? Infinity : Number(value))
+  if (!(configs['cleanup.policy'] ?? targetDefaults['cleanup.policy'] ?? 'delete').includes('delete')) return []
+  return ['retention.ms', 'retention.bytes'].filter(
+    (key) => !(key in own) && limitOf(configs[key]) < limitOf(targetDefaults[key]),
+  )
+}
+
+export function describeStricter(topic: string, key: string, configs: Configs): string {
+  return `${topic} keeps the ${key}=${configs[key]} that it inherited, which deletes records sooner than this cluster's default`
+}
+
 /**
  * Lifts the retention limits that would delete restored records as soon as they apply.
  *

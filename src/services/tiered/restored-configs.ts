@@ -8,8 +8,10 @@ import { brokerLayers } from '../../metadata/config-resolution.ts'
 import {
   acceptConfigs,
   clusterDefaults,
+  describeStricter,
   effectiveConfigs,
   liftRetention,
+  stricterInherited,
   withInherited,
 } from '../../metadata/copied-configs.ts'
 import type { Configs, SourceConfigs } from '../../metadata/copied-configs.ts'
@@ -60,7 +62,9 @@ export async function planConfigs(
       acceptConfigs({ own, inherited: values }, replicationFactorOf(topic.saved, request))
     if (isInternalTopic(name)) return { id, configs: accept({}).own, notes: [] }
     const configs = withInherited(accept({ ...inherited, ...policyShownBy(topic), ...certain }), reliable)
-    const isKnown = (key: string): boolean => key in own || key in certain
+    // They come from one node's settings, and the target's contradict them.
+    const stricter = stricterInherited(configs, own, defaults)
+    const isKnown = (key: string): boolean => key in own || (key in certain && !stricter.includes(key))
     const extent = {
       ageMs: isKnown('retention.ms') ? 0 : nowMs - (await readOldestMs(manifests, topic)),
       sizeBytes: isKnown('retention.bytes')
@@ -73,6 +77,7 @@ export async function planConfigs(
       extent,
       request.validateOnly,
     )
+    for (const key of stricter) if (!(key in lifted)) notes.push(describeStricter(request.prefix + name, key, configs))
     return { id, configs: { ...configs, ...lifted }, notes }
   })
   return {

@@ -156,6 +156,26 @@ describe('a restore', () => {
     })
   })
 
+  it('CP1: deletes nothing by an inherited limit that the target does not have', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const limit = (cluster, ms, bytes) => {
+      const set = { 'log.retention.ms': `${ms}`, 'log.retention.bytes': `${bytes}` }
+      return world.run(world.admin(cluster).alterConfigs([{ type: 'broker', name: '', set }]))
+    }
+    // The records are 30 days old, and expire during the outage.
+    await limit(world.east, 30 * 86_400_000 + 90_000, 1e9)
+    await limit(world.west, -1, -1)
+    const original = await world.read(world.east, 'jobs')
+    await world.run(load(world, await world.run(save(world)), { dryRun: true }))
+    await loseEast(world)
+    await world.pass(90_000)
+    const { notes } = await fromBucket(world, { topics: ['jobs'] })
+    await world.pass(8000)
+    expect(await world.read(world.west, 'jobs'), 'CP1').toEqual(original)
+    expect(notes.join()).toContain('jobs has retention.ms=-1')
+    for (const each of [notes, world.notes]) expect(each.join()).toContain('jobs keeps the retention.bytes=')
+  })
+
   it('CP1: in steps brings the registry with the last one', async () => {
     const world = await CopyWorld.filled({ hasBucket: true })
     const original = await world.run(world.decode(world.east))
