@@ -92,7 +92,8 @@ export function withInherited({ own, inherited }: SourceConfigs, targetDefaults:
 /** The retention limits that a copy inherits from its source, where the target's default would keep more. */
 export function stricterInherited(configs: Configs, own: Configs, targetDefaults: Configs): string[] {
   const limitOf = (value: string | undefined): number => (Number(value) < 0 ? Infinity : Number(value))
-  if (!(configs['cleanup.policy'] ?? targetDefaults['cleanup.policy'] ?? 'delete').includes('delete')) return []
+  if (!(configs['cleanup.policy'] ?? targetDefaults['cleanup.policy'] ?? 'delete').includes('delete'))
+    return []
   return ['retention.ms', 'retention.bytes'].filter(
     (key) => !(key in own) && limitOf(configs[key]) < limitOf(targetDefaults[key]),
   )

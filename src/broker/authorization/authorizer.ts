@@ -197,7 +197,9 @@ export class Access {
   }
 
   #mayReadAllKeys(except?: string): boolean {
-    const names = [KEY_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)].filter((name) => name !== except)
+    const names = [KEY_RESOURCE_PREFIX + UNNAMED, ...namedTopics(this.#options.acls)].filter(
+      (name) => name !== except,
+    )
     return names.every((name) => !name.startsWith(KEY_RESOURCE_PREFIX) || this.allows('READ', 'TOPIC', name))
   }
 

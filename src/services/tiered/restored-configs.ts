@@ -77,7 +77,8 @@ export async function planConfigs(
       extent,
       request.validateOnly,
     )
-    for (const key of stricter) if (!(key in lifted)) notes.push(describeStricter(request.prefix + name, key, configs))
+    for (const key of stricter)
+      if (!(key in lifted)) notes.push(describeStricter(request.prefix + name, key, configs))
     return { id, configs: { ...configs, ...lifted }, notes }
   })
   return {

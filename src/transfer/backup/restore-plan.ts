@@ -8,8 +8,10 @@ import type { Client } from '../../client/client.ts'
 import {
   acceptConfigs,
   clusterDefaults,
-  describeRefused, describeStricter,
-  liftRetention, stricterInherited,
+  describeRefused,
+  describeStricter,
+  liftRetention,
+  stricterInherited,
   withInherited,
 } from '../../metadata/copied-configs.ts'
 import type { Configs } from '../../metadata/copied-configs.ts'
@@ -132,7 +134,8 @@ export async function planRestore(
     const { lifted, notes: onRetention } = liftRetention(name, limits, extent, options.dryRun ?? false)
     notes.push(...onRetention)
     for (const key of stricterInherited(configs, accepted.own, defaults))
-      if (!(key in lifted) && options.config?.has(key) !== true) notes.push(describeStricter(name, key, configs))
+      if (!(key in lifted) && options.config?.has(key) !== true)
+        notes.push(describeStricter(name, key, configs))
     if (accepted.refused.size > 0)
       notes.push(
         `${name} lacks the saved ${describeRefused(accepted).join(', ')}, which Millrace does not accept`,

@@ -90,8 +90,7 @@ export async function follow<Item>(
     if (copy !== undefined && items.digestOf(copy) === digest) ledger.set(id, [digest])
   }
   if (items.isPartial !== true) ledger.keepOnly([...source.keys(), ...target.keys()])
-  const isCopied = (id: string): boolean =>
-    ledger.hasValue(id, items.digestOf(target.get(id)!))
+  const isCopied = (id: string): boolean => ledger.hasValue(id, items.digestOf(target.get(id)!))
   const { followed: differing, left } = await splitDifferences(round, items, ledger)
   const refusals =
     (differing.length > 0 ? await items.screen?.(differing, isCopied, left) : null) ??
@@ -135,10 +134,7 @@ export async function compare<Item>(
   if (otherSource !== null) return [otherSource]
   const isCopied = (id: string): boolean => {
     const [original, digest] = [items.source.get(id), items.digestOf(items.target.get(id)!)]
-    return (
-      (original !== undefined && items.digestOf(original) === digest) ||
-      ledger.hasValue(id, digest)
-    )
+    return (original !== undefined && items.digestOf(original) === digest) || ledger.hasValue(id, digest)
   }
   const { followed, left } = await splitDifferences(round, items, ledger)
   const leftIds = new Set(left.map(({ id }) => id))
@@ -155,7 +151,9 @@ export async function compare<Item>(
       return screened.get(id)!
     const subject = items.subjectOf((to ?? from)!)
     if (to === null && !ledger.has(id)) {
-      const doubt = ledger.lacksSalt ? '. Only a user who may read all keys can tell whether it was copied' : ''
+      const doubt = ledger.lacksSalt
+        ? '. Only a user who may read all keys can tell whether it was copied'
+        : ''
       const message = `Only the target has ${subject}${doubt}`
       return {
         code: 'state-only-on-target',
@@ -189,7 +187,8 @@ async function readEvidence<Item>(
   inherits: boolean,
   accepted: readonly string[],
 ): Promise<SourceEvidence> {
-  const current = (): [string, string][] => Array.from(items.target, ([id, item]) => [id, items.digestOf(item)])
+  const current = (): [string, string][] =>
+    Array.from(items.target, ([id, item]) => [id, items.digestOf(item)])
   const isSuccessor = inherits && (await ledger.inherit(current))
   const hasFounding = round.isSourceMillrace && items.isOutsideSource !== true
   const founding = hasFounding ? await readFounding(round.source, round.signal) : null

@@ -51,7 +51,13 @@ export class Ledger {
   #isConverting: boolean
   #inherited: string | undefined
 
-  private constructor(round: Round, section: string, prefix: string, keys: readonly KeyEntry<Buffer>[], salt: string | null) {
+  private constructor(
+    round: Round,
+    section: string,
+    prefix: string,
+    keys: readonly KeyEntry<Buffer>[],
+    salt: string | null,
+  ) {
     this.#salt = salt
     this.#round = round
     this.#section = section
@@ -115,7 +121,8 @@ export class Ledger {
       const theirs = withSalt(entries, salt)
       for (const [id, value] of current()) {
         const isCopy = theirs.get(salted(digestOf(id), salt))?.includes(salted(value, salt))
-        if (isCopy !== undefined) add(this.#entries, this.conceal(id), isCopy ? [salted(value, this.#salt)] : [])
+        if (isCopy !== undefined)
+          add(this.#entries, this.conceal(id), isCopy ? [salted(value, this.#salt)] : [])
       }
     } else for (const [name, values] of withSalt(entries, this.#salt)) add(this.#entries, name, values)
     this.#inherited = digest
@@ -133,7 +140,10 @@ export class Ledger {
   }
 
   set(id: string, digests: readonly string[]): void {
-    this.#entries.set(this.conceal(id), Array.from(new Set(digests), (digest) => salted(digest, this.#salt)))
+    this.#entries.set(
+      this.conceal(id),
+      Array.from(new Set(digests), (digest) => salted(digest, this.#salt)),
+    )
   }
 
   delete(id: string): void {
@@ -196,7 +206,12 @@ function hasSalt(entries: Entries): boolean {
 
 function withSalt(entries: Entries, salt: string | null): Entries {
   const converted: Entries = new Map()
-  for (const [name, values] of entries) add(converted, salted(name, salt), values.map((value) => salted(value, salt)))
+  for (const [name, values] of entries)
+    add(
+      converted,
+      salted(name, salt),
+      values.map((value) => salted(value, salt)),
+    )
   return converted
 }
 

@@ -399,7 +399,9 @@ it('CP3: continues an unsalted ledger, and lets no reader confirm a denied name'
   const [name, value] = ['hidden/a', 'old'].map(digestOf)
   await source.keys().put('hidden/a', 'new')
   await target.keys().put('hidden/a', 'old')
-  await target.keys().put(`__mirror/copied/${clusterId}/keys/dr/${name.slice(0, 2)}`, JSON.stringify({ [name]: [value] }))
+  await target
+    .keys()
+    .put(`__mirror/copied/${clusterId}/keys/dr/${name.slice(0, 2)}`, JSON.stringify({ [name]: [value] }))
   expect(await mirror(source, target, { only: ['keys'] }).copy()).toEqual([])
   expect(await valueOf(target, 'hidden/a')).toBe('new')
   const denial = acl('@keys/hidden/', { patternType: 'PREFIXED', permission: 'DENY' })
@@ -408,7 +410,9 @@ it('CP3: continues an unsalted ledger, and lets no reader confirm a denied name'
   const salt = await valueOf(await target.as('auditor', [acl('*')]), '__mirror/salt')
   expect(seen).toContain(digestOf(salt + name))
   for (const secret of [name, digestOf('new'), salt]) expect(seen, 'CP3').not.toContain(secret)
-  await expect(reader.keys().get('__mirror/salt')).rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' })
+  await expect(reader.keys().get('__mirror/salt')).rejects.toMatchObject({
+    code: 'TOPIC_AUTHORIZATION_FAILED',
+  })
 })
 
 it('CP3: names no key in the findings of a copy', async () => {
