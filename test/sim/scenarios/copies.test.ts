@@ -145,7 +145,7 @@ describe('a restore', () => {
       await expect(fromBucket(world, { topics: TOPICS, validateOnly })).rejects.toThrow('is running')
     expect(await world.run(world.admin(world.west).listTopics({ includeInternal: true }))).toEqual([])
     await loseEast(world)
-    await fromBucket(world, { topics: TOPICS })
+    await world.run(world.admin(world.west).restoreFromBucket({ topics: TOPICS }))
     await world.pass(8000)
     expect(await world.viewOf(world.west), 'CP1').toEqual({
       ...original,
@@ -154,6 +154,35 @@ describe('a restore', () => {
       quotas: [],
       keys: [],
     })
+  })
+
+  it('CP1: deletes nothing by an inherited limit that the target does not have', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const limit = (cluster, ms, bytes) => {
+      const set = { 'log.retention.ms': `${ms}`, 'log.retention.bytes': `${bytes}` }
+      return world.run(world.admin(cluster).alterConfigs([{ type: 'broker', name: '', set }]))
+    }
+    // The records are 30 days old, and expire during the outage.
+    await limit(world.east, 30 * 86_400_000 + 90_000, 1e9)
+    await limit(world.west, -1, -1)
+    const original = await world.read(world.east, 'jobs')
+    await world.run(load(world, await world.run(save(world)), { dryRun: true }))
+    await loseEast(world)
+    await world.pass(90_000)
+    const { notes } = await fromBucket(world, { topics: ['jobs'] })
+    await world.pass(8000)
+    expect(await world.read(world.west, 'jobs'), 'CP1').toEqual(original)
+    expect(notes.join()).toContain('jobs has retention.ms=-1')
+    for (const each of [notes, world.notes]) expect(each.join()).toContain('jobs keeps the retention.bytes=')
+  })
+
+  it('CP1: in steps brings the registry with the last one', async () => {
+    const world = await CopyWorld.filled({ hasBucket: true })
+    const original = await world.run(world.decode(world.east))
+    await loseEast(world)
+    await world.run(world.admin(world.west).restoreFromBucket({ topics: ['orders'], groups: false }))
+    await fromBucket(world)
+    expect(await world.run(world.decode(world.west)), 'CP1').toEqual(original)
   })
 
   it('CP1: from a point without defaults keeps its records and its compaction', async () => {
@@ -190,6 +219,8 @@ describe('a restore', () => {
     )
     await expect(world.run(load(world, reader)), 'CP1').rejects.toThrow('without their schemas')
     await expect(fromBucket(world, { topics: ['orders'] }), 'CP1').rejects.toThrow('without their schemas')
+    const byProgram = world.admin(world.west).restoreFromBucket({ topics: ['orders'] })
+    await expect(world.run(byProgram), 'CP1').rejects.toThrow('Cannot import')
     expect(await world.run(world.admin(world.west).listTopics())).toEqual([])
     await world.run(load(world, reader, { skip: ['schemas'], prefix: 'a-' }))
     await fromBucket(world, { topics: ['jobs'] })
@@ -259,6 +290,25 @@ describe('a mirror', () => {
     world.killAll(east)
     await takeOver(world, 'failover')
     expect(await world.run(world.decode(west)), 'CP1').toContain('{"account":9}')
+  })
+
+  it.each([
+    ['orders-value', 4],
+    ['com.example.Order', 4],
+    ['unmirrored-value', 5],
+  ])('CP1: with a conflict in subject %s shows %i records until it is resolved', async (subject, count) => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    const [source, target] = [east, west].map((cluster) => world.client(cluster).schemas())
+    await follow(world, { isConsistent: true })
+    await world.run(target.register('own-value', { schema: schemaOf('cents') }))
+    await world.run(source.register(subject, { schema: schemaOf('account') }))
+    await world.send(east, 'orders', ['new'])
+    await world.pass(ROUND_MS)
+    expect((await world.read(west, 'orders')).flat(), 'CP1').toHaveLength(count)
+    for (const permanent of [false, true]) await world.run(target.delete('own-value', { permanent }))
+    await world.pass(ROUND_MS)
+    expect((await world.read(west, 'orders')).flat()).toHaveLength(5)
   })
 
   it('CP2: keeps everything when its source restarts empty', async () => {
