@@ -47,9 +47,18 @@ export const quotaKind: FollowedKind<Quota, readonly Quota[]> = {
     permissions: 'DESCRIBE_CONFIGS on both clusters, and ALTER_CONFIGS on the target cluster',
     remove: (client, quota, options) => writeQuota(client, entityOf(quota), options, quota),
     isUpToTarget: ({ from, to }, switched) =>
-      to === null && (typeof from!.user !== 'string' || switched.hasPrincipal(`User:${from!.user}`)),
+      from !== null &&
+      removesLimit(from, to) &&
+      (typeof from.user !== 'string' || switched.hasPrincipal(`User:${from.user}`)),
     open: () => ({ run }),
   },
+}
+
+function removesLimit(from: Quota, to: Quota | null): boolean {
+  const fields = Object.keys(from) as (keyof Quota)[]
+  return (
+    to === null || fields.some((field) => typeof from[field] === 'number' && typeof to[field] !== 'number')
+  )
 }
 
 async function addQuotas(client: Client, saved: readonly Quota[], options: ValidatingOptions): Promise<void> {

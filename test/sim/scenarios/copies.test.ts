@@ -347,8 +347,9 @@ describe('a mirror', () => {
     const before = await world.stateOf(west)
     for (const user of ['alice', 'carol']) {
       await world.run(admin.deleteUser(user))
-      await world.run(admin.alterQuotas({ user }, { producerByteRate: null, controllerMutationRate: null }))
+      await world.run(admin.alterQuotas({ user }, { producerByteRate: null }))
     }
+    await world.run(admin.alterQuotas({ user: 'carol' }, { controllerMutationRate: null }))
     await world.run(
       admin.deleteAcls(['alice', 'carol', 'dave'].map((user) => ({ principal: `User:${user}` }))),
     )
