@@ -82,6 +82,11 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
 
 export const COMMAND_CORRECTIONS: readonly Correction[] = [
   {
+    levels: [2, 3, 4],
+    covers: /^running \d+: group describe billing \.json\.0\.epoch: 2 became 3$/,
+    note: 'consumer protocol group gets epoch 2, not 1',
+  },
+  {
     levels: [2, 3],
     covers: /^unreachable \d+: cluster health \.code: 0 became 1$/,
     note: 'exits with 1 for an unreachable broker',
