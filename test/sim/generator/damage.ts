@@ -116,11 +116,12 @@ function damage(
       if (await scene.until(mayDamage, SPARE_MS_MAX)) {
         if (!atlas.isSpare(host)) scene.mark('damage: to a replica that is counted on')
         atlas.damages(host, atlas.isPromised(host))
+        const backup = isOfMetadata ? host.node.disk.backUp() : undefined
         const damages = harm(host)
         if (damages.length > 0) scene.atlas.rots(host)
         scene.mark(`${name}: made`)
         void cluster.revive(host)
-        await comeBack(scene, host)
+        await comeBack(scene, host, backup)
         await repair(world, host, damages)
       } else {
         scene.mark(`${name}: called off`)
@@ -183,7 +184,7 @@ export async function repair(world: World, host: Host, damages: readonly Damage[
 }
 
 /** It serves again, and votes if it did; on another disk if this one cannot be believed. */
-export async function comeBack(scene: Scene, host: Host): Promise<void> {
+export async function comeBack(scene: Scene, host: Host, backup?: DirectoryInode): Promise<void> {
   const { cluster } = scene
   const refusal = (): string | null => {
     const { code } = (host.failure ?? {}) as { code?: string }
@@ -197,9 +198,17 @@ export async function comeBack(scene: Scene, host: Host): Promise<void> {
     cluster.kill(host, 'crash')
     const mayWipe = (): boolean => scene.atlas.isUnderPromise || scene.atlas.isSpare(host)
     if (await scene.until(mayWipe, SPARE_MS_MAX)) cluster.wipe(host)
+    else if (code === 'LOG_DIRECTORY_MISMATCH' && backup !== undefined) restoreIdentity(host, backup)
     if (!host.node.isUp) void cluster.revive(host)
   }
   await restoreVote(scene, host)
+}
+
+/** A partition waits for this disk's log, so the operator repairs `meta.properties` instead of replacing the disk. */
+function restoreIdentity(host: Host, backup: DirectoryInode): void {
+  const file = (backup.live.get(DIRECTORY.slice(1)) as DirectoryInode).live.get('meta.properties')!
+  const { live, durable } = host.node.disk.find(DIRECTORY) as DirectoryInode
+  for (const entries of [live, durable]) entries.set('meta.properties', file)
 }
 
 /** A vote belongs to a disk (KIP-853): another disk of that node has none. */
