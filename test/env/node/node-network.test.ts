@@ -274,12 +274,12 @@ describe('NodeListener over TCP', () => {
     const block = new Uint8Array(32 * 1024 * 1024)
     for (const connection of server.connections) connection.send([block])
     // Reads a little, again and again, so that the kernel can always take a little more.
-    const sips = setInterval(() => {
-      slowly.resume()
-      slowly.once('data', () => slowly.pause())
-    }, 1)
+    const pause = () => slowly.pause()
+    slowly.on('data', pause)
+    const sips = setInterval(() => slowly.resume(), 1)
     await until(() => server.closed.length === 1)
     clearInterval(sips)
+    slowly.off('data', pause)
     expect(server.closed).toEqual([`read no data for ${4 * SHORT_MS} ms`])
     slowly.resume()
     let receivedBytes = slowly.bytesRead
