@@ -154,6 +154,7 @@ async function useSecurity({ admin, client }) {
   await admin.deleteAcls([{ principal: 'User:ada' }])
   await admin.alterQuotas({ user: 'ada' }, { producerByteRate: 1e6 })
   expect(await admin.describeQuotas()).toHaveLength(1)
+  expect(await admin.describeIpQuotas()).toEqual([])
   await admin.revokeTokens('ada')
   await admin.deleteUser('ada')
 }
