@@ -43,14 +43,12 @@ export class SourceSession {
       before.delete(name)
       if (sent?.fetchOffset === fetchOffset && sent.leaderEpoch === leaderEpoch) continue
       if (topics.at(-1)?.topic !== topic) topics.push({ topic, topicId, partitions: [] })
-      topics
-        .at(-1)!
-        .partitions.push({
-          partition,
-          fetchOffset,
-          currentLeaderEpoch: leaderEpoch,
-          partitionMaxBytes: PARTITION_BYTES,
-        })
+      topics.at(-1)!.partitions.push({
+        partition,
+        fetchOffset,
+        currentLeaderEpoch: leaderEpoch,
+        partitionMaxBytes: PARTITION_BYTES,
+      })
     }
     for (const name of before.keys()) this.#known.delete(name)
     const forgottenTopicsData = Array.from(before.values(), ({ topic, topicId, partition }) => ({

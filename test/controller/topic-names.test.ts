@@ -28,17 +28,16 @@ function remove(image, topics) {
 }
 
 describe('reserved topic names', () => {
-  it.each([
-    '__share_group_state',
-    '__consumer.offsets',
-    '..cluster.metadata',
-  ])('rejects a user topic named %s', async (name) => {
-    const { controller } = await startController()
-    expect(await create(controller, [topicRequest(name), topicRequest('__mine')])).toEqual({
-      [name]: INVALID,
-      __mine: 'NONE',
-    })
-  })
+  it.each(['__share_group_state', '__consumer.offsets', '..cluster.metadata'])(
+    'rejects a user topic named %s',
+    async (name) => {
+      const { controller } = await startController()
+      expect(await create(controller, [topicRequest(name), topicRequest('__mine')])).toEqual({
+        [name]: INVALID,
+        __mine: 'NONE',
+      })
+    },
+  )
 
   it('creates the offsets topic only if retention cannot delete offsets', async () => {
     const { controller } = await startController()

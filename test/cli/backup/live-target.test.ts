@@ -101,16 +101,14 @@ it('fails a dry run for the permission that the restore lacks', async () => {
     'allow.everyone.if.no.acl.found': 'true',
   })
   const allow = (...operations) =>
-    client
-      .admin()
-      .createAcls(
-        operations.map((operation) => ({
-          principal: 'User:*',
-          resourceType: 'TOPIC',
-          resourceName: 'orders',
-          operation,
-        })),
-      )
+    client.admin().createAcls(
+      operations.map((operation) => ({
+        principal: 'User:*',
+        resourceType: 'TOPIC',
+        resourceName: 'orders',
+        operation,
+      })),
+    )
   const codes = async () => [
     (await run('restore', directory, '--resume', '--dry-run')).code,
     (await run('restore', directory, '--resume')).code,
