@@ -3,13 +3,19 @@ import type { LogCore } from './log-core.ts'
 import { LogError } from './log-error.ts'
 import { saveTransactionIndexes } from './transactions/transaction-index.ts'
 
+/** See `PartitionLog.isCheckpointed`. */
+export function isCheckpointed(core: LogCore): boolean {
+  const offset = core.offsets.end
+  const isDone =
+    offset === core.offsets.recoveryPoint && (core.producers.count === 0 || core.snapshots.has(offset))
+  return isDone && !core.areTransactionIndexesStale
+}
+
 /** See `PartitionLog.checkpoint`. */
 export async function checkpointLog(core: LogCore): Promise<void> {
   const offset = core.offsets.end
   const generation = core.segments.generation
-  const isDone =
-    offset === core.offsets.recoveryPoint && (core.producers.count === 0 || core.snapshots.has(offset))
-  if (core.state.kind !== 'open' || (isDone && !core.areTransactionIndexesStale)) return
+  if (core.state.kind !== 'open' || isCheckpointed(core)) return
   const snapshot = core.snapshotAt(offset)
   const active = core.segments.active
   await core.writer.flushTo(offset)

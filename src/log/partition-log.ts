@@ -53,7 +53,7 @@ import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
 import { applyRetention, deleteSegmentsBelowStart, advanceLogStart } from './cleanup/segment-deletion.ts'
-import { checkpointLog, closeLog, releaseLog } from './log-checkpoint.ts'
+import { checkpointLog, closeLog, isCheckpointed, releaseLog } from './log-checkpoint.ts'
 import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
@@ -575,6 +575,11 @@ export class PartitionLog implements LogEvents {
    */
   async checkpoint(): Promise<void> {
     await this.#core.maintain('Cannot save the producer state of', () => checkpointLog(this.#core))
+  }
+
+  /** Whether `checkpoint` has nothing to do. @internal */
+  get isCheckpointed(): boolean {
+    return isCheckpointed(this.#core)
   }
 
   /** Takes the log offline because its data directory has failed (D4). Durable records remain readable. */

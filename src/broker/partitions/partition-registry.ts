@@ -203,7 +203,8 @@ export class PartitionRegistry {
   /** Replicas that cannot be served here: their log failed, could not be opened, or is incomplete and has no leader to copy. */
   *offline(): IterableIterator<OfflinePartition> {
     for (const [topic, { partitions, faults }] of this.#topics) {
-      for (const [index, partition] of partitions.entries()) {
+      for (let index = 0; index < partitions.length; index++) {
+        const partition = partitions[index]!
         const reason = typeof partition === 'string' ? faults.get(index)?.message : partition.offlineReason
         if (reason !== undefined) yield { topic, index, reason }
       }

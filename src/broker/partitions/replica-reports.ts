@@ -6,6 +6,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { lastRecordEpoch } from '../../replication/follower-state.ts'
+import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from './partition-registry.ts'
 import {
   comparesLogs,
@@ -26,8 +27,20 @@ type ReportedPoint = RequestOf<'ResignReplicas'>['commitPoints'][number]
 export interface ReplicaSource {
   readonly nodeId: number
   readonly image: ClusterImage
-  readonly partitions: Pick<PartitionRegistry, 'partitions' | 'offline' | 'topicConfig'>
+  readonly partitions: Pick<PartitionRegistry, 'forEach' | 'offline' | 'topicConfig'>
   readonly logs: Pick<LogManager, 'quarantined' | 'cleanBrokerEpoch'>
+}
+
+/** These scans are periodic and rarely match, so they allocate nothing for the other partitions. */
+function select(
+  partitions: ReplicaSource['partitions'],
+  isWanted: (each: Partition) => boolean,
+): Partition[] {
+  const found: Partition[] = []
+  partitions.forEach((partition) => {
+    if (isWanted(partition)) found.push(partition)
+  })
+  return found
 }
 
 /** Replicas that cannot be used while the image counts on them. */
@@ -37,7 +50,7 @@ export function* failedReplicas({
   partitions,
   logs,
 }: ReplicaSource): IterableIterator<FailedReplica> {
-  for (const partition of partitions.partitions()) {
+  for (const partition of select(partitions, (each) => each.isIncomplete || isDamaged(each))) {
     const { topicId, index: partitionId, isIncomplete } = partition
     const state = image.topicsById.get(topicId)?.partitions[partitionId]
     if (state === undefined) continue
@@ -66,14 +79,14 @@ export function* failedReplicas({
 
 /** Followers that refuse to drop committed records. */
 export function* findDisputes({ partitions }: ReplicaSource): IterableIterator<Dispute> {
-  for (const { topicId, index, leaderEpoch, isDisputing } of partitions.partitions())
-    if (isDisputing) yield { topicId, partitionId: index, leaderEpoch }
+  for (const { topicId, index, leaderEpoch } of select(partitions, ({ isDisputing }) => isDisputing))
+    yield { topicId, partitionId: index, leaderEpoch }
 }
 
 /** The commit points that are due. Their leaders commit nothing until the controller has decided, so the caller must send them. */
 export function* takeCommitPoints({ image, partitions }: ReplicaSource): IterableIterator<ReportedPoint> {
   if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return
-  for (const { topicId, index, commitPoints } of partitions.partitions()) {
+  for (const { topicId, index, commitPoints } of select(partitions, (each) => each.commitPoints.isDue)) {
     const point = commitPoints.take()
     if (point !== null) yield { topicId, partitionId: index, ...point }
   }
@@ -82,7 +95,7 @@ export function* takeCommitPoints({ image, partitions }: ReplicaSource): Iterabl
 /** Whether this broker's shutdown has stopped the commits of a partition whose commit point is not recorded yet. */
 export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSource['partitions']): boolean {
   if (!isVersionFinalized(image, VersionLevel.COMMIT_POINTS)) return false
-  return [...partitions.partitions()].some(({ commitPoints }) => commitPoints.isAwaited)
+  return select(partitions, ({ commitPoints }) => commitPoints.isAwaited).length > 0
 }
 
 /** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
@@ -93,9 +106,9 @@ export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
   const ends: LogEnd[] = []
   let isPartial = false
   if (!comparesLogs(image)) return { ends, isPartial }
-  for (const partition of partitions.partitions()) {
-    const { topicId, index: partitionId, leaderEpoch, leaderId, stopped, log } = partition
-    if (leaderId !== null || stopped !== null || log.config.durability === 'memory') continue
+  for (const partition of select(partitions, ({ leaderId }) => leaderId === null)) {
+    const { topicId, index: partitionId, leaderEpoch, stopped, log } = partition
+    if (stopped !== null || log.config.durability === 'memory') continue
     if (!partition.isQuiescent) {
       isPartial = true
       continue

@@ -212,7 +212,7 @@ export class LogMaintenance {
 
   /** Logs that are not due keep their recovery points. */
   #checkpointDueLogs(): Promise<void> {
-    const logs = this.#host.logs().filter((log) => !log.isInBurst)
+    const logs = this.#host.logs().filter((log) => !log.isInBurst && !log.isCheckpointed)
     const due = this.#rotation.select(logs)
     // Draining the journal would sync every deferred log.
     return this.checkpoint(due, due.length === logs.length)
