@@ -108,6 +108,12 @@ export function findLateStart(name: string, sourceStart: number, targetStart: nu
   ]
 }
 
+/** A topic cannot lose partitions, and its keys would move at a switch. */
+export function findExtraPartitions(name: string, sourceCount: number, targetCount: number): MirrorFinding[] {
+  const message = `Topic ${name} has ${sourceCount} partitions at the source, and more at the target`
+  return targetCount > sourceCount ? [finding('partition-count', name, message)] : []
+}
+
 /** A request to one cluster has failed. */
 export function failureAt(side: 'source' | 'target', subject: string, error: Error): MirrorFinding {
   const { code, retriable } = error instanceof ClientError ? error : { code: '', retriable: false }

@@ -59,7 +59,7 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
   })
 }
 
-/** The gaps that every group of the partition has read, as when Kafka Streams purges a repartition topic. Nobody lacks them. */
+/** The gaps that every group of the partition has read, as when Kafka Streams purges a repartition topic. No group needs them. */
 async function findConsumed({ source, target, signal }: Sides, gaps: readonly Gap[]): Promise<Set<Cursor>> {
   // The gap may have had the marker of a transaction that is open in the copy.
   const candidates = gaps.filter(({ cursor, expired }) => expired !== null && !cursor.hasOpenTransaction)

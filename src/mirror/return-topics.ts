@@ -1,12 +1,12 @@
 /** Makes an old primary, the target, the mirror of the cluster that took over from it. See rejoin.ts. */
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
-import { finding, throwIfAny } from './findings.ts'
+import { atSource, findExtraPartitions, finding, findLateStart, throwIfAny } from './findings.ts'
 import { isOldPrimary } from './link-obstacles.ts'
 import { exclusively } from './locks.ts'
-import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
-import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
-import type { PrefixBound, RejoinOptions, RejoinReport, Tail } from './rejoin.ts'
+import { rejoinPrimary } from './rejoin-primary.ts'
+import { setTailsAside } from './rejoin.ts'
+import type { PrefixBound, RejoinOptions, RejoinReport } from './rejoin.ts'
 import { linkedPartitions, selectLinks } from './select-links.ts'
 import { nameOf, partitionOf, partitionsOf } from './side.ts'
 import type { Link, Side, Sides } from './side.ts'
@@ -15,6 +15,8 @@ import type { Survey } from './survey.ts'
 import type { TopicFilter } from './topic-filter.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { findUnderMinIsr } from './under-min-isr.ts'
+
+const LOOKUP_TIMEOUT_MS = 5000
 
 export interface ReturnOptions extends RejoinOptions {
   readonly filter: TopicFilter
@@ -25,7 +27,7 @@ export interface ReturnOptions extends RejoinOptions {
 
 export function returnTopics(sides: Sides, options: ReturnOptions): Promise<RejoinReport> {
   return exclusively(sides, async (held) => {
-    const { mirror, target, signal } = held
+    const { target, signal } = held
     const seen = await survey(held)
     const switched = [...seen.sourceLinks.values()].filter(
       ({ state, clusterIds }) => state === MirrorState.SWITCHED && clusterIds[0] === seen.targetId,
@@ -39,7 +41,10 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
     throwIfAny(successors.flatMap((successor) => findObstacle(seen, successor)))
     const states = successors.flatMap(({ name }) => seen.links.get(name) ?? [])
     const due = successors.filter(({ name }) => !states.some((link) => link.name === name && isCopy(link)))
-    const notes = findLeftAlone(seen, options.filter.topics.length === 0)
+    const notes = [
+      ...findLeftAlone(seen, options.filter.topics.length === 0),
+      ...(await findLasting(held, seen, due)),
+    ]
     if (options.isDryRun)
       return {
         tails: await setTailsAside(held, seen, await boundsOf(target, seen, due, signal), []),
@@ -47,38 +52,42 @@ export function returnTopics(sides: Sides, options: ReturnOptions): Promise<Rejo
         findings: [...(await findUnderMinIsr(held, linkedPartitions(due, seen.targetTopics))), ...notes],
       }
 
-    const topics = due.map(({ name }) => seen.targetTopics.get(name)!)
-    const fenced = await makeReadOnly(
-      target,
-      topics,
-      seen.links,
-      { mirror, successorId: seen.sourceId, successors: seen.sourceTopics },
-      signal,
-    )
-    const deadlineMs = target.clock.monotonicMs() + options.timeoutMs
-    const ends = await awaitFinalEnds(target, linkedPartitions(fenced, seen.targetTopics), deadlineMs, signal)
-    const tails = await setTailsAside(held, seen, await boundsOf(target, seen, due, signal), fenced)
-    throwIfAny(tails.flatMap((tail, index) => findUnread(tail, ends[index]!)))
-    await options.beforeTruncation(tails)
-
-    const offsets = new Map(tails.map((tail) => [nameOf(tail), tail.commonEndOffset]))
-    const truncating = await beginTruncation(
-      held,
-      seen,
-      fenced,
-      () => options.isConsistent,
-      (partition) => offsets.get(nameOf(partition))!,
-      ({ topic }) => seen.sourceLinks.get(topic)!.enteredMs,
-    )
-    const interrupted = states.filter(({ state }) => state === MirrorState.RETURNING)
-    const { resumeOffsets, findings } = await finishTruncation(
-      held,
-      seen,
-      [...interrupted, ...truncating],
-      options.copiesPositions,
-    )
-    return { tails, resumeOffsets, findings: [...findings, ...notes] }
+    const report = await rejoinPrimary(held, seen, options, {
+      names: due.map(({ name }) => name),
+      interrupted: states.filter(({ state }) => state === MirrorState.RETURNING),
+      timeoutMs: options.timeoutMs,
+      findBounds: () => boundsOf(target, seen, due, signal),
+      isConsistent: () => options.isConsistent,
+      sinceOf: ({ topic }) => seen.sourceLinks.get(topic)!.enteredMs,
+    })
+    return { ...report, findings: [...report.findings, ...notes] }
   })
+}
+
+/** What a return cannot repair, and the mirror will report as errors. They do not stop the return. */
+async function findLasting(
+  { source, target, signal }: Sides,
+  seen: Survey,
+  due: readonly Link[],
+): Promise<MirrorFinding[]> {
+  const findings: MirrorFinding[] = []
+  const shared = due.flatMap(({ name }) => {
+    const sourceCount = seen.sourceTopics.get(name)?.partitionCount ?? 0
+    const targetCount = seen.targetTopics.get(name)!.partitionCount
+    findings.push(...findExtraPartitions(name, sourceCount, targetCount))
+    return partitionsOf(name, Math.min(sourceCount, targetCount))
+  })
+  const lookup = { signal, timeoutMs: LOOKUP_TIMEOUT_MS }
+  const sourceStarts = await atSource(source.readOffsets(shared, 'start', lookup))
+  const targetStarts = await target.readOffsets(shared, 'start', lookup)
+  for (const [index, each] of shared.entries()) {
+    const [sourceStart, targetStart] = [sourceStarts[index], targetStarts[index]]
+    if (typeof sourceStart !== 'number' || typeof targetStart !== 'number') continue
+    // A log that starts after the takeover is copied again in full.
+    if (targetStart <= partitionOf(seen.sourceLinks.get(each.topic)!, each.partition).offset)
+      findings.push(...findLateStart(nameOf(each), sourceStart, targetStart))
+  }
+  return findings.map((each) => ({ ...each, severity: 'note' }))
 }
 
 function findObstacle(seen: Survey, { name, topicId, sourceTopicId }: Link): MirrorFinding | [] {
@@ -96,11 +105,6 @@ function findObstacle(seen: Survey, { name, topicId, sourceTopicId }: Link): Mir
   return isOldPrimary(seen, name)
     ? []
     : finding('not-switched', name, `Cannot return ${name}: the target has taken over from the source since`)
-}
-
-export function findUnread(tail: Tail, endOffset: number): MirrorFinding | [] {
-  const message = `Cannot set the tail of ${nameOf(tail)} aside: it ends at offset ${endOffset}, but could be read only up to ${tail.endOffset}`
-  return tail.endOffset === endOffset ? [] : finding('unfinished', nameOf(tail), message)
 }
 
 /** The old primary may itself have lost records that were copied. Its leader epochs show that. */

@@ -8,7 +8,7 @@ import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import type { FollowedTopic } from './cursor.ts'
-import { atSource, failureAt, finding } from './findings.ts'
+import { atSource, failureAt, findExtraPartitions, finding } from './findings.ts'
 import { findObstacle } from './link-obstacles.ts'
 import { partitionsOf } from './side.ts'
 import type { Link, Side, Sides, Topic } from './side.ts'
@@ -161,14 +161,8 @@ class LinkRound {
         { signal },
       ),
     )
-    for (const { name, partitionCount } of topics.filter((topic) => countOf(topic) > topic.partitionCount))
-      this.#findings.push(
-        finding(
-          'partition-count',
-          name,
-          `Topic ${name} has ${partitionCount} partitions at the source, and more at the target`,
-        ),
-      )
+    for (const topic of topics)
+      this.#findings.push(...findExtraPartitions(topic.name, topic.partitionCount, countOf(topic)))
     return topics.flatMap((topic) => {
       if (
         notCreated.has(topic) ||

@@ -7,11 +7,10 @@ import type { MirrorFinding } from '../health/mirror-status.ts'
 import { isCopy } from '../metadata/mirrored-topics.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, finding, throwIfAny } from './findings.ts'
-import { awaitFinalEnds, makeReadOnly } from './read-only.ts'
-import { beginTruncation, finishTruncation, setTailsAside } from './rejoin.ts'
+import { rejoinPrimary } from './rejoin-primary.ts'
+import { setTailsAside } from './rejoin.ts'
 import type { RejoinOptions, RejoinReport } from './rejoin.ts'
-import { boundsOf, findUnread } from './return-topics.ts'
-import { linkedPartitions } from './select-links.ts'
+import { boundsOf } from './return-topics.ts'
 import { nameOf } from './side.ts'
 import type { Link, Sides } from './side.ts'
 import type { Survey } from './survey.ts'
@@ -28,7 +27,7 @@ export function hasTakenOver({ sourceId }: Survey, { state, clusterIds }: Link):
   )
 }
 
-/** A source that was made read-only has handed over on purpose, even if nobody has written since. */
+/** A source that was made read-only has handed over on purpose, even if nothing was written since. */
 export function findPlannedSwitch({ sourceLinks }: Survey, { name }: Link): MirrorFinding | [] {
   if (sourceLinks.get(name)?.state !== READ_ONLY) return []
   return {
@@ -45,7 +44,7 @@ export async function undoTakeover(
   options: RejoinOptions,
   isForced: boolean,
 ): Promise<RejoinReport> {
-  const { mirror, source, target, signal } = held
+  const { source, signal } = held
   const due = links.filter((link) => !isCopy(link))
   throwIfAny(due.flatMap((link) => findObstacle(seen, link)))
   const bounds = await atSource(boundsOf(source, seen, due, signal))
@@ -65,28 +64,16 @@ export async function undoTakeover(
     )
     if (options.isDryRun) return { tails, resumeOffsets: new Map(), findings: [] }
   }
-  const topics = due.map(({ name }) => seen.targetTopics.get(name)!)
-  const successor = { mirror, successorId: seen.sourceId, successors: seen.sourceTopics }
-  const fenced = await makeReadOnly(target, topics, seen.links, successor, signal)
-  const deadlineMs = target.clock.monotonicMs() + TRANSACTIONS_MS
-  const ends = await awaitFinalEnds(target, linkedPartitions(fenced, seen.targetTopics), deadlineMs, signal)
-  const tails = await setTailsAside(held, seen, bounds, fenced)
-  throwIfAny(tails.flatMap((tail, index) => findUnread(tail, ends[index]!)))
-  await options.beforeTruncation(tails)
-
-  const offsets = new Map(tails.map((tail) => [nameOf(tail), tail.commonEndOffset]))
-  const truncating = await beginTruncation(
-    held,
-    seen,
-    fenced,
-    ({ isConsistent }) => isConsistent,
-    (partition) => offsets.get(nameOf(partition))!,
-    ({ topic }) => seen.links.get(topic)!.enteredMs,
-  )
-  const interrupted = links.filter(({ state }) => state === RETURNING)
-  const report = await finishTruncation(held, seen, [...interrupted, ...truncating], options.copiesPositions)
+  const report = await rejoinPrimary(held, seen, options, {
+    names: due.map(({ name }) => name),
+    interrupted: links.filter(({ state }) => state === RETURNING),
+    timeoutMs: TRANSACTIONS_MS,
+    findBounds: () => bounds,
+    isConsistent: ({ isConsistent }) => isConsistent,
+    sinceOf: ({ topic }) => seen.links.get(topic)!.enteredMs,
+  })
   await undoSwitch(held, new Set(links.map(({ name }) => name)))
-  return { tails, ...report }
+  return report
 }
 
 function findObstacle(seen: Survey, { name, sourceTopicId, term }: Link): MirrorFinding | [] {

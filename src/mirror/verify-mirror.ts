@@ -3,7 +3,7 @@ import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { compareRange, keysIn } from './compare-logs.ts'
-import { atSource, finding, findingsOf } from './findings.ts'
+import { atSource, findExtraPartitions, finding, findingsOf } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
 import { findLeftBehind, isWithoutCopy } from './left-behind.ts'
 import { mapConcurrently } from '../base/map-concurrently.ts'
@@ -65,6 +65,7 @@ export async function verifyMirror(
     const count = seen.targetTopics.get(link.name)?.partitionCount ?? 0
     if (count < topic.partitionCount)
       findings.push(finding('different', link.name, `The copy of ${link.name} lacks partitions`))
+    if (isCopy(link)) findings.push(...findExtraPartitions(link.name, topic.partitionCount, count))
     return partitionsOf(link.name, Math.min(count, topic.partitionCount)).map((partition) => ({
       link,
       partition,

@@ -4,7 +4,7 @@ import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 
 /**
- * The target's default, unless that is a single replica, as it is in a cluster that nobody has configured.
+ * The target's default, unless that is a single replica, as it is in a cluster with default settings.
  *
  * @param name - A topic that is about to be created.
  * @returns For the source's number, the one to request; undefined for the default.

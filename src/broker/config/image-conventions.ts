@@ -239,7 +239,7 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
     }
 }
 
-/** Nobody can log in with an empty password. */
+/** An empty password never authenticates. */
 function formatUsers(pairs: readonly (readonly [string, string])[]): string {
   return pairs
     .filter(([, password]) => password !== '')

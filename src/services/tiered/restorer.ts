@@ -258,7 +258,7 @@ export class Restorer {
     if ((await readHeartbeat(bucket.store))?.id !== heartbeat?.id)
       throw new Rejection(
         'INVALID_REQUEST',
-        `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it for good`,
+        `Cannot restore from ${url}: cluster ${owner?.clusterId ?? 'unknown'} is running and uses it. Stop that cluster, or read the bucket beside it with --rehearse; --force takes the bucket from it permanently`,
       )
   }
 

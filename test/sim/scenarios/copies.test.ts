@@ -116,6 +116,17 @@ describe.each(SEEDS)('seed %i', (seed) => {
 })
 
 describe('a restore', () => {
+  it.each(['backup', 'bucket'])('CP1: from a %s works with a broker of the target down', async (path) => {
+    const world = await CopyWorld.filled({ brokers: 3, hasBucket: path === 'bucket' })
+    const original = await world.viewOf(world.east)
+    await world.run(world.west.end(world.west.host(2), 'crash'))
+    await world.pass(ROUND_MS)
+    if (path === 'backup') await world.run(load(world, await world.run(save(world)), { keepOffsets: true }))
+    else await loseEast(world).then(() => fromBucket(world))
+    expect(await world.viewOf(world.west), 'CP1').toEqual(original)
+    expect(world.west.partition('orders').replicas).toHaveLength(3)
+  })
+
   it('CP1: renumbers a queue, adds the schemas that its records need, and says what its dry run said', async () => {
     const world = await CopyWorld.filled()
     await world.run(world.client(world.west).schemas().setSettings(null, { compatibility: 'NONE' }))

@@ -37,6 +37,60 @@ describe('After a takeover', () => {
     expect(new Set(ids).size).toBe(5)
   })
 
+  it('return and verify name a partition that only the old primary has', async () => {
+    const world = await start()
+    const { east, west } = world
+    await world.send(east, 't', ['a'])
+    await followAwhile(world)
+    await world.command('failover')
+    await world.run(world.admin(east).createPartitions([{ name: 't', count: 2 }]))
+    for (const isDryRun of [true, false])
+      expect((await world.command('return', west, east, { isDryRun })).findings).toMatchObject([
+        { code: 'partition-count', severity: 'note' },
+      ])
+    expect(codesOf(await world.command('verify', west, east))).toEqual(['partition-count'])
+    await world.run(world.admin(west).createPartitions([{ name: 't', count: 2 }]))
+    expect(codesOf(await world.command('verify', west, east))).toEqual([])
+  })
+
+  it('a return copies a log again that starts after the takeover', async () => {
+    const world = await start()
+    const { east, west } = world
+    await world.send(east, 't', ['a'])
+    await followAwhile(world)
+    await world.command('failover')
+    await world.send(east, 't', ['b', 'c'])
+    await world.run(world.admin(east).deleteRecords([{ topic: 't', partition: 0, before: 2 }]))
+    expect(codesOf(await world.command('return', west, east))).toEqual([])
+    await followAwhile(world, west, east)
+    expect(await world.values(east, 't')).toEqual(['0:a'])
+  })
+
+  it.each([4, 5])(
+    'a return and a switch back work with a broker of each cluster down, at level %i',
+    async (level) => {
+      const world = await start({ brokers: 3, level })
+      const { east, west } = world
+      await world.send(east, 't', ['a'])
+      await followAwhile(world)
+      await world.send(east, 't', ['tail'])
+      const lost = east.leader('t')
+      east.kill(lost, 'power cut')
+      west.kill(west.leader('t'), 'power cut')
+      await world.command('failover')
+      await world.send(west, 't', ['b'])
+      const { tails } = await world.command('return', west, east)
+      expect(await world.values(east, tails[0].keptIn)).toEqual(['1:tail'])
+      await followAwhile(world, west, east)
+      await world.command('switch', west, east)
+      await world.run(east.revive(lost))
+      await east.untilWhole()
+      await world.run(world.admin(east).electLeaders(null))
+      await world.run(() => east.leader('t') === lost)
+      expect(await world.values(east, 't')).toEqual(['0:a', '1:b'])
+    },
+  )
+
   it('a deleted topic does not come back, and a new one at the old source is not copied', async () => {
     const world = await start(TWO_TOPICS)
     const { east, west } = world
@@ -264,7 +318,10 @@ describe('A switch', () => {
     await followAwhile(world)
     await world.command('failover')
     await world.run(world.admin(east).deleteRecords([{ topic: 't', partition: 0, before: 1 }]))
-    await world.command('return', west, east)
+    for (const isDryRun of [true, false])
+      expect((await world.command('return', west, east, { isDryRun })).findings).toMatchObject([
+        { code: 'starts-later', severity: 'note' },
+      ])
     expect(await world.refusal('switch', west, east)).toEqual(['starts-later'])
     const mirror = world.follow(west, east)
     await world.pass(6000)

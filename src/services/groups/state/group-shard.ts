@@ -250,7 +250,7 @@ export class GroupShard {
     if (this.shareGroups.find(groupId) !== null)
       return consumerFault('GROUP_ID_NOT_FOUND', 'Cannot accept the heartbeat: the group is a share group')
     if (isNew && memberEpoch !== JOIN_EPOCH) {
-      // Java's consumer joins again after the first error, and fails for good after Kafka's.
+      // Java's consumer joins again after the first error, and fails permanently after Kafka's.
       return consumerFault(
         hasCopies(this.#context.image()) ? 'UNKNOWN_MEMBER_ID' : 'GROUP_ID_NOT_FOUND',
         'Cannot accept the heartbeat: the consumer group does not exist',
