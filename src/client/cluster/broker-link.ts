@@ -3,7 +3,7 @@
  * into a `ClientError`.
  *
  * Invariants: at most one connection at a time and one attempt at a time, whoever asks; a failed attempt is followed by a
- * pause that grows with the failures in a row. Nothing is sent twice here: retrying is for those who know what is safe. A
+ * pause that grows with the failures in a row. Only a denied request is repeated here, with a new token. A
  * broker that says nothing is told of within `SILENCE_MS`, be it that it owes an answer or does not take the connection.
  */
 import { PACKAGE_VERSION } from '../../base/build-info.ts'
@@ -22,6 +22,7 @@ import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
 import type { Monitor } from '../monitor.ts'
+import { isRepeatableDenial } from './denied-requests.ts'
 import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
 
 /** How the client presents itself (KIP-511); the version is the package's. */
@@ -46,6 +47,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** Highest version to use, when the request holds what later ones lack. */
   readonly versionMax?: number
+  /** Whether a denial is returned without trying a new token. @internal */
+  readonly isDenialFinal?: (response: never) => boolean
 }
 
 export class BrokerLink {
@@ -234,6 +237,13 @@ export class BrokerLink {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
         await abortable(login.start(), this.#attempted(), signal)
+        // Only Millrace takes rights from a token.
+        if (
+          sasl.mechanism === 'OAUTHBEARER' &&
+          typeof sasl.token === 'function' &&
+          ready.serves('DrainBroker')
+        )
+          ready.renewToken = login.renewNow.bind(login)
       } else if (this.#mayRequireSasl && versions.has(apis.SaslAuthenticate.key)) {
         await abortable(checkSaslNotRequired(channel, label, connectTimeoutMs), this.#attempted(), signal)
       }
@@ -329,6 +339,8 @@ export class BrokerLink {
 /** A connection whose broker has told what it serves. */
 export class ReadyLink {
   readonly channel: ClientChannel
+  /** As `SaslLogin.renewNow`; null if a new token cannot bring new rights. @internal */
+  renewToken: (() => Promise<void>) | null = null
   readonly #link: BrokerLink
   readonly #versions: ReadonlyMap<number, VersionRange>
   readonly #ports: ClientPorts
@@ -392,7 +404,15 @@ export class ReadyLink {
       const { expectedMs, signal } = options
       const answer = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
       this.honourThrottle(answer)
-      return answer
+      if (
+        this.renewToken === null ||
+        !isRepeatableDenial(api, answer) ||
+        options.isDenialFinal?.(answer as never) === true
+      )
+        return answer
+      await abortable(this.renewToken(), `Cannot send ${api}`, signal)
+      // Through the link, because a token of another user needs a new connection.
+      return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
     } catch (error) {
       throw this.#link.requestError(toError(error))
     }

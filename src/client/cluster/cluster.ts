@@ -222,6 +222,7 @@ export class Cluster {
       const known = presentInfo(topic)
       if (known !== null) return known
       topic.mayCreate ||= options.mayCreate // each time: another who waits for it may have given up
+      if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0 // A new token may allow it.
       if (topic.info !== null) this.#doubted = this.#informant // by another one's word, if there is another
       throwIfAborted(options.signal, attempted)
       try {
@@ -427,7 +428,13 @@ export class Cluster {
     allowAutoTopicCreation: boolean,
   ): Promise<MetadataResponse> {
     const topics = names.map((name) => ({ name }))
-    const answer = await link.request('Metadata', { topics, allowAutoTopicCreation })
+    // A topic that is known to be denied must not cost a token at every refresh.
+    const isDenialFinal = (response: MetadataResponse): boolean =>
+      response.topics.every(
+        (each) =>
+          each.errorCode !== TOPIC_DENIED || this.#topics.find(each.name ?? '')?.errorCode === TOPIC_DENIED,
+      )
+    const answer = await link.request('Metadata', { topics, allowAutoTopicCreation }, { isDenialFinal })
     if (answer.errorCode !== 0) {
       throw brokerError(`Cannot get metadata from ${link.address.label}`, answer.errorCode)
     }

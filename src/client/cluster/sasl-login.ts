@@ -38,6 +38,7 @@ export class SaslLogin {
   readonly #attempted: string
   readonly #stopping = new AbortController()
   #expiresAtMs = Infinity
+  #renewing: Promise<void> | null = null
   #cancelRenewal: Cancel = () => undefined
 
   constructor(ports: ClientPorts, channel: ClientChannel, options: LoginOptions) {
@@ -56,6 +57,12 @@ export class SaslLogin {
   stop(): void {
     this.#cancelRenewal()
     this.#stopping.abort()
+  }
+
+  /** Logs in with a new token now. Requests wait meanwhile. It never rejects: the session stays as it is, or the channel closes. */
+  renewNow(): Promise<void> {
+    this.#channel.hold()
+    return this.#renew()
   }
 
   async #authenticate(mechanism: ClientMechanism): Promise<void> {
@@ -104,10 +111,16 @@ export class SaslLogin {
     this.#cancelRenewal = clock.after(delayMs, () => void this.#renew())
   }
 
-  async #renew(): Promise<void> {
+  #renew(): Promise<void> {
+    this.#cancelRenewal()
+    return (this.#renewing ??= this.#reauthenticate().finally(() => (this.#renewing = null)))
+  }
+
+  async #reauthenticate(): Promise<void> {
     const channel = this.#channel
+    let mechanism: ClientMechanism | undefined
     try {
-      const mechanism = await this.#mechanism()
+      mechanism = await this.#mechanism()
       channel.hold()
       await this.#authenticate(mechanism)
       channel.release()
@@ -116,8 +129,10 @@ export class SaslLogin {
       const error = toError(thrown)
       this.#ports.logger.warn('Cannot re-authenticate', { event: 'client.reauthentication_failed', error })
       // If only the token function failed, the session is still usable. Otherwise the next connection reports the cause.
-      if (!channel.isHeld && this.#ports.clock.monotonicMs() < this.#expiresAtMs) this.#scheduleRenewal()
-      else channel.close('re-authentication failed')
+      if (mechanism === undefined && this.#ports.clock.monotonicMs() < this.#expiresAtMs) {
+        channel.release()
+        this.#scheduleRenewal()
+      } else channel.close('re-authentication failed')
     }
   }
 

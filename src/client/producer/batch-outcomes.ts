@@ -2,6 +2,7 @@
  * Decides what happens to a batch after a Produce response, a failed request or its delivery timeout: it is acknowledged, retried,
  * split or failed. Hot path per request.
  */
+import { errorCode } from '../../protocol/errors.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -30,6 +31,7 @@ import { conditionError, findKeyConflicts, KeyConflictError, successorError } fr
 import { successorsOf } from './send-conditions.ts'
 
 export const NO_OFFSET = -1
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 
 type OutcomeConfig = Pick<
   ProducerConfig<never, never>,
@@ -52,6 +54,7 @@ export class BatchOutcomes {
   readonly #cluster: Cluster
   readonly #config: OutcomeConfig
   readonly #ports: OutcomePorts
+  readonly #denied = new WeakSet<ProducerBatch>()
 
   constructor(cluster: Cluster, config: OutcomeConfig, ports: OutcomePorts) {
     this.#cluster = cluster
@@ -67,9 +70,20 @@ export class BatchOutcomes {
   handle(answer: ProduceAnswer, request: ProduceRequest, link: BrokerLink): void {
     let wrongLeaderCount = 0
     request.match(answer, (sent, one) => {
+      if (one?.errorCode === TOPIC_DENIED && this.#retryWithNewToken(sent, link)) return
       if (this.#settle(answer, sent, one)) wrongLeaderCount++
     })
     if (wrongLeaderCount > 0) this.#cluster.refreshSoon(link)
+  }
+
+  /** Once for each batch. The connection takes no request until it has logged in. */
+  #retryWithNewToken({ queue, batch }: SentBatch, link: BrokerLink): boolean {
+    const renewToken = link.ready?.renewToken ?? null
+    if (renewToken === null || this.#denied.has(batch)) return false
+    this.#denied.add(batch)
+    void renewToken()
+    this.#again(queue, batch)
+    return true
   }
 
   /** Returns whether the client should look for the leader again. */
