@@ -20,6 +20,10 @@ const STEPS = {
   browser: { outputs: ['dist/browser'], run: () => bundle('scripts/vite.browser.config.ts') },
   console: { outputs: ['dist/console'], run: () => bundle('scripts/vite.console.config.ts') },
   commonjs: { outputs: ['dist/cjs'], run: () => bundle('scripts/vite.node.config.ts', 'commonjs') },
+  'browser-cjs': {
+    outputs: ['dist/browser-cjs'],
+    run: () => bundle('scripts/vite.browser.config.ts', 'commonjs'),
+  },
   ws: { outputs: ['dist/ws'], run: () => bundle('scripts/vite.node.config.ts', 'ws') },
 }
 

@@ -1,26 +1,45 @@
 // The browser's bundle: one file without dependencies, nothing of Node; codecs are files beside it, loaded when first met.
 import { join } from 'node:path'
-import { defineConfig } from 'vite'
+import { defineConfig, mergeConfig } from 'vite'
+import type { UserConfig } from 'vite'
+import { JSDOM_GLOBALS } from './jsdom-inject.ts'
 
 /** Pages may forbid to compile strings, and report even the attempt: their bundle is built without what would. */
 const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
 
-export default defineConfig({
+const common: UserConfig = {
   publicDir: false,
   resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }] },
   build: {
-    lib: { entry: 'src/browser.ts', formats: ['es'], fileName: () => 'millrace.js' },
-    outDir: 'dist/browser',
     emptyOutDir: false,
     target: 'es2022',
+    reportCompressedSize: false,
+    // The message declarations are constant, and are checked whenever Node loads them.
+    rolldownOptions: { treeshake: { manualPureFunctions: ['checkMessage'] } },
+  },
+}
+
+const modules: UserConfig = {
+  build: {
+    lib: { entry: 'src/browser.ts', formats: ['es'], fileName: () => 'millrace.js' },
+    outDir: 'dist/browser',
     sourcemap: true,
     minify: true,
-    reportCompressedSize: false,
+    // Without hashes, so that one build replaces the files of the one before.
+    rolldownOptions: { output: { chunkFileNames: '[name].js', minify: true } },
+  },
+}
+
+/** For Jest, which cannot require an ES module. */
+const commonjs: UserConfig = {
+  build: {
+    lib: { entry: 'src/browser.ts', formats: ['cjs'], fileName: () => 'millrace.cjs' },
+    outDir: 'dist/browser-cjs',
     rolldownOptions: {
-      // The message declarations are constant, and are checked whenever Node loads them.
-      treeshake: { manualPureFunctions: ['checkMessage'] },
-      // Without hashes, so that one build replaces the files of the one before.
-      output: { chunkFileNames: '[name].js', minify: true },
+      transform: { inject: JSDOM_GLOBALS },
+      output: { chunkFileNames: '[name].cjs', dynamicImportInCjs: false },
     },
   },
-})
+}
+
+export default defineConfig(({ mode }) => mergeConfig(common, mode === 'commonjs' ? commonjs : modules))

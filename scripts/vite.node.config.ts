@@ -7,8 +7,9 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { defineConfig, esmExternalRequirePlugin, mergeConfig } from 'vite'
 import type { UserConfig } from 'vite'
+import { JSDOM_GLOBALS } from './jsdom-inject.ts'
 
-const LIBRARY = ['index', 'client', 'testing', 'kafkajs', 'protocol']
+const LIBRARY = ['index', 'client', 'node', 'testing', 'kafkajs', 'protocol']
 const RECORDS_WORKER = 'src/node/records-worker.ts'
 const SCHEMA_WORKER = 'src/node/schema-worker.ts'
 const TIMERS = [
@@ -19,6 +20,11 @@ const TIMERS = [
   'setImmediate',
   'clearImmediate',
 ]
+
+const WS_WITHOUT_ADDONS = {
+  'process.env.WS_NO_BUFFER_UTIL': 'true',
+  'process.env.WS_NO_UTF_8_VALIDATE': 'true',
+}
 
 /** For src/base/build-info.ts. */
 function findCommit(): string {
@@ -87,7 +93,8 @@ function chunkOf(id: string, graph: ModuleGraph): string | null {
   const isPortable = isLoadedBy('src/client.ts', id, graph)
   if (isLoadedBy(RECORDS_WORKER, id, graph)) return isPortable ? 'core' : 'core-node'
   if (isLoadedBy('src/protocol.ts', id, graph)) return 'protocol'
-  return isPortable ? 'client' : 'node'
+  if (isPortable) return 'client'
+  return isLoadedBy('src/node.ts', id, graph) ? 'client-node' : 'node'
 }
 
 const modules: UserConfig = {
@@ -124,13 +131,15 @@ const modules: UserConfig = {
   },
 }
 
-/** For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build. */
+/** For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build, and ws, which is a stub under jsdom. */
 const commonjs: UserConfig = {
-  ssr: { noExternal: ['@noble/hashes', 'jose', '@hpcc-js/wasm-zstd', 'zstddec'] },
+  ssr: { noExternal: ['@noble/hashes', 'jose', '@hpcc-js/wasm-zstd', 'zstddec', 'ws'] },
+  define: WS_WITHOUT_ADDONS,
   build: {
     outDir: 'dist/cjs',
     license: { fileName: 'LICENSES.md' },
     rolldownOptions: {
+      transform: { inject: JSDOM_GLOBALS },
       input: {
         'records-worker': RECORDS_WORKER,
         'schema-worker': SCHEMA_WORKER,
@@ -150,7 +159,7 @@ const commonjs: UserConfig = {
 const ws: UserConfig = {
   ssr: { noExternal: true },
   plugins: [esmExternalRequirePlugin({ external: [...builtinModules] })],
-  define: { 'process.env.WS_NO_BUFFER_UTIL': 'true', 'process.env.WS_NO_UTF_8_VALIDATE': 'true' },
+  define: WS_WITHOUT_ADDONS,
   build: {
     outDir: 'dist/ws',
     license: { fileName: 'LICENSES.md' },

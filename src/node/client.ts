@@ -10,7 +10,7 @@ import { sendHttp } from '../env/browser/send-http.ts'
 import type { Logger } from '../env/index.ts'
 import { NodeClock } from '../env/node/node-clock.ts'
 import { lineLogger, writeToStandardError } from '../env/node/node-logger.ts'
-import { NodeNetwork } from '../env/node/node-network.ts'
+import { nodeDialer } from '../env/node/node-dialer.ts'
 import { NodeRandom } from '../env/node/node-random.ts'
 import { inProcessNetwork, joinNetworks } from './in-process.ts'
 
@@ -23,7 +23,10 @@ function environment(isGuest: boolean): ClientPorts {
   if (env === undefined) {
     const clock = new NodeClock({ isGuest })
     const logger = lineLogger('warn', writeToStandardError)
-    const network = joinNetworks(inProcessNetwork(clock), new NodeNetwork(clock, logger, isGuest))
+    const network = joinNetworks(inProcessNetwork(clock), {
+      connect: nodeDialer(clock),
+      listen: () => Promise.reject(new Error('Cannot listen: this is a client’s network')),
+    })
     env = { clock, random: new NodeRandom(), network, logger, sendHttp }
     shared.set(isGuest, env)
   }

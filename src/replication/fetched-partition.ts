@@ -9,6 +9,7 @@
  * Each return to fetching removes the partition from the fetch session and adds it again. Responses to earlier requests
  * are then ignored (docs/development/faults.md RP-19).
  */
+import { isBytes } from '../bytes/is-bytes.ts'
 import type { Cancel, Clock, Logger, Random } from '../env/index.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { LogError } from '../log/log-error.ts'
@@ -142,7 +143,7 @@ export class FetchedPartition implements FollowerWatcher {
       else this.#backOff('the leader lacks records that this replica knows to be committed')
       return 0
     }
-    const batches = response.records instanceof Uint8Array ? response.records : NO_BYTES
+    const batches = isBytes(response.records) ? response.records : NO_BYTES
     try {
       const { highWatermark, logStartOffset } = response
       const operation = this.partition.appendAsFollower(batches, highWatermark, logStartOffset)

@@ -1,8 +1,8 @@
 /** Signs and verifies JSON Web Tokens with `jose`. Import this module dynamically, so that `jose` loads only if needed. */
-import { createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify, SignJWT } from 'jose'
+import { CompactSign, createLocalJWKSet, decodeProtectedHeader, errors, jwtVerify } from 'jose'
 import type { JSONWebKeySet, JWTPayload, JWTVerifyOptions, JWTVerifyResult } from 'jose'
 import type { Principal, PrincipalScope } from './principal.ts'
-import { SaslError, toBytes } from './sasl/mechanism.ts'
+import { SaslError } from './sasl/mechanism.ts'
 import {
   findScopeProblem,
   SCOPE_CLAIM,
@@ -56,12 +56,15 @@ export function signScopedToken(
   issuedAtMs: number,
   expiresAtMs: number,
 ): Promise<string> {
-  return new SignJWT({ [SCOPE_CLAIM]: scope })
+  const claims = {
+    [SCOPE_CLAIM]: scope,
+    sub: user,
+    aud: TOKEN_AUDIENCE,
+    iat: issuedAtMs / 1000,
+    exp: Math.ceil(expiresAtMs / 1000),
+  }
+  return new CompactSign(toBytes(JSON.stringify(claims)))
     .setProtectedHeader({ alg: TOKEN_ALGORITHM, typ: 'JWT' })
-    .setSubject(user)
-    .setAudience(TOKEN_AUDIENCE)
-    .setIssuedAt(issuedAtMs / 1000)
-    .setExpirationTime(Math.ceil(expiresAtMs / 1000))
     .sign(toBytes(secret))
 }
 
@@ -146,6 +149,11 @@ async function verifyWithAnyKey(
     }
     return null
   }
+}
+
+/** `jose` requires the global `Uint8Array`, which under jsdom is not the one that `TextEncoder` returns. */
+function toBytes(text: string): Uint8Array {
+  return new Uint8Array(new TextEncoder().encode(text))
 }
 
 function issueTimeOf({ iat, exp }: JWTPayload): number {

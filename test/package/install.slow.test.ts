@@ -19,6 +19,8 @@ vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 })
 
 const TOOLS = [
   'jest@30.2.0',
+  'jest-environment-jsdom@30.2.0',
+  'jsdom@26.1.0',
   'esbuild@0.25.10',
   'typescript@5.9.3',
   '@types/node@20.19.43',
@@ -117,6 +119,47 @@ describe('an application', () => {
     expect((await tool('vitest', 'run', 'vitest.spec.mjs', '--testTimeout=120000')).out).toContain(
       '5 passed (5)',
     )
+  })
+
+  it.each(['real', 'fake'])('tests under Jest with jsdom and %s timers', async (timers) => {
+    const config = {
+      testMatch: ['<rootDir>/jest-jsdom.cjs'],
+      testEnvironment: 'jsdom',
+      testTimeout: 120_000,
+      fakeTimers: { enableGlobally: timers === 'fake' },
+    }
+    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('8 passed, 8 total')
+  })
+
+  it('tests under vitest with jsdom', async () => {
+    const { out } = await tool(
+      'vitest',
+      'run',
+      'jsdom.spec.mjs',
+      '--environment=jsdom',
+      '--testTimeout=120000',
+    )
+    expect(out).toContain('8 passed (8)')
+  })
+
+  it('bundles a producer without the broker, which loads less than 500 kB', async () => {
+    const target = temporaryDirectory('producer')
+    const flags =
+      '--bundle --minify --splitting --platform=node --format=esm --out-extension:.js=.mjs --metafile=meta.json'
+    await tool('esbuild', 'producer.mjs', ...flags.split(' '), `--outdir=${target}`)
+    const { inputs, outputs } = JSON.parse(readFileSync(join(project, 'meta.json'), 'utf8'))
+    expect(
+      Object.keys(inputs).filter((name) => /broker|listener|aws-sdk|shared-node\.js/.test(name)),
+    ).toEqual([])
+    const loaded = new Set(Object.keys(outputs).filter((name) => name.endsWith('/producer.mjs')))
+    for (const name of loaded)
+      for (const { path, kind, external } of outputs[name].imports)
+        if (kind === 'import-statement' && !external) loaded.add(path)
+    expect(loaded.size).toBeGreaterThan(1)
+    expect([...loaded].reduce((sum, name) => sum + outputs[name].bytes, 0)).toBeLessThan(500_000)
+    const bootstrap = await startInstalledBroker(command)
+    expect((await succeed(target, node, 'producer.mjs', bootstrap)).out).toBe('0\n')
+    expect((await succeed(target, node, 'producer.mjs', `ws://${bootstrap}`)).out).toBe('1\n')
   })
 
   it.each([

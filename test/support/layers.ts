@@ -45,7 +45,7 @@ function service(name: (typeof SERVICES)[number], purpose: string, uses: readonl
 }
 
 export const PUBLIC_SURFACES = [
-  ...(['index.ts', 'client.ts', 'browser.ts', 'testing.ts', 'kafkajs.ts', 'protocol.ts'] as const),
+  ...(['index.ts', 'client.ts', 'node.ts', 'browser.ts', 'testing.ts', 'kafkajs.ts', 'protocol.ts'] as const),
 ]
 
 export const LAYERS: readonly Layer[] = [

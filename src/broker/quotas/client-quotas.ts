@@ -3,6 +3,7 @@
  * A client over its quota gets its response at once, with `throttle_time_ms`, and its connection is muted for that long
  * (KIP-219).
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { apis } from '../../protocol/apis.ts'
@@ -185,7 +186,7 @@ function fetchedBytes({ responses }: ResponseInputOf<'Fetch' | 'ShareFetch'>): n
   let bytes = 0
   for (const { partitions } of responses) {
     for (const { records } of partitions) {
-      for (const chunk of records instanceof Uint8Array ? [records] : (records ?? [])) bytes += chunk.length
+      for (const chunk of isBytes(records) ? [records] : (records ?? [])) bytes += chunk.length
     }
   }
   return bytes

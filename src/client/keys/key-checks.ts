@@ -1,4 +1,5 @@
 /** Checks keys, values and names before they are sent. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import {
   KEY_BYTES_MAX,
@@ -49,7 +50,7 @@ export function checkRevision(name: string, revision: number): number {
 /** @param payload - A serialized value. */
 export function valueBytes(key: string, payload: unknown): Uint8Array {
   const bytes = typeof payload === 'string' ? encoder.encode(payload) : payload
-  if (!(bytes instanceof Uint8Array))
+  if (!isBytes(bytes))
     throw badArgument(
       `Cannot use ${show(payload)} as the value of ${show(key)}: expected text or a Uint8Array`,
     )

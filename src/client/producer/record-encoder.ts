@@ -2,6 +2,7 @@
  * Turns an application's record into what a batch builder appends. Hot path of the producer: text is encoded into memory
  * that is used again, and one input object serves all records, since the builder copies before it returns.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
 import { show, isDate } from '../check-options.ts'
@@ -122,7 +123,7 @@ function payloadBytes(
 ): Uint8Array | null {
   if (typeof payload === 'string') return scratch.encode(payload)
   if (payload === null || payload === undefined) return null
-  if (payload instanceof Uint8Array) return payload
+  if (isBytes(payload)) return payload
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
     `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, expected text, a Uint8Array or null; give the producer a serializer for other types`,

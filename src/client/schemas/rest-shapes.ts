@@ -1,4 +1,5 @@
 /** Converts between the client's types and the JSON of the REST API. Another registry's responses are untrusted. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { JsonObject } from '../../schemas/core/exact-json.ts'
 import { cleanText, decodeText } from '../../schemas/core/schema-text.ts'
@@ -47,7 +48,7 @@ export function toBody(definition: SchemaDefinition): SchemaBody {
   checkObject('a schema definition', definition)
   const { type = 'AVRO', schema, references = [], metadata, ruleSet } = definition
   const isDocument = type !== 'PROTOBUF' && (isObject(schema) || isList(schema))
-  const text = schema instanceof Uint8Array ? decodeText(schema) : isDocument ? stringifyJson(schema) : schema
+  const text = isBytes(schema) ? decodeText(schema) : isDocument ? stringifyJson(schema) : schema
   if (typeof text !== 'string')
     throw new ClientError(
       'CLIENT_BAD_ARGUMENT',

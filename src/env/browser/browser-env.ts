@@ -39,7 +39,8 @@ function captureTimers(platform: BrowserTimers): BrowserTimers {
     setTimeout: platform.setTimeout.bind(platform),
     clearTimeout: platform.clearTimeout.bind(platform),
     performance: { now: platform.performance.now.bind(platform.performance) },
-    MessageChannel: platform.MessageChannel,
+    // By its bare name, which the CommonJS bundle supplies under jsdom.
+    MessageChannel: (typeof MessageChannel === 'function' ? MessageChannel : undefined) as never,
     Date: { now: () => platform.Date.now() },
   }
 }

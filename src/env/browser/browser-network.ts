@@ -216,7 +216,7 @@ class BrowserConnection implements Connection {
 
   #onData(data: unknown): void {
     if (this.#state !== 'open') return
-    if (!(data instanceof ArrayBuffer)) {
+    if (!isArrayBuffer(data)) {
       this.close('sent a text message: Kafka messages are binary')
       return
     }
@@ -252,4 +252,9 @@ class BrowserConnection implements Connection {
       else this.#checkDrainLater()
     })
   }
+}
+
+/** Of any realm, as under jsdom. */
+function isArrayBuffer(data: unknown): data is ArrayBuffer {
+  return Object.prototype.toString.call(data) === '[object ArrayBuffer]'
 }

@@ -4,6 +4,7 @@
  * A crash leaves the old or the new content, and possibly a `.tmp` file that the next startup removes. The new content is
  * durable once `writeAtomically` resolves (docs/development/faults.md ST-6). Control plane.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import type { File, FileSystem } from '../../env/index.ts'
 import { FileError } from '../../env/index.ts'
 import { TEMPORARY_SUFFIX } from './file-names.ts'
@@ -31,7 +32,7 @@ export async function writeAtomically(
   const file = await createReplacing(files, temporaryPath)
   try {
     try {
-      if (content instanceof Uint8Array) await file.append([content])
+      if (isBytes(content)) await file.append([content])
       else for await (const piece of content) await file.append([piece])
       await file.sync()
     } finally {

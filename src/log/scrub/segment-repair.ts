@@ -7,6 +7,7 @@
  * - A copy is used only if it is the batch that was lost. Replicas hold identical batches at the same offset and leader epoch,
  *   unless they were compacted: each replica compacts on its own, and mixing two could bring back a deleted key.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import {
   baseOffsetAt,
@@ -71,7 +72,7 @@ export class SegmentRepair {
     probe.position = fault.position
     probe.offset = fault.offset
     const copy = await this.#findCopy(probe)
-    if (!(copy instanceof Uint8Array)) return copy
+    if (!isBytes(copy)) return copy
     probe.check()
     await this.#closeSegment()
 
@@ -125,7 +126,7 @@ export class SegmentRepair {
       let batch = await cursor.batch()
       if (typeof batch === 'string') {
         const copy = await this.#findCopy(cursor)
-        if (!(copy instanceof Uint8Array)) return copy
+        if (!isBytes(copy)) return copy
         batch = copy
         batchCount++
       }

@@ -3,6 +3,7 @@
  *
  * The rule that names are plain identifiers is also what makes it safe to compile them into source text.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import type { Field, Message, Shape } from './fields.ts'
 import { wireBytesMin } from './wire-size.ts'
 import { hasVersion, isWithin } from './versions.ts'
@@ -112,7 +113,7 @@ function checkFallback(message: Message, field: Field, path: string): void {
       : kind === 'array'
         ? Array.isArray(fallback) && fallback.length === 0
         : kind === 'bytes' || kind === 'records'
-          ? fallback instanceof Uint8Array && fallback.length === 0
+          ? isBytes(fallback) && fallback.length === 0
           : kind === 'bool'
             ? typeof fallback === 'boolean'
             : kind === 'string' || kind === 'uuid'

@@ -8,6 +8,7 @@
  *
  * The code of a struct is `read_<path>` and `write_<path>`; errors show it in stack traces as `<Message>.v<n>.js`.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { Codec, Field, Message, Shape } from './fields.ts'
 import { hasVersion } from './versions.ts'
@@ -268,7 +269,7 @@ function fallbackLiteral(field: Field): string {
     const parts = Object.entries(field.shape!).map(([key, part]) => `${key}: ${fallbackLiteral(part)}`)
     return `{ ${parts.join(', ')} }`
   }
-  if (field.fallback instanceof Uint8Array) return 'NO_BYTES'
+  if (isBytes(field.fallback)) return 'NO_BYTES'
   return JSON.stringify(field.fallback)
 }
 

@@ -7,6 +7,7 @@
  *
  * Hot path. A count is checked against the bytes that remain before anything is allocated for it.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -208,8 +209,7 @@ function stringSize(text: string): number {
 }
 
 function bytesSize(bytes: Uint8Array): number {
-  if (!(bytes instanceof Uint8Array))
-    throw new EncodeError(`Cannot encode bytes: ${String(bytes)} is not a Uint8Array`)
+  if (!isBytes(bytes)) throw new EncodeError(`Cannot encode bytes: ${String(bytes)} is not a Uint8Array`)
   return bytes.length
 }
 
@@ -221,6 +221,6 @@ function recordsSize(records: Uint8Array | readonly Uint8Array[]): number {
 }
 
 function writeChunks(writer: ByteWriter, records: Uint8Array | readonly Uint8Array[]): void {
-  if (records instanceof Uint8Array) writer.chunk(records)
+  if (isBytes(records)) writer.chunk(records)
   else for (const piece of records) writer.chunk(piece)
 }

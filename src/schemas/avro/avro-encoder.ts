@@ -1,4 +1,5 @@
 /** Writes Avro's binary encoding (Avro specification 1.12). Data plane: a schema becomes a tree of closures once. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { isDate } from '../../base/object-contents.ts'
 import { getProperty, isList, isObject } from '../core/exact-json.ts'
 import { isNumber } from '../core/exact-number.ts'
@@ -252,7 +253,7 @@ class Encoders {
 function shapeOfValue(value: unknown): string {
   if (isNumber(value)) return 'number'
   if (typeof value !== 'object') return typeof value
-  return value === null ? 'null' : isList(value) ? 'array' : value instanceof Uint8Array ? 'bytes' : 'object'
+  return value === null ? 'null' : isList(value) ? 'array' : isBytes(value) ? 'bytes' : 'object'
 }
 
 function collection(isMap: boolean, write: Write): Write {

@@ -1,4 +1,5 @@
 /** JSON that keeps the digits of numbers, bounds its depth and reports the line and column of an error. `JSON.parse` does none of these. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { ExactNumber, isSameNumber } from './exact-number.ts'
 import { quote, SchemaFault } from './schema-fault.ts'
 
@@ -15,7 +16,7 @@ export function isObject(value: unknown): value is JsonObject {
     typeof value === 'object' &&
     value !== null &&
     !Array.isArray(value) &&
-    !(value instanceof Uint8Array) &&
+    !isBytes(value) &&
     !(value instanceof ExactNumber)
   )
 }

@@ -1,4 +1,5 @@
 /** The error of parsers and codecs. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { isThenable, tagOf } from '../../base/object-contents.ts'
 import { ExactNumber } from './exact-number.ts'
 
@@ -40,7 +41,7 @@ export function quote(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(shorten(value))
   if (value instanceof ExactNumber) return shorten(value.text)
   if (value === undefined) return 'nothing'
-  if (value instanceof Uint8Array) return `${value.length} bytes`
+  if (isBytes(value)) return `${value.length} bytes`
   if (Array.isArray(value)) return 'an array'
   if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean')
     return String(value)

@@ -1,4 +1,5 @@
 /** The JavaScript and JSON forms of the scalars that Avro and Protobuf share. */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { hidesContents, isPlain, isThenable } from '../../base/object-contents.ts'
 import { isObject, stringifyJson } from './exact-json.ts'
 import type { JsonObject } from './exact-json.ts'
@@ -115,7 +116,7 @@ export function fromReal(value: number, style: ValueStyle, isFloat: boolean): nu
 }
 
 export function toBytes(value: unknown, style: ValueStyle): Uint8Array {
-  if (value instanceof Uint8Array) return value
+  if (isBytes(value)) return value
   const bytes = style.isJson && typeof value === 'string' ? fromExactBase64(value) : null
   if (bytes === null) throw mismatch(style.isJson ? 'bytes in base64' : 'a Uint8Array', value)
   return bytes

@@ -3,6 +3,7 @@
  *
  * Invariant: messages keep their indexes, because records name their message by them. The entries of maps count as nested messages.
  */
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { isList, isObject } from '../core/exact-json.ts'
 import { fromLatin1, shortestFloat, toLatin1 } from '../core/values.ts'
 import { candidates, FIELD_NUMBER_MAX, jsonName } from './descriptor.ts'
@@ -45,7 +46,7 @@ export function printProto(
         item === 0 ||
         item === false ||
         (!isFormer &&
-          (item instanceof Uint8Array
+          (isBytes(item)
             ? item.length === 0
             : field?.type.kind === 'enum' && field.type.enumeration.numbers.get(item) === 0))
       const given = items
@@ -235,7 +236,7 @@ function typeName({ type = '', type_name: name }: FieldDescriptor): string {
 
 function literal(value: unknown, field?: ProtoField): string {
   const escape = (character: string): string => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`
-  if (value instanceof Uint8Array) return `"${toLatin1(value).replace(/[^ !#-[\]-~]/g, escape)}"`
+  if (isBytes(value)) return `"${toLatin1(value).replace(/[^ !#-[\]-~]/g, escape)}"`
   if (typeof value !== 'string') return String(value).replace('Infinity', 'inf').replace('NaN', 'nan')
   return field?.type.kind === 'enum' && /^\w+$/.test(value)
     ? value

@@ -1,4 +1,5 @@
 /** Estimates the memory of each group of a shard from the records that define it, whatever the type of the group. */
+import { isBytes } from '../../../bytes/is-bytes.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
 
 /** The objects, maps and timers of an empty group. One that has only offsets has few. */
@@ -54,7 +55,7 @@ export class GroupSizes {
 function estimate(value: unknown): number {
   if (typeof value === 'string') return FIELD_BYTES + 2 * value.length
   if (typeof value !== 'object' || value === null) return FIELD_BYTES
-  if (value instanceof Uint8Array) return OBJECT_BYTES + value.length
+  if (isBytes(value)) return OBJECT_BYTES + value.length
   let bytes = OBJECT_BYTES
   for (const part of Array.isArray(value) ? value : Object.values(value)) bytes += estimate(part)
   return bytes

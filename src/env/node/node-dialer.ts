@@ -1,0 +1,13 @@
+/** Opens connections over real sockets. A client needs no more of the network, so its bundle has no listener. */
+import type { Clock } from '../clock.ts'
+import type { Network } from '../network.ts'
+import { Deadlines } from './deadlines.ts'
+import { dial } from './dial.ts'
+
+/** The only deadline of an outgoing connection is that for closing, a few seconds. */
+const SWEEP_FOR_MS = 2_000
+
+export function nodeDialer(clock: Clock): Network['connect'] {
+  const deadlines = new Deadlines(clock, SWEEP_FOR_MS)
+  return async (url, options) => dial(url, options, clock, deadlines)
+}
