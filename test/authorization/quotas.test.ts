@@ -57,6 +57,26 @@ describe('quotas (A6)', () => {
     expect(delayed.throttleTimeMs).toBeGreaterThan(5000)
   })
 
+  it('make our admin client repeat only the throttled topics, until its timeout', async () => {
+    const { cluster } = await start('controller_mutation_rate', 1)
+    const admin = cluster.client('app', { sasl: saslOf('alice') }).admin()
+    const topics = ['a', 'b'].map((name) => ({ name, partitions: 20, replicationFactor: 1 }))
+    const patient = { timeoutMs: 120_000 }
+
+    expect(await cluster.run(admin.createTopics(topics, patient))).toMatchObject(topics)
+    await cluster.run(
+      admin.createPartitions(
+        topics.map(({ name }) => ({ name, count: 25 })),
+        patient,
+      ),
+    )
+    await cluster.run(admin.deleteTopics(['a', 'b'], patient))
+
+    await expect(cluster.run(admin.createTopics([topics[0]], { timeoutMs: 1000 }))).rejects.toMatchObject({
+      code: 'THROTTLING_QUOTA_EXCEEDED',
+    })
+  })
+
   it('limit the new connections of an address, but not those of nodes', async () => {
     const { connect, alter, cluster, admin } = await start('producer_byte_rate')
     const ops = [{ key: 'connection_creation_rate', value: 1 }]

@@ -16,6 +16,7 @@ import type {
   ValidatingOptions,
 } from './admin-types.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
+import { retryThrottled } from './throttled-topics.ts'
 
 /** "The cluster's default" for a number of partitions or replicas. */
 const UNSET = -1
@@ -41,21 +42,29 @@ export async function createTopics(
   checkList(attempted, topics, { name: 'events' })
   for (const topic of topics) checkOptions('a new topic', topic, NEW_TOPIC)
   checkOptions('the options of createTopics', options, CREATE_OPTIONS)
-  const answer = await requests.change('CreateTopics', attempted, options, (timeoutMs) => ({
-    topics: topics.map(({ name, partitions, replicationFactor, assignments, configs }) => ({
-      name,
-      numPartitions: assignments === undefined ? (partitions ?? UNSET) : UNSET,
-      replicationFactor: assignments === undefined ? (replicationFactor ?? UNSET) : UNSET,
-      assignments: (assignments ?? []).map((brokerIds, partitionIndex) => ({ partitionIndex, brokerIds })),
-      configs: Object.entries(configs ?? {}).map(([key, value]) => ({ name: key, value: String(value) })),
-    })),
-    timeoutMs,
-    validateOnly: options.validateOnly ?? false,
-  }))
+  const results = await retryThrottled(requests, attempted, options, async (isPending, remaining) => {
+    const answer = await requests.change('CreateTopics', attempted, remaining, (timeoutMs) => ({
+      topics: topics
+        .filter(({ name }) => isPending(name))
+        .map(({ name, partitions, replicationFactor, assignments, configs }) => ({
+          name,
+          numPartitions: assignments === undefined ? (partitions ?? UNSET) : UNSET,
+          replicationFactor: assignments === undefined ? (replicationFactor ?? UNSET) : UNSET,
+          assignments: (assignments ?? []).map((brokerIds, partitionIndex) => ({
+            partitionIndex,
+            brokerIds,
+          })),
+          configs: Object.entries(configs ?? {}).map(([key, value]) => ({ name: key, value: String(value) })),
+        })),
+      timeoutMs,
+      validateOnly: options.validateOnly ?? false,
+    }))
+    return [answer.topics, answer.throttleTimeMs]
+  })
   const answers =
     options.ifNotExists === true
-      ? answer.topics.filter(({ errorCode }) => errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
-      : answer.topics
+      ? results.filter(({ errorCode }) => errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
+      : results
   throwFailures(
     attempted,
     failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`, { topic: name }]),
@@ -75,13 +84,16 @@ export async function deleteTopics(
 ): Promise<void> {
   const attempted = 'Cannot delete topics'
   checkTopics(names)
-  const answer = await requests.change('DeleteTopics', attempted, options, (timeoutMs, ready) =>
-    ready.version('DeleteTopics') >= STRUCTURES_SINCE_VERSION
-      ? { topics: names.map((name) => ({ name })), timeoutMs }
-      : { topicNames: names, timeoutMs },
-  )
-  requests.cluster.topicsDeleted(answer.responses.filter(({ errorCode }) => errorCode === 0))
-  const failures = failuresOf(answer.responses, ({ name }) => [
+  const results = await retryThrottled(requests, attempted, options, async (isPending, remaining) => {
+    const answer = await requests.change('DeleteTopics', attempted, remaining, (timeoutMs, ready) =>
+      ready.version('DeleteTopics') >= STRUCTURES_SINCE_VERSION
+        ? { topics: names.filter(isPending).map((name) => ({ name })), timeoutMs }
+        : { topicNames: names.filter(isPending), timeoutMs },
+    )
+    requests.cluster.topicsDeleted(answer.responses.filter(({ errorCode }) => errorCode === 0))
+    return [answer.responses, answer.throttleTimeMs]
+  })
+  const failures = failuresOf(results, ({ name }) => [
     name ?? '',
     `Cannot delete topic '${name ?? ''}'`,
     { topic: name ?? undefined },
@@ -143,18 +155,23 @@ export async function createPartitions(
 ): Promise<void> {
   const attempted = 'Cannot add partitions'
   checkList(attempted, topics, { name: 'events', count: 3 })
-  const answer = await requests.change('CreatePartitions', attempted, options, (timeoutMs) => ({
-    topics: topics.map(({ name, count, assignments }) => ({
-      name,
-      count,
-      assignments: assignments?.map((brokerIds) => ({ brokerIds })) ?? null,
-    })),
-    timeoutMs,
-    validateOnly: options.validateOnly ?? false,
-  }))
+  const results = await retryThrottled(requests, attempted, options, async (isPending, remaining) => {
+    const answer = await requests.change('CreatePartitions', attempted, remaining, (timeoutMs) => ({
+      topics: topics
+        .filter(({ name }) => isPending(name))
+        .map(({ name, count, assignments }) => ({
+          name,
+          count,
+          assignments: assignments?.map((brokerIds) => ({ brokerIds })) ?? null,
+        })),
+      timeoutMs,
+      validateOnly: options.validateOnly ?? false,
+    }))
+    return [answer.results, answer.throttleTimeMs]
+  })
   throwFailures(
     attempted,
-    failuresOf(answer.results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
+    failuresOf(results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )
   if (options.validateOnly === true) return
   // This client's producers and consumers use the new partitions at once. The change is made whether or not this lookup succeeds.
