@@ -112,8 +112,10 @@ export interface ListenOptions {
    */
   readonly protocols: readonly PortProtocol[]
   readonly limits: ListenLimits
-  /** A socket that has sent nothing may stay for `idleMs`. After `handshakeMs` it gives way when connections run short. */
+  /** A socket or WebSocket that has sent nothing may stay for `idleMs`. After `handshakeMs` it gives way when connections run short. */
   readonly keepsUnusedConnections?: boolean
+  /** The part of `socketLimits` that only nodes can use. Unused connections give way before it is reached. */
+  readonly reservedConnections?: number
   /** Serves every protocol inside TLS, and rejects plaintext. */
   readonly tls?: ListenTls | undefined
   /** Replaces the connection counts of `limits`. Called for each new connection, so the result may change. */

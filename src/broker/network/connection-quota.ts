@@ -17,7 +17,7 @@ const SECOND_MS = 1000
 export class ConnectionQuota {
   readonly #clock: Clock
   readonly #limits: () => ConnectionLimits
-  readonly #reserve: number
+  readonly reserve: number
   readonly #countByAddress = new Map<string, number>()
   readonly #countByUser = new Map<string, number>()
   #count = 0
@@ -27,16 +27,16 @@ export class ConnectionQuota {
   constructor(clock: Clock, limits: () => ConnectionLimits, takesPeers: boolean) {
     this.#clock = clock
     this.#limits = limits
-    this.#reserve = takesPeers ? PEER_RESERVE : 0
+    this.reserve = takesPeers ? PEER_RESERVE : 0
   }
 
   /** The limits for a socket that has not sent anything yet. */
   socketLimits(address: string): SocketLimits {
     const limits = this.#limits()
     return {
-      connectionsMax: limits.connectionsMax + this.#reserve,
-      connectionsPerAddressMax: addressLimit(limits, address) + this.#reserve,
-      connectionsPerSecondMax: limits.connectionsPerSecondMax + this.#reserve,
+      connectionsMax: limits.connectionsMax + this.reserve,
+      connectionsPerAddressMax: addressLimit(limits, address) + this.reserve,
+      connectionsPerSecondMax: limits.connectionsPerSecondMax + this.reserve,
     }
   }
 

@@ -175,9 +175,14 @@ export class NodeListener implements Listener {
       connectionsPerAddressMax,
       connectionsPerSecondMax = Infinity,
     } = socketLimits?.(address) ?? limits
-    if ((this.#countByAddress.get(address) ?? 0) >= connectionsPerAddressMax)
+    const { reservedConnections = 0 } = this.#options
+    while (
+      this.#unused.has(address) &&
+      this.#countByAddress.get(address)! >= connectionsPerAddressMax - reservedConnections
+    )
       this.#closeOldest(this.#unused.get(address))
-    else if (this.#counted.size >= connectionsMax) this.#closeOldest(this.#unused.values().next().value)
+    while (this.#unused.size > 0 && this.#counted.size >= connectionsMax - reservedConnections)
+      this.#closeOldest(this.#unused.values().next().value)
     const ofAddress = this.#countByAddress.get(address) ?? 0
     const isCrowded = this.#counted.size >= connectionsMax || ofAddress >= connectionsPerAddressMax
     if (isCrowded || !this.#isInRate(connectionsPerSecondMax)) {
@@ -206,7 +211,7 @@ export class NodeListener implements Listener {
       checkDeadlines: (nowMs: number) => {
         if (nowMs < newcomer.firstMessageByMs || socket.destroyed) return
         if (unusedUntilMs !== null && nowMs < unusedUntilMs) {
-          this.#unused.set(address, (this.#unused.get(address) ?? new Set<Socket>()).add(socket))
+          this.#markUnused(socket)
           return
         }
         this.#logger.debug('Closed a connection that sent no complete request in time after connecting', {
@@ -263,6 +268,13 @@ export class NodeListener implements Listener {
     if (socket === undefined) return
     this.#uncount(socket)
     socket.destroy()
+  }
+
+  /** Only counted sockets are marked, so `#closeOldest` always makes progress. */
+  #markUnused(socket: Socket): void {
+    const address = this.#counted.get(socket)
+    if (address !== undefined)
+      this.#unused.set(address, (this.#unused.get(address) ?? new Set<Socket>()).add(socket))
   }
 
   #forgetUnused(socket: Socket, address: string): void {
@@ -333,9 +345,24 @@ export class NodeListener implements Listener {
 
   #onWebSocket(webSocket: WebSocket, socket: Socket, isProxied: boolean): void {
     const { limits, reads } = this.#admit(socket)
+    const address = addressOf(socket)
+    const mayStay = this.#options.keepsUnusedConnections === true && webSocket.protocol !== 'millrace-peer'
+    const unused = {
+      untilMs: this.#clock.monotonicMs() + limits.idleMs,
+      mark: () => this.#markUnused(socket),
+      unmark: () => this.#forgetUnused(socket, address),
+    }
     const side = { isClient: false, isProxied }
     this.#accept(
-      new WebSocketConnection(webSocket, socket, side, this.#clock, limits, this.#deadlines, reads),
+      new WebSocketConnection(
+        webSocket,
+        socket,
+        side,
+        this.#clock,
+        mayStay ? { ...limits, unused } : limits,
+        this.#deadlines,
+        reads,
+      ),
     )
   }
 

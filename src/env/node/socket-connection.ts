@@ -32,6 +32,8 @@ export interface ConnectionLimits {
   readonly sendStallMs: number
   /** Monotonic time by which the first message must be whole; Infinity for none. */
   readonly firstMessageByMs: number
+  /** Extends `firstMessageByMs` to `untilMs`. In between the connection is marked, and its listener may close it for another. */
+  readonly unused?: { readonly untilMs: number; readonly mark: () => void; readonly unmark: () => void }
   /** The bound that it shares with others; absent: none. */
   readonly unfinished?: UnfinishedByLength | undefined
   /** Called when the other end has proven to be a node of the cluster. */
@@ -215,12 +217,13 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   /** Called by the sweep. */
   checkDeadlines(nowMs: number): void {
-    const { idleMs, messageMs, sendStallMs, firstMessageByMs } = this.limits
+    const { idleMs, messageMs, sendStallMs, firstMessageByMs, unused } = this.limits
     if (nowMs >= this.#goodbyeByMs) {
       this.socket.destroy()
       return
     }
     if (this.state !== 'open') return
+    if (!this.#hasHadMessage && !this.#isPaused && nowMs >= firstMessageByMs) unused?.mark()
     if (this.writer.isStalled(nowMs, sendStallMs)) {
       this.close(`read no data for ${sendStallMs} ms`)
     } else if (this.#isPaused) {
@@ -230,7 +233,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
       this.#lastReceivedMs = nowMs
       this.#messageBegunMs = nowMs
       this.limits = { ...this.limits, firstMessageByMs: nowMs + messageMs }
-    } else if (!this.#hasHadMessage && nowMs >= firstMessageByMs) {
+    } else if (!this.#hasHadMessage && nowMs >= Math.max(firstMessageByMs, unused?.untilMs ?? 0)) {
       this.close('sent no complete request in time after connecting')
     } else if (this.#messageBegunMs !== null && nowMs - this.#messageBegunMs >= messageMs) {
       this.close(`did not complete a message within ${messageMs} ms`)
@@ -315,6 +318,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   /** For subclasses: a message is whole. */
   protected deliver(message: Uint8Array): void {
     if (this.state === 'open') {
+      if (!this.#hasHadMessage) this.limits.unused?.unmark()
       this.#hasHadMessage = true
       this.#messageBegunMs = null
       this.onMessage(message)

@@ -748,3 +748,40 @@ test.each(['connectionsMax', 'connectionsPerAddressMax'])(
     await expect.poll(() => messages).toEqual([7, 7])
   },
 )
+
+test('an unused WebSocket stays until a client needs its place', async () => {
+  const clock = new ManualClock()
+  const messages = []
+  const listener = await NodeListener.open(
+    {
+      host: '127.0.0.1',
+      port: 0,
+      protocols: ['websocket'],
+      origins: [],
+      keepsUnusedConnections: true,
+      reservedConnections: 5,
+      limits: { ...LIMITS, handshakeMs: 1000, connectionsMax: 7 },
+    },
+    clock,
+    lineLogger('error', () => undefined),
+    (connection) => (connection.onMessage = (message) => messages.push(message[0])),
+  )
+  listeners.push(listener)
+  clock.endOfTurn = (task) => void setImmediate(task)
+  const open = async () => {
+    const socket = new WebSocket(`ws://127.0.0.1:${listener.port}`, 'kafka')
+    await once(socket, 'open')
+    return socket
+  }
+  const [late, silent] = [await open(), await open()]
+  clock.advance(5000)
+  const readBySweep = vi.spyOn(clock, 'monotonicMs')
+  await expect.poll(() => readBySweep.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(0)
+
+  late.send(Uint8Array.of(7))
+  await expect.poll(() => messages, { timeout: 20_000 }).toEqual([7])
+  const [newest] = await Promise.all([open(), once(silent, 'close')])
+
+  expect(late.readyState).toBe(WebSocket.OPEN)
+  for (const socket of [late, newest]) socket.terminate()
+})
