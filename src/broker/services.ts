@@ -24,11 +24,17 @@ import type { Principal } from '../security/principal.ts'
 import type { KeyConditions } from './produce/key-conditions.ts'
 import type { ServicePorts } from './service-ports.ts'
 import type { CoordinatorKind } from './coordinator/coordinator-kind.ts'
+import type { QuorumVoter } from './config/quorum-voters.ts'
+import type { Certificates } from './network/certificates.ts'
 
 export interface BrokerServices extends ServicePorts {
   readonly clusterId: string
   /** Null until the quorum has committed it. */
   readonly foundingId: () => string | null
+  /** @internal */
+  readonly controllerAddresses: (listenerName: string) => readonly QuorumVoter[]
+  /** @internal */
+  readonly certificates: Certificates | undefined
   readonly config: BrokerConfig
   readonly clock: Clock
   readonly logger: Logger

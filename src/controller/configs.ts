@@ -2,8 +2,8 @@
  * IncrementalAlterConfigs (KIP-339), which changes the given keys, and the older AlterConfigs, which replaces all keys
  * of a resource. Each resource succeeds or fails atomically and independently.
  *
- * Only keys and values that the tables in metadata/ accept are stored, so a client cannot make a config name a file, a
- * class or an address (docs/development/faults.md X9, X10).
+ * Only keys and values that the tables in metadata/ accept are stored, so a client cannot make a config name a
+ * class or an address (docs/development/faults.md X9, X10). Each broker confines the paths of its own keystores.
  */
 import {
   APPEND_OPERATION,
@@ -23,6 +23,7 @@ import {
 } from '../metadata/cluster-image.ts'
 import type { ConfigResource } from '../metadata/cluster-image.ts'
 import { checkGroupConstraints, groupConfigs } from '../metadata/config-groups.ts'
+import { checkKeystoreEntry, isKeystoreKey } from '../metadata/config-keystores.ts'
 import { checkConfigLevel } from '../metadata/config-levels.ts'
 import { clientMetricsConfigs } from '../metadata/config-client-metrics.ts'
 import { connectionLimitShape, findLockout } from '../metadata/config-limits.ts'
@@ -189,7 +190,8 @@ function findTarget(
     return { resource: { type: TOPIC_RESOURCE, name }, table: topicConfigs, inherited }
   }
   if (resourceType === BROKER_RESOURCE) {
-    if (name !== ALL_BROKERS && (!/^\d{1,10}$/.test(name) || !image.brokers.has(Number(name)))) {
+    const isRegistered = image.brokers.has(Number(name)) || image.dedicatedControllers.includes(Number(name))
+    if (name !== ALL_BROKERS && (!/^\d{1,10}$/.test(name) || !isRegistered)) {
       throw new Rejection(
         'INVALID_REQUEST',
         `Cannot alter configs of broker ${quote(name)}: it is not registered. Use an empty name for the cluster default`,
@@ -272,6 +274,10 @@ function check(target: Target, before: ConfigEntries, after: ConfigEntries, cont
   const { resource, table } = target
   const changed = changedEntries(before, after)
   for (const [name, value] of changed) {
+    if (resource.type === BROKER_RESOURCE && isKeystoreKey(name)) {
+      checkKeystoreEntry(context.image, resource.name, after, name)
+      continue
+    }
     if (resource.type === BROKER_RESOURCE && table.find(name) === undefined) {
       // The controller's table lacks the static keys, so it cannot tell them from unknown ones.
       throw new Rejection(

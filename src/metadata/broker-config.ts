@@ -171,6 +171,19 @@ const inertDefinitions: readonly ConfigDefinition<unknown>[] = [
     isInert: true,
     documentation: 'No effect: the cleaner sizes its own buffers.',
   }),
+  ...['group', 'share'].map((coordinator) =>
+    defineConfig(
+      {
+        name: `${coordinator}.coordinator.cached.buffer.max.bytes`,
+        fallback: '1048588',
+        isInert: true,
+        documentation: 'No effect: coordinators size their own buffers.',
+      },
+      'string',
+      'text',
+      String,
+    ),
+  ),
   doubleConfig({
     name: 'log.cleaner.io.buffer.load.factor',
     min: 0,

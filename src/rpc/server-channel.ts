@@ -77,6 +77,8 @@ export interface ServerChannelOptions {
   /** Bytes of unsent responses on connections above their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
+  /** Whether a waiting request starts, rather than being dropped, when the peer disconnects. */
+  readonly outlivesConnection?: (frame: Uint8Array) => boolean
   readonly onRequest: (exchange: Exchange) => void
   readonly onClose: (reason: string) => void
 }
@@ -270,6 +272,15 @@ export class ServerChannel {
     }
   }
 
+  /** They do not wait for the requests in progress, whose responses can no longer be read. */
+  #startOutliving(): void {
+    for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
+      if (this.#isDraining || this.#isRejected) return
+      this.#waiting.shift()
+      if (this.#options.outlivesConnection?.(next.frame) === true) this.#options.onRequest(next)
+    }
+  }
+
   #isCongested(): boolean {
     return this.connection.bufferedBytes > this.#options.sendHighWaterBytes
   }
@@ -318,6 +329,7 @@ export class ServerChannel {
     this.#isClosed = true
     this.#muted?.cancel()
     if (this.#muted !== null && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
+    this.#startOutliving()
     this.#options.requestBudget.forget(this.#resume)
     this.#release(this.#requestBytes, 0)
     this.#account?.release(this.#accountBytes)

@@ -55,6 +55,7 @@ import { KeyConditions } from '../broker/produce/key-conditions.ts'
 import { SERVICES } from './services.ts'
 import type { NodeParts, Service } from '../broker/service.ts'
 import type { ServicePorts } from '../broker/service-ports.ts'
+import { controllerAddresses } from '../broker/network/controller-listener.ts'
 
 /** Timeout of this broker's own requests to the controller, in ms. */
 const CONTROLLER_MS = 5000
@@ -265,6 +266,7 @@ export class BrokerComponents {
     const work = this.partitions.apply(delta)
     listeners.connectionLimits = connectionLimitsOf(after, nodeId, given)
     listeners.addressQuotas.update(after.quotas)
+    listeners.certificates?.apply(after)
     listeners.revokeTokens(after.tokenRevocations)
     counters.isr.record(delta, nodeId)
     for (const service of this.services) service.apply?.(delta)
@@ -307,6 +309,9 @@ export class BrokerComponents {
       clock: this.#env.clock,
       foundingId: () => this.#resources.quorum.describe().foundingId,
       logger: this.#env.logger,
+      controllerAddresses: (name) =>
+        controllerAddresses(this.#config, this.#resources.quorum.describe().voters, listeners.bound, name),
+      certificates: listeners.certificates,
       heapLimitBytes: this.#env.monitor?.heapLimitBytes,
       unreachableIds: () => this.#reach.unreachableIds,
       isDiskStalled: () => this.#resources.disk.isStalled,

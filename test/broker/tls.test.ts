@@ -13,6 +13,8 @@ import type { ConnectOptions } from '../../src/env/index.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { createAuthority, issueCertificate } from '../../src/env/node/tls/local-ca.ts'
 import { Client, explainBrokerConfig, loadBrokerConfig, startBroker } from '../../src/index.ts'
+import { withoutKeystores } from '../../src/metadata/config-keystores.ts'
+import { encodeSnapshot } from '../../src/metadata/snapshot.ts'
 import { openssl, skipUnless } from '../support/programs.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
@@ -268,4 +270,64 @@ skipUnless(openssl())('A key with a legacy encryption', () => {
     const { connect } = await start()
     await expect(connect({ tls: { ca, cert: own.cert, key, passphrase: 'right' } })).rejects.toThrow('legacy')
   })
+})
+
+const DYNAMIC = { 'dynamic.keystore.directories': directory }
+
+/** Sets stores of the listener SSL, or deletes those that are null. Returns the error message. */
+async function alterStores(client, stores, resourceName = '1', api = 'IncrementalAlterConfigs') {
+  const configs = Object.entries(stores).map(([key, value]) => ({
+    name: `listener.name.ssl.ssl.${key}`,
+    configOperation: Number(value === null),
+    value,
+  }))
+  const { responses } = await client.call(api, 1, {
+    resources: [{ resourceType: 4, resourceName, configs }],
+    validateOnly: false,
+  })
+  return responses[0].errorMessage
+}
+
+it('serves the keystore of a dynamic config until the config is deleted, and hides its secrets', async () => {
+  const { broker, connect, log } = await start(DYNAMIC)
+  const client = await connect()
+  const stores = { 'keystore.location': file(other.key + other.cert), 'key.password': 'hunter2' }
+
+  expect(await alterStores(client, stores)).toBeNull()
+
+  await expect.poll(() => connect({ tls: { ca: stranger.cert } }), LONG).toBeDefined()
+  const resources = [{ resourceType: 4, resourceName: '1', configurationKeys: null }]
+  const described = JSON.stringify(
+    await client.call('DescribeConfigs', 1, { resources, includeSynonyms: true }),
+  )
+  const bytesOf = (image) => Buffer.concat([...encodeSnapshot(image)]).toString()
+  expect(described).toContain(stores['keystore.location'])
+  expect(bytesOf(broker.image)).toContain('hunter2')
+  expect(described + log.join() + bytesOf(withoutKeystores(broker.image))).not.toContain('hunter2')
+  expect(await alterStores(client, { 'keystore.location': null })).toBeNull()
+  await expect.poll(() => connect(), LONG).toBeDefined()
+})
+
+it.each([
+  ['unless dynamic.keystore.directories is set', {}, BASE['ssl.keystore.location']],
+  ['is not in', DYNAMIC, `${directory}-sibling/store`],
+  ['is not in', DYNAMIC, `${directory}/../store`],
+  ['no such file', DYNAMIC, join(directory, 'missing')],
+  ['certificate expired', DYNAMIC, file(expired.key + expired.cert)],
+  ['has no certificate', DYNAMIC, ''],
+  ['no cluster default', DYNAMIC, BASE['ssl.keystore.location'], ''],
+  ['only that broker', DYNAMIC, BASE['ssl.keystore.location'], '01'],
+  [
+    'connects the nodes',
+    { ...DYNAMIC, 'controller.quorum.voters': '1@a.in-process:1' },
+    BASE['ssl.keystore.location'],
+  ],
+])('rejects a dynamic keystore: %s', async (message, settings, path, brokerId = '1') => {
+  const { broker, connect } = await start(settings)
+  const client = await connect()
+  for (const api of ['AlterConfigs', 'IncrementalAlterConfigs'])
+    expect(await alterStores(client, { 'keystore.location': path }, brokerId, api)).toContain(message)
+  expect(JSON.stringify([...broker.image.configs.values()].map((each) => [...each]))).not.toContain(
+    'keystore',
+  )
 })

@@ -144,6 +144,10 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
     literalDataDirectory,
     ...(hasImageUsers && { hasImageUsers }),
   }
+  if (!typed.enforcesRebalanceProtocols && !typed.rebalanceProtocols.includes('consumer'))
+    report.warnings.push(
+      'Ignoring group.coordinator.rebalance.protocols: set group.coordinator.rebalance.protocols.enforce=true to disable the consumer protocol',
+    )
   checkSecurity(config, report)
   checkRemoteSettings(config, given, report)
   if (sources.localFiles !== undefined && (report.hasErrors || sources.isStarting === true)) {

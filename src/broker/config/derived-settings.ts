@@ -1,6 +1,7 @@
 /** Kafka's keys that tools read from DescribeConfigs, and that Millrace derives from its own settings. */
 import { ConfigTable, defineConfig } from '../../metadata/config-table.ts'
 import type { ConfigEntries, ConfigType } from '../../metadata/config-table.ts'
+import { topicConfigs } from '../../metadata/topic-config.ts'
 import { brokerTable } from './broker-config.ts'
 import type { BrokerConfig } from './broker-config.ts'
 
@@ -29,8 +30,19 @@ const DERIVED: readonly (readonly [
   ],
 ]
 
+/** Kafka has its defaults on the keys in hours, and tools parse them as numbers. */
+const DEFAULTS_IN_HOURS = topicConfigs.definitions.flatMap(({ synonyms, fallback }) =>
+  synonyms
+    .filter(({ name }) => name.endsWith('.hours'))
+    .map(
+      ({ name, factor }) =>
+        [name, { ...brokerTable.get(name), fallback: String(Number(fallback) / factor) }] as const,
+    ),
+)
+
 export const describedBrokerTable: ConfigTable = new ConfigTable('broker', {
   ...brokerTable.shape,
+  ...Object.fromEntries(DEFAULTS_IN_HOURS),
   ...Object.fromEntries(
     DERIVED.map(([name, type]) => [
       name,

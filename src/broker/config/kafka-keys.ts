@@ -16,7 +16,7 @@ export const TOPOLOGY_KEYS: ReadonlyMap<string, string> = new Map([
   ],
   [
     'controller.listener.names',
-    'Listeners for traffic between nodes. They accept no Kafka clients, and are not opened on a standalone broker.',
+    'Listeners for traffic between nodes. They accept admin clients only with controller.listener.clients.enable, and are not opened on a standalone broker.',
   ],
   [
     'inter.broker.listener.name',

@@ -38,7 +38,7 @@ export interface ListenerSpec extends ListenerSecurity {
   readonly port: number
   /** Written as `NAME://HOST:PORT`. */
   readonly isKafkaStyle?: boolean
-  /** Listed in `controller.listener.names`: it accepts nodes, but no clients. */
+  /** Listed in `controller.listener.names`: it accepts nodes, and admin clients only if that is enabled. */
   readonly isController?: boolean
 }
 

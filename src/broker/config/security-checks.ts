@@ -29,6 +29,14 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
         new ConfigError('CONFIG_INVALID', 'listeners', `Cannot use TLS on listener ${spec.name}: ${problem}`),
       )
   }
+  const authenticates = (spec: ListenerSpec): boolean =>
+    usesSasl(spec) || (usesTls(spec) && tlsSettingsOf(config, spec).clientAuth === 'required')
+  for (const spec of config.servesControllerClients ? listeners : []) {
+    if (spec.isController === true && !authenticates(spec))
+      report.warnings.push(
+        `Controller listener ${spec.name} serves admin clients without a login, as User:ANONYMOUS. Require SASL or a client certificate there, or restrict that user with ACLs`,
+      )
+  }
   const inUse = peerListener === undefined ? listeners : [...listeners, peerListener]
   for (const key of listenerOverrides.keys()) {
     if (!inUse.some(({ name }) => key.startsWith(overrideKey(name, ''))))
@@ -48,7 +56,7 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
     )
 }
 
-function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string | null {
+export function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string | null {
   const { keystore, truststore, clientAuth, conflict } = tlsSettingsOf(config, spec)
   if (conflict !== null) return conflict
   if (keystore === null) return 'it has no certificate. Set ssl.keystore.location'

@@ -13,6 +13,7 @@ import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
 import { VOTERS_MAX } from '../../raft/voter-set.ts'
 import { parseClientAddress } from './client-addresses.ts'
 import type { ClientAddress } from './client-addresses.ts'
+import { compatibilitySettingsShape } from './compatibility-settings.ts'
 import { consoleSettingsShape } from './console-settings.ts'
 import { diskSettingsShape } from './disk-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
@@ -179,6 +180,7 @@ export const staticConfigShape = {
   }),
   ...connectionLimitShape,
   ...tlsSettingsShape,
+  ...compatibilitySettingsShape,
   idleMs: longConfig({
     name: 'connections.max.idle.ms',
     min: 1000,

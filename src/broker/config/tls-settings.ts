@@ -1,4 +1,4 @@
-/** The `ssl.*` settings. All are static, so no request can make the broker open a file (docs/development/faults.md X10). */
+/** The `ssl.*` settings. A request can change only the stores, and only as dynamic-keystores.ts allows. */
 import type { Keystore, KeystoreSources, ListenTls, TlsOptions, TlsVersion } from '../../env/tls.ts'
 import { defineConfig, intConfig, splitList } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'

@@ -10,6 +10,7 @@ import {
 } from '../../metadata/cluster-image.ts'
 import { clientMetricsConfigs } from '../../metadata/config-client-metrics.ts'
 import { groupConfigs } from '../../metadata/config-groups.ts'
+import { isKeystoreKey } from '../../metadata/config-keystores.ts'
 import { isValidConfig } from '../../metadata/config-table.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { topicConfigs } from '../../metadata/topic-config.ts'
@@ -25,6 +26,7 @@ export function reportUnreadableConfigs(logger: Logger, { changedConfigs, after 
   for (const resource of changedConfigs) {
     const table = TABLES[resource.type]
     for (const [key, value] of configsOf(after, resource)) {
+      if (resource.type === BROKER_RESOURCE && isKeystoreKey(key)) continue
       const definition = table.find(key)
       if (definition?.isInert === true && value !== definition.fallback)
         logger.warn('Ignoring a stored config that has no effect in Millrace', {

@@ -31,6 +31,7 @@ import type { BrokerServices, RequestContext } from '../services.ts'
 import { ANONYMOUS } from '../../security/principal.ts'
 import type { Principal } from '../../security/principal.ts'
 import type { ApiTable } from '../handlers/api-table.ts'
+import { CONTROLLER_LISTENER_APIS, isOnControllerListener } from '../network/controller-listener.ts'
 
 export interface DispatcherOptions {
   readonly apis: ApiTable
@@ -90,6 +91,10 @@ export class RequestDispatcher {
     }
     const request = decoded instanceof RequestLimitError ? decoded.request : decoded
     const { name, header } = request
+    if (isOnControllerListener(this.#services.config, listenerName) && !CONTROLLER_LISTENER_APIS.has(name)) {
+      this.#violation(exchange, `Cannot handle ${name} on a controller listener: connect to a broker`)
+      return
+    }
     const { connection } = exchange.channel
     const context: RequestContext = {
       apiVersion: header.apiVersion,

@@ -263,6 +263,8 @@ export class ForwardingClient {
   #wayTo(nodeId: number, kind: ForwardKind, user: string | null): Way {
     const known = this.#way
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
+    // A request that outlives its connection starts beside the one in flight, whose lease would otherwise be lost.
+    if (known !== null && this.#channel.isClosed) this.#abandon(known)
     const giveUp = new AbortController()
     const lease = this.#ports.acquire(nodeId, kind, giveUp.signal, user)
     const way: Way = { nodeId, kind, giveUp, lease, granted: null, inFlight: 0 }

@@ -1,5 +1,5 @@
 /**
- * The TLS credentials of a node, by listener. Changed files apply to new connections only, and only once they are valid:
+ * The TLS credentials of a node, by listener. Changed files and configs apply to new connections only, and only once they are valid:
  * a reload never closes a connection, and a failed one keeps the previous certificate.
  */
 import { NetworkError } from '../../env/index.ts'
@@ -11,11 +11,18 @@ import { mapSubject } from '../config/principal-mapping.ts'
 import { tlsSettingsOf } from '../config/tls-settings.ts'
 import type { ListenerTlsSettings } from '../config/tls-settings.ts'
 import { labelsOf, renderFamily } from '../../base/metric-family.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { ConfigEntries } from '../../metadata/config-table.ts'
+import { checkDirectories, dynamicTlsSettings, storedKeystores } from '../config/dynamic-keystores.ts'
+import type { ListenerSecurity } from '../config/listener-spec.ts'
+import { overrideKey } from '../config/listener-settings.ts'
 
 type Ports = Pick<Env, 'clock' | 'logger' | 'loadKeystores'>
 
 interface Entry {
   readonly listener: string
+  readonly spec: ListenerSecurity
+  /** The static ones. */
   readonly settings: ListenerTlsSettings
   loaded: LoadedKeystores
   credentials: TlsOptions
@@ -28,6 +35,8 @@ export class Certificates {
   readonly #ports: Ports
   readonly #config: BrokerConfig
   readonly #entries = new Map<string, Entry>()
+  /** Replaced only when its content changes. */
+  #dynamic: ConfigEntries = new Map()
   #isClosed = false
 
   constructor(ports: Ports, config: BrokerConfig) {
@@ -49,7 +58,7 @@ export class Certificates {
         throw new NetworkError('NETWORK_TLS_FAILED', message, { cause: error })
       })
       const credentials = { ...loaded.credentials, ...settings.options }
-      const entry = { listener: spec.name, settings, loaded, credentials, failure: null }
+      const entry = { listener: spec.name, spec, settings, loaded, credentials, failure: null }
       this.#entries.set(spec.name, entry)
       this.#scheduleReload(entry)
     }
@@ -58,6 +67,32 @@ export class Certificates {
   close(): void {
     this.#isClosed = true
     for (const { cancelReload } of this.#entries.values()) cancelReload?.()
+  }
+
+  /** Starts to load the stores that the dynamic configs of this node name. @internal */
+  apply(image: ClusterImage): void {
+    if (this.#entries.size === 0 || this.#isClosed) return
+    const dynamic = storedKeystores(image, this.#config.nodeId)
+    if (JSON.stringify([...dynamic]) === JSON.stringify([...this.#dynamic])) return
+    this.#dynamic = dynamic
+    for (const entry of this.#entries.values()) {
+      entry.cancelReload?.()
+      void this.#reload(entry)
+    }
+  }
+
+  /** Why the listeners that `changedKeys` name could not use these dynamic configs, or null. @internal */
+  async findProblem(dynamic: ConfigEntries, changedKeys: readonly string[]): Promise<string | null> {
+    try {
+      checkDirectories(this.#config, dynamic)
+      for (const { spec } of this.#entries.values()) {
+        if (changedKeys.some((key) => key.startsWith(overrideKey(spec.name, ''))))
+          await this.#load(dynamicTlsSettings(this.#config, spec, dynamic))
+      }
+      return null
+    } catch (error) {
+      return (error as Error).message
+    }
   }
 
   /** Undefined for a listener without TLS. */
@@ -124,8 +159,11 @@ export class Certificates {
   async #reload(entry: Entry): Promise<void> {
     const { logger } = this.#ports
     const { listener, settings } = entry
+    const dynamic = this.#dynamic
     try {
-      const loaded = await this.#load(settings, entry.loaded)
+      const loaded = await this.#load(dynamicTlsSettings(this.#config, entry.spec, dynamic), entry.loaded)
+      // `apply` has started a newer reload, which also schedules the next.
+      if (dynamic !== this.#dynamic) return
       entry.failure = null
       if (loaded !== entry.loaded) {
         entry.loaded = loaded
@@ -133,6 +171,7 @@ export class Certificates {
         logger.info('Reloaded the TLS certificates', { event: 'tls.reloaded', listener })
       }
     } catch (error) {
+      if (dynamic !== this.#dynamic) return
       const reason = (error as Error).message
       if (reason !== entry.failure)
         logger.error('Cannot reload the TLS certificates; keeping the previous ones', {

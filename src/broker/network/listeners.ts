@@ -39,6 +39,8 @@ import type { Certificates } from './certificates.ts'
 import { clientHostOf } from '../config/client-addresses.ts'
 import type { ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
+import { isOnControllerListener } from './controller-listener.ts'
+import { outlivesConnection } from './outlives-connection.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
 import type { ListenerSpec } from '../config/listener-spec.ts'
 import { isEveryAddress } from '../config/listener-spec.ts'
@@ -150,6 +152,11 @@ export class Listeners {
     return this.#listeners.map(({ bound }) => bound)
   }
 
+  /** @internal */
+  get certificates(): Certificates | undefined {
+    return this.#options.certificates
+  }
+
   /** The TLS metrics, in Prometheus' text format. */
   metrics(): string {
     return this.#options.certificates?.metrics() ?? ''
@@ -207,7 +214,7 @@ export class Listeners {
         {
           host: spec.host,
           port: spec.port,
-          protocols: portProtocols[spec.protocol],
+          protocols: portProtocols[isOnControllerListener(config, spec.name) ? 'any' : spec.protocol],
           limits: config,
           keepsUnusedConnections:
             !usesTls(spec) &&
@@ -215,6 +222,7 @@ export class Listeners {
             spec.isController !== true &&
             !config.given.has('connection.handshake.timeout.ms'),
           socketLimits: (address) => quota.socketLimits(address),
+          reservedConnections: quota.reserve,
           requestMemory: this.writeBudget,
           tls,
           http: (request) => this.#respondToHttp(spec, request),
@@ -318,7 +326,9 @@ export class Listeners {
       this.#options.onPeer?.(connection)
       return
     }
-    if (spec.isController === true) {
+    // Web pages stay out in any case.
+    const mayAdminister = this.#options.config.servesControllerClients && connection.transport !== 'websocket'
+    if (spec.isController === true && !mayAdminister) {
       connection.close('a controller listener accepts no clients')
       return
     }
@@ -387,6 +397,7 @@ export class Listeners {
       writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
       overlapOf: this.#options.overlapOf,
+      outlivesConnection,
       onRequest: (exchange) =>
         gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {

@@ -41,10 +41,12 @@ export const oneGroupHandlers: { readonly [A in OneGroupApi]: Handler<A, GroupSe
 }
 
 function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
-  return async ({ groups, authorizer }, request, context) => {
+  return async ({ groups, authorizer, config }, request, context) => {
     // What is decoded can be encoded: both forms hold the same fields.
     const refuse = (error: ErrorName): ResponseInputOf<A> =>
       refuseGroupRequest(api, request, error, context.apiVersion) as unknown as ResponseInputOf<A>
+    const isDisabled = config.enforcesRebalanceProtocols && !config.rebalanceProtocols.includes('consumer')
+    if (isDisabled && api === 'ConsumerGroupHeartbeat') return refuse('UNSUPPORTED_VERSION')
     const shard = groups.findShard(request.groupId)
     const access = api === 'ConsumerGroupHeartbeat' ? authorizer.accessOf(context, api) : null
     return typeof shard === 'string'

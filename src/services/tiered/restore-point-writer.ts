@@ -7,6 +7,7 @@ import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { brokerLayers, resolveTopicConfig, topicLayers } from '../../metadata/config-resolution.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import { remoteLogKey } from '../../metadata/remote-logs.ts'
+import { withoutKeystores } from '../../metadata/config-keystores.ts'
 import { encodeSnapshot } from '../../metadata/snapshot.ts'
 import {
   CONSUMER_OFFSETS_TOPIC,
@@ -117,7 +118,7 @@ export async function storeRestorePoint(parts: WriterParts): Promise<StoredPoint
   if (tick === null) throw new CutError('the controller has changed')
   const content = { ...holdBack(entries, previous, image), place: placeOf(tick.claim) }
   const key = restorePointKey(generation, tick.offset, timestampMs)
-  const metadata = [...encodeSnapshot(image)]
+  const metadata = [...encodeSnapshot(withoutKeystores(image))]
   const defaults = isVersionFinalized(image, VersionLevel.COPIED_DEFAULTS)
     ? effectiveConfigs(brokerLayers(image, config.nodeId, config.given))
     : {}

@@ -13,6 +13,7 @@ import type { BrokerServices, RequestContext } from '../../services.ts'
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { unrestricted } from '../rule.ts'
 import { FIXED } from '../api-limits.ts'
+import { CONTROLLER_LISTENER_APIS, isOnControllerListener } from '../../network/controller-listener.ts'
 
 const SOFTWARE_SINCE_VERSION = 3
 const LEVEL_ZERO_SINCE_VERSION = 4
@@ -23,6 +24,10 @@ const ADVERTISED = clientApiList.map(({ key, advertised }) => ({
   minVersion: advertised.first,
   maxVersion: advertised.last,
 }))
+
+const ADVERTISED_BY_CONTROLLER = ADVERTISED.filter((_, index) =>
+  CONTROLLER_LISTENER_APIS.has(clientApiList[index]!.name),
+)
 
 const SUPPORTED = Array.from(FEATURES, ([name, { min, max }]) => ({ name, minVersion: min, maxVersion: max }))
 
@@ -66,7 +71,9 @@ export function handleApiVersions(
   ]
   return {
     errorCode: 0,
-    apiKeys: ADVERTISED,
+    apiKeys: isOnControllerListener(services.config, context.listenerName)
+      ? ADVERTISED_BY_CONTROLLER
+      : ADVERTISED,
     supportedFeatures: supported.filter(
       ({ minVersion }) => minVersion > 0 || context.apiVersion >= LEVEL_ZERO_SINCE_VERSION,
     ),

@@ -12,9 +12,10 @@ import { configChanges, configRules } from './config-rules.ts'
 import { entityKey } from '../../../security/quota.ts'
 import { FIXED, BY_REQUEST, BY_STATE } from '../api-limits.ts'
 import { partitionChanges } from '../change-audit.ts'
+import { withKeystoreCheck } from './keystore-changes.ts'
 
 export const controllerApis = {
-  AlterConfigs: anyBroker(configRules.AlterConfigs, askControllerToGrow('AlterConfigs'), {
+  AlterConfigs: anyBroker(configRules.AlterConfigs, withKeystoreCheck(askControllerToGrow('AlterConfigs')), {
     limits: BY_REQUEST,
     retryError: 'REQUEST_TIMED_OUT',
     isReadOnly: false,

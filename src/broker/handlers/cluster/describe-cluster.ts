@@ -1,6 +1,6 @@
 /**
  * DescribeCluster (API key 60): the brokers of the cluster and its id (KIP-700), fenced ones on request (KIP-1073).
- * Only brokers can be asked for.
+ * A controller listener describes the voters instead (KIP-919).
  */
 import type {
   DescribeClusterRequest,
@@ -15,6 +15,9 @@ import { advertisedControllerId } from '../controller-requests.ts'
 import { clusterOperations } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
+import { isOnControllerListener } from '../../network/controller-listener.ts'
+
+type Nodes = DescribeClusterResponseInput['brokers']
 
 const BROKERS = 1
 const CONTROLLERS = 2
@@ -39,32 +42,50 @@ export function handleDescribeCluster(
   context: RequestContext,
 ): DescribeClusterResponseInput {
   const { leaderId } = services.controller
-  const isForBrokers = request.endpointType === BROKERS
-  const brokers = [...services.image().brokers.values()].sort((a, b) => a.id - b.id)
-  const error =
-    request.endpointType === CONTROLLERS ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE'
+  const isController = isOnControllerListener(services.config, context.listenerName)
+  const servedType = isController ? CONTROLLERS : BROKERS
+  const isServed = request.endpointType === servedType
+  const isKnown = request.endpointType === BROKERS || request.endpointType === CONTROLLERS
+  const error = isKnown ? 'MISMATCHED_ENDPOINT_TYPE' : 'UNSUPPORTED_ENDPOINT_TYPE'
+  const nodes = isController ? listControllers(services, context) : listBrokers(services, request, context)
+  // Without a controller, Java's admin client waits for its next periodic refresh. This node forwards, so it stands in.
+  const listedLeaderId =
+    nodes.find(({ brokerId }) => brokerId === leaderId)?.brokerId ?? services.config.nodeId
   return {
-    errorCode: errorCode(isForBrokers ? 'NONE' : error),
-    errorMessage: isForBrokers
+    errorCode: errorCode(isServed ? 'NONE' : error),
+    errorMessage: isServed
       ? null
-      : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${BROKERS} (brokers)`,
+      : `Cannot describe endpoint type ${request.endpointType}: this listener serves type ${servedType} (${isController ? 'controllers' : 'brokers'})`,
     endpointType: request.endpointType,
     clusterId: services.clusterId,
     foundingId: services.foundingId() ?? ZERO_UUID,
-    controllerId: advertisedControllerId(services),
+    controllerId: isController ? listedLeaderId : advertisedControllerId(services),
     ...(leaderId !== null && services.image().dedicatedControllers.includes(leaderId)
       ? { dedicatedControllerId: leaderId }
       : {}),
-    brokers: !isForBrokers
-      ? []
-      : brokers.flatMap((broker) => {
-          const { id, rack, isFenced } = broker
-          const address = findClientAddress(services.config, context, broker)
-          if (address === null || (isFenced && !request.includeFencedBrokers)) return []
-          return [{ brokerId: id, ...address, rack, isFenced }]
-        }),
+    brokers: isServed ? nodes : [],
     ...(request.includeClusterAuthorizedOperations
       ? { clusterAuthorizedOperations: CLUSTER_OPERATIONS }
       : {}),
   }
+}
+
+function listBrokers(
+  services: BrokerServices,
+  request: DescribeClusterRequest,
+  context: RequestContext,
+): Nodes {
+  const brokers = [...services.image().brokers.values()].sort((a, b) => a.id - b.id)
+  return brokers.flatMap((broker) => {
+    const { id, rack, isFenced } = broker
+    const address = findClientAddress(services.config, context, broker)
+    if (address === null || (isFenced && !request.includeFencedBrokers)) return []
+    return [{ brokerId: id, ...address, rack, isFenced }]
+  })
+}
+
+function listControllers(services: BrokerServices, { listenerName }: RequestContext): Nodes {
+  return services
+    .controllerAddresses(listenerName)
+    .map(({ nodeId, host, port }) => ({ brokerId: nodeId, host, port, rack: null, isFenced: false }))
 }

@@ -38,6 +38,8 @@ import { toConfiguredBroker } from '../routes.ts'
 import { configRules } from './config-rules.ts'
 import { BY_STATE, CONFIG_LIST_BYTES } from '../api-limits.ts'
 import { READ_ONLY } from '../api-declaration.ts'
+import { keystoreDefinition } from '../../../metadata/config-keystores.ts'
+import { storedKeystores } from '../../config/dynamic-keystores.ts'
 
 type Request = DescribeConfigsRequest
 type ResourceRequest = Request['resources'][number]
@@ -107,7 +109,9 @@ function describe(
   }
   const found = locate(services, image, resource)
   if ('error' in found) return answer(resource, found.error, found.message)
-  const configs = found.table.definitions
+  const stores =
+    resource.resourceType === BROKER_RESOURCE ? storedKeystores(image, services.config.nodeId).keys() : []
+  const configs = [...found.table.definitions, ...Array.from(stores, keystoreDefinition)]
     .filter(isRequested)
     .map((definition) => explainConfig(definition, found.layers))
     .filter(({ source }) => !found.onlyDynamic || source === 'dynamic default broker')

@@ -8,8 +8,9 @@ import { askControllerToGrow } from '../controller-requests.ts'
 import { toConfiguredBroker } from '../routes.ts'
 import { configChanges, configRules } from './config-rules.ts'
 import { BY_REQUEST } from '../api-limits.ts'
+import { setsKeystore, withKeystoreCheck } from './keystore-changes.ts'
 
-const alterOnController = askControllerToGrow('IncrementalAlterConfigs')
+const alterOnController = withKeystoreCheck(askControllerToGrow('IncrementalAlterConfigs'))
 
 export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs'> = {
   authorize: configRules.IncrementalAlterConfigs,
@@ -20,11 +21,15 @@ export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs
   isReadOnly: false,
   audit: configChanges,
   forwarding: {
-    route: (ports, { resources }) => toConfiguredBroker(ports, resources.filter(isLogger)),
+    route: (ports, { resources }) =>
+      toConfiguredBroker(
+        ports,
+        resources.filter((each) => isLogger(each) || setsKeystore(each)),
+      ),
     errorResponse: ({ resources }) => ({
       responses: resources.map(({ resourceType, resourceName }) => ({
         errorCode: errorCode('REQUEST_TIMED_OUT'),
-        errorMessage: 'Cannot alter configs: the broker that owns the loggers did not respond',
+        errorMessage: 'Cannot alter configs: the broker that owns them did not respond',
         resourceType,
         resourceName,
       })),

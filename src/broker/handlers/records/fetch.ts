@@ -253,8 +253,9 @@ function resolve(
 ): Target[] {
   const byId = context.apiVersion >= TOPIC_IDS_SINCE_VERSION
   // A fetch that was passed on came for the leader: it was a replica that the client could not choose.
-  const namesRack = context.apiVersion >= RACKS_SINCE_VERSION && rackId !== '' && !context.isForwarded
-  const rack = namesRack ? rackId : null
+  const mayChoose = context.apiVersion >= RACKS_SINCE_VERSION && !context.isForwarded
+  const rack = mayChoose && rackId !== '' ? rackId : null
+  const needsLeader = rack === null && !(mayChoose && services.config.followerServesWithoutRack)
   // Nor can it choose where all brokers have one address: sent elsewhere, it could come back here without end.
   const mayBeSent = context.transport !== 'websocket' || services.config.webSocketAddress === null
   const access = services.authorizer.accessOf(context, 'Fetch')
@@ -264,10 +265,9 @@ function resolve(
     if (topicName === null) return refusedTarget(each, topicName, 'UNKNOWN_TOPIC_ID')
     if (access?.check('READ', 'TOPIC', topicName) === false)
       return refusedTarget(each, null, 'TOPIC_AUTHORIZATION_FAILED')
-    const found =
-      rack === null
-        ? services.partitions.lookup(topicName, request.partition)
-        : services.partitions.lookupReplica(topicName, request.partition)
+    const found = needsLeader
+      ? services.partitions.lookup(topicName, request.partition)
+      : services.partitions.lookupReplica(topicName, request.partition)
     if (typeof found === 'string') return refusedTarget(each, topicName, found)
     if (!found.isLeader && !found.isFollower) return refusedTarget(each, topicName, 'NOT_LEADER_OR_FOLLOWER')
     const { visibleEndOffset: highWatermark, leaderEpoch } = found
