@@ -6,6 +6,9 @@ import { parseArgs } from 'node:util'
 import { classOf, findGaps, findMismatch, readExpectations, sum, type Result } from './expectations.ts'
 import { Worker } from './worker.ts'
 
+/** On Kafka these pass only if several requests complete within a second. The control runs their twins without assignment batching. */
+const RACES_ON_KAFKA = /ConsumerProtocolMigrationTest#testOnlineMigrationWith(Eager|Cooperative)/
+
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -36,7 +39,7 @@ for (const signal of ['SIGINT', 'SIGTERM']) {
 }
 
 if (positionals.length > 0) forget([...results.values()].filter(isSelected))
-await runAll(selection)
+await runAll(selection, Number(flags.workers))
 if (!flags.once) await repeatMismatches()
 report()
 
@@ -56,7 +59,9 @@ function select(): string[] {
   // The control checks the reasons that say something about Kafka's behaviour.
   const compared = ['fails-on-kafka', 'wording', 'released', 'data-loss']
   const names = flags.control
-    ? [...lists.failures].filter(([, { kind }]) => compared.includes(kind)).map(([test]) => test)
+    ? [...lists.failures]
+        .filter(([test, { kind }]) => compared.includes(kind) && !RACES_ON_KAFKA.test(test))
+        .map(([test]) => test)
     : [...lists.caseCounts].sort((a, b) => b[1] - a[1]).map(([name]) => name)
   return names.filter((_, at) => at % count === index - 1)
 }
@@ -65,19 +70,22 @@ function forget(outdated: readonly Result[]): void {
   for (const { test } of outdated) results.delete(test)
 }
 
-/** Some of Kafka's tests race with metadata propagation or a timer. A crash gets no second chance. */
+/** Some of Kafka's tests race with metadata propagation or a timer, so they are repeated without competition. A crash gets no second chance. */
 async function repeatMismatches(): Promise<void> {
   const repeated = [...results.values()].filter(
     (result) => isSelected(result) && result.hasCrashed !== true && mismatchOf(result) !== null,
   )
   for (const result of repeated) console.log(`Repeating ${mismatchOf(result) ?? ''}`)
   forget(repeated)
-  await runAll(repeated.map(({ test }) => test))
+  await runAll(
+    repeated.map(({ test }) => test),
+    1,
+  )
 }
 
-async function runAll(names: readonly string[]): Promise<void> {
+async function runAll(names: readonly string[], workerCount: number): Promise<void> {
   const queue = [...new Set(names.map(classOf))]
-  await Promise.all(Array.from({ length: Number(flags.workers) }, () => drain(queue, names)))
+  await Promise.all(Array.from({ length: workerCount }, () => drain(queue, names)))
 }
 
 async function drain(queue: string[], names: readonly string[]): Promise<void> {

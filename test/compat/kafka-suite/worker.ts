@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { createWriteStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Result } from './expectations.ts'
 
@@ -40,7 +40,7 @@ export class Worker {
       `-DZstdTempFolder=${logDirectory}`,
       `-Dsuite.host=${hostScript}`,
       `-Dsuite.control=${String(isControl)}`,
-      `-Dorg.slf4j.simpleLogger.defaultLogLevel=${process.env['SUITE_LOG_LEVEL'] ?? 'off'}`,
+      `-Dlog4j2.configurationFile=${resolve('test/compat/kafka-suite/adapter/log4j2.properties')}`,
     ]
     const command = [...ISOLATED, ...JAVA, ...properties, '-cp', classPath.join(':'), 'suite.Worker']
     this.#process = spawn('unshare', command, { cwd: logDirectory })

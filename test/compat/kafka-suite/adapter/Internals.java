@@ -12,6 +12,7 @@ import org.apache.kafka.common.internals.Plugin;
 import org.apache.kafka.common.network.ListenerName;
 import org.apache.kafka.controller.ResultOrError;
 import org.apache.kafka.metadata.KRaftMetadataCache;
+import org.apache.kafka.raft.KafkaRaftClient;
 import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.server.authorizer.*;
 import org.apache.kafka.storage.internals.log.*;
@@ -40,6 +41,12 @@ record Internals(Node node) {
       case "findTopicIds" -> completedFuture(topicIds((Collection<?>) args[1]));
       case "isConsumerGroupProtocolEnabled" -> true;
       case "leaderAndEpoch" -> quorumLeader(node.image());
+      // Of the Raft client, to force an election.
+      case "shutdown" -> {
+        if (method.getDeclaringClass() != KafkaRaftClient.class) throw new NeedsKafka(method);
+        node.stop();
+        yield completedFuture(null);
+      }
       case "isActive" -> node.image().get("isActive").asBoolean();
       // A node has started only when it is ready.
       case "waitForReadyBrokers", "initialUnfenceFuture" -> completedFuture(null);

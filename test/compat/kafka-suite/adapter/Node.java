@@ -2,7 +2,6 @@ package suite;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.*;
-import java.net.*;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.ConcurrentHashMap;
@@ -18,8 +17,6 @@ public final class Node {
   // Below the ephemeral range. The JVM has a network namespace of its own, so these ports are free.
   private static final int FIRST_PORT = 12_000;
   private static final int PORT_COUNT = 20_000;
-  private static final int PROBE_TIMEOUT_MS = 10_000;
-  private static final byte[] API_VERSIONS_REQUEST = {0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0};
   private static final AtomicInteger PORTS_USED = new AtomicInteger();
   private static final Map<String, Node> ALL = new ConcurrentHashMap<>();
 
@@ -63,17 +60,6 @@ public final class Node {
         return node.port(((ListenerName) args[0]).value());
       default:
         return new Internals(node).component(method, returnType);
-    }
-  }
-
-  /** Fails at once if a listener refuses Kafka clients. An admin client would retry for a minute. */
-  public static void probe(InetSocketAddress address) {
-    try (Socket socket = new Socket(InetAddress.getLoopbackAddress(), address.getPort())) {
-      socket.setSoTimeout(PROBE_TIMEOUT_MS);
-      socket.getOutputStream().write(API_VERSIONS_REQUEST);
-      if (socket.getInputStream().read() != 0) throw new EOFException();
-    } catch (IOException error) {
-      throw new AssertionError("The controller listener refuses Kafka clients", error);
     }
   }
 
@@ -124,7 +110,7 @@ public final class Node {
     Host.ask("start", name, Map.of("settings", settings.values, "logins", settings.logins, "test", Worker.currentTest));
   }
 
-  private synchronized void stop() throws IOException {
+  synchronized void stop() throws IOException {
     if (!isUp) return;
     isUp = false;
     if (admin != null) admin.close(Duration.ZERO);

@@ -32,7 +32,7 @@ public final class Patch {
     Patch millrace = new Patch(args[0] + "/millrace");
     millrace.replaceServers();
     millrace.relaxHelpers();
-    millrace.replaceKerberos();
+    millrace.replaceLogins();
   }
 
   /** Otherwise a client that one failed test leaves open fails every later class. */
@@ -59,8 +59,6 @@ public final class Patch {
     // The class is final, and Internals needs a subclass.
     edit("org.apache.kafka.raft.KafkaRaftClient", "leaderAndEpoch", method -> method.getDeclaringClass().setModifiers(Modifier.PUBLIC));
     replace("org.apache.kafka.common.test.KafkaClusterTestKit", "format", "{}");
-    edit("org.apache.kafka.clients.admin.internals.AdminBootstrapAddresses", "fromConfig", method -> method.insertAfter(
-        "if ($_.usingBootstrapControllers()) suite.Node.probe((java.net.InetSocketAddress) $_.addresses().get(0));"));
   }
 
   private void relaxHelpers() throws Exception {
@@ -73,12 +71,13 @@ public final class Patch {
     replace("org.junit.jupiter.api.AssertionUtils", "objectsAreEqual", "return suite.Wording.areEqual($1, $2);");
   }
 
-  /** Tests of ACLs and consumers log in with Kerberos only because it is Kafka's default. They get PLAIN, with the same user names. */
-  private void replaceKerberos() throws Exception {
+  /** Tests of ACLs and consumers use Kerberos and unsigned tokens only to log in. They get PLAIN, with the same user names. */
+  private void replaceLogins() throws Exception {
     replace("kafka.api.SaslSetup", "initializeKerberos", "{}");
     replace("kafka.security.JaasModule", "krb5LoginModule", "return suite.Security.plainLoginFor($4);");
+    replace("kafka.security.JaasModule", "oAuthBearerLoginModule", "return suite.Security.plainLoginFor($1);");
     edit("org.apache.kafka.common.network.ChannelBuilders", "clientChannelBuilder",
-        method -> method.insertBefore("if (\"GSSAPI\".equals($5)) $5 = \"PLAIN\";"));
+        method -> method.insertBefore("if (\"GSSAPI\".equals($5) || \"OAUTHBEARER\".equals($5)) $5 = \"PLAIN\";"));
   }
 
   private void replace(String className, String methodPattern, String body) throws Exception {

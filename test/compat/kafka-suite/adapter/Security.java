@@ -20,7 +20,8 @@ public final class Security {
   /** Of every user that the adapter adds. login-port.ts has it too. */
   private static final String PASSWORD = "suite";
   private static final String PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule required";
-  private static final List<String> KERBEROS_USERS = List.of("kafka", "client", "client2");
+  private static final List<String> REPLACED_USERS =
+      List.of("kafka", "client", "client2", "oauthbearer-user", "oauthbearer-user2", "oauthbearer-admin");
   private static final String BUILDER_KEY = "principal.builder.class";
   private static final Map<String, String> RULES_BY_BUILDER = Map.of(
       "kafka.api.SslEndToEndAuthorizationTest$TestPrincipalBuilder",
@@ -34,8 +35,8 @@ public final class Security {
     return KEY_PAIRS.get(algorithm);
   }
 
-  public static JaasModule plainLoginFor(String kerberosPrincipal) {
-    return JaasModule.plainLoginModule(kerberosPrincipal.split("[/@]")[0], PASSWORD, false, Map.of());
+  public static JaasModule plainLoginFor(String principal) {
+    return JaasModule.plainLoginModule(principal.split("[/@]")[0], PASSWORD, false, Map.of());
   }
 
   static Map<String, Object> superUserConfig(int port) {
@@ -72,7 +73,7 @@ public final class Security {
 
   private static void setUsers(Map<String, String> settings, List<Settings.Login> logins) {
     Map<String, Object> options = new TreeMap<>(Map.of("user_" + USER, PASSWORD));
-    for (String user : KERBEROS_USERS) options.put("user_" + user, PASSWORD);
+    for (String user : REPLACED_USERS) options.put("user_" + user, PASSWORD);
     for (Settings.Login login : logins) options.put("user_" + login.user(), PASSWORD);
     for (AppConfigurationEntry entry : serverLoginEntries()) {
       Map<String, ?> given = entry.getOptions();
@@ -85,7 +86,7 @@ public final class Security {
     StringBuilder entry = new StringBuilder(PLAIN_MODULE);
     options.forEach((name, value) -> entry.append(option(name, value)));
     settings.put("sasl.jaas.config", entry + ";");
-    settings.replaceAll((key, value) -> key.endsWith("sasl.enabled.mechanisms") ? value.replace("GSSAPI", "PLAIN") : value);
+    settings.replaceAll((key, value) -> key.endsWith("sasl.enabled.mechanisms") ? value.replaceAll("GSSAPI|OAUTHBEARER", "PLAIN") : value);
     settings.put("listener.name.suite.sasl.enabled.mechanisms", "PLAIN");
   }
 

@@ -36,6 +36,11 @@ final class Settings {
     values.put("log.dir", node.config.metadataLogDir() + "/millrace");
     values.put("cluster.id", node.clusterId);
     values.put("cluster.secret", "only-for-this-test-suite");
+    // Kafka's behaviours that are opt-in.
+    values.put("controller.listener.clients.enable", "true");
+    values.put("group.coordinator.rebalance.protocols.enforce", "true");
+    values.put("dynamic.keystore.directories", "/tmp,/temp");
+    if (Worker.currentTest.startsWith("Fetch")) values.put("follower.fetch.without.rack.enable", "true");
     // Tests wait for Kafka's default.
     values.putIfAbsent("transaction.state.log.num.partitions", "50");
     // All nodes share one event loop on a busy machine.
