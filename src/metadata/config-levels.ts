@@ -68,7 +68,8 @@ const RUNTIME_CONFIGS = [
 ]
 
 /** A broker of level 4 would report them as unreadable. */
-const KAFKA_4_4_KEY = /^((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue\.(group|auto))\./
+const KAFKA_4_4_KEY =
+  /^((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue\.(group|auto)|\w+\.coordinator\.cached)\./
 
 const LEVEL_1_KEYS = new Map([
   [TOPIC_RESOURCE, LEVEL_1_TOPIC_KEYS],

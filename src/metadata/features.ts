@@ -71,6 +71,8 @@ export const VersionLevel = {
   QUEUE_TRUNCATION: 5,
   /** Quotas on IP addresses and on partition mutations. */
   RATE_QUOTAS: 5,
+  /** Keystores and truststores as dynamic configs of a broker. */
+  DYNAMIC_KEYSTORES: 5,
   /** The topic configs of Kafka 4.4. */
   KAFKA_4_4_CONFIGS: 5,
   /** Retention that a second node confirms, and the requests that carry the confirmation. */
