@@ -1,5 +1,6 @@
 /** No replica drops committed records on the word of one damaged party (docs/development/faults.md R20, R22, R24). */
 import { describe, expect, it } from 'vitest'
+import { findSuccessorOfLoneCandidate } from '../../../src/controller/log-comparison.ts'
 import { namesIn } from '../generator/atlas.ts'
 import { remove, restoreOldLogs } from '../generator/damage.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
@@ -97,6 +98,20 @@ describe('After a clean stop', () => {
     expect(await readIds(cluster, 'orders')).toEqual([...SENT.slice(0, 5), 'b'])
     expect([2, 3].map((id) => setAsideOn(cluster.host(id)).length)).toEqual([1, 1])
   })
+})
+
+it('R22: a disputed lone candidate leads only if it has what the others know to be committed', () => {
+  const electorate = { candidates: [1], mayLead: () => true }
+  const epochs = [
+    { epoch: 0, startOffset: 0 },
+    { epoch: 2, startOffset: 5 },
+  ]
+  const candidate = { brokerId: 1, lastEpoch: 2, endOffset: 6, epochs }
+  const follower = { brokerId: 2, lastEpoch: 0, endOffset: 20, committedEpoch: 0 }
+  const verdictAt = (committedEndOffset) =>
+    findSuccessorOfLoneCandidate(electorate, [1, 2], [candidate, { ...follower, committedEndOffset }])
+  expect(verdictAt(5)).toMatchObject({ leader: 1 })
+  expect(verdictAt(6), 'R22').toBeNull()
 })
 
 it('R22: a follower drops committed records after an unclean election, also when it returns much later', async () => {

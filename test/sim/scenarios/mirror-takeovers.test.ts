@@ -202,8 +202,8 @@ describe('After a takeover', () => {
     expect(await world.values(east, 't'), 'MR3').toEqual(await world.values(west, 't'))
   })
 
-  it('a queue forgets what it acknowledged in the tail', async () => {
-    const world = await start()
+  it.each([4, 5])('a queue forgets what it acknowledged in the tail, at level %i', async (level) => {
+    const world = await start({ level })
     const { east, west } = world
     const work = async (hangsAt) => {
       const { node, sides } = world.process(east, west)

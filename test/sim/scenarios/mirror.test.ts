@@ -97,7 +97,8 @@ describe('A mirror', () => {
       transactionResult: false,
       topics: [{ name: 't', partitionIndexes: [0] }],
     }
-    await world.run(link.request('WriteTxnMarkers', { markers: [marker] }))
+    const { markers } = await world.run(link.request('WriteTxnMarkers', { markers: [marker] }))
+    expect(markers[0].topics[0].partitions[0].errorCode, 'MR1: the marker is omitted, not refused').toBe(0)
     const stale = (await world.run(world.side(west).listLinks(NEVER))).get('t')
     const [sealed] = await world.run(world.side(west).enter(MirrorState.SEALED, [stale], NEVER))
     await expect(

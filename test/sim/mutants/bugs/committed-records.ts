@@ -58,7 +58,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/committed-records.test.ts',
-        name: 'R22: commits that have diverged wait for an operator',
+        name: 'R22: a disputed lone candidate leads only',
       },
     },
   },
