@@ -58,7 +58,7 @@ export default tseslint.config(
     },
   },
   {
-    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**'],
+    files: ['**/*.config.ts', '**/*.{js,mjs,cjs}', 'examples/**', 'scripts/jsdom-inject.ts'],
     extends: [tseslint.configs.disableTypeChecked],
   },
   {
