@@ -61,8 +61,8 @@ export const AUTHENTICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'sasl-client-interleaves',
     file: 'src/client/cluster/sasl-login.ts',
-    find: 'channel.hold()',
-    replace: '',
+    find: 'channel.hold() await',
+    replace: 'await',
     what: 'the client sends requests during re-authentication',
     ...caughtBy('A1: re-authenticates under load'),
   },
