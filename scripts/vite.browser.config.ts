@@ -1,13 +1,25 @@
 // The browser's bundle: one file without dependencies, nothing of Node; codecs are files beside it, loaded when first met.
 import { join } from 'node:path'
 import { defineConfig, mergeConfig } from 'vite'
-import type { UserConfig } from 'vite'
+import type { Plugin, UserConfig } from 'vite'
 import { JSDOM_GLOBALS } from './jsdom-inject.ts'
 
 /** Pages may forbid to compile strings, and report even the attempt: their bundle is built without what would. */
 const INTERPRETED = join(import.meta.dirname, '../src/protocol/schema/engine-interpreted.ts')
 
+/** A page cannot send the requests that brokers accept only from each other, so their declarations are left out. */
+const withoutPeerApis: Plugin = {
+  name: 'without-peer-apis',
+  enforce: 'pre',
+  transform(code, id) {
+    if (!id.endsWith('/src/protocol/apis.ts')) return null
+    // Blanks keep the positions of the source map.
+    return { code: code.replace(/\w+: peerApi\([^)]*\),/g, (entry) => entry.replace(/./g, ' ')), map: null }
+  },
+}
+
 const common: UserConfig = {
+  plugins: [withoutPeerApis],
   publicDir: false,
   resolve: { alias: [{ find: /^\.\/engine\.ts$/, replacement: INTERPRETED }] },
   build: {
@@ -15,7 +27,12 @@ const common: UserConfig = {
     target: 'es2022',
     reportCompressedSize: false,
     // The message declarations are constant, and are checked whenever Node loads them.
-    rolldownOptions: { treeshake: { manualPureFunctions: ['checkMessage'] } },
+    rolldownOptions: {
+      treeshake: {
+        manualPureFunctions: ['checkMessage'],
+        moduleSideEffects: [{ test: /protocol[\\/]messages/, sideEffects: false }],
+      },
+    },
   },
 }
 

@@ -16,9 +16,9 @@ import { startBroker } from '../../src/testing.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
 /** What a page loads before it can connect, in bytes, not compressed; codecs come later and only where needed. */
-const ENTRY_BYTES_MAX = 425_000
+const ENTRY_BYTES_MAX = 420_000
 /** The same as a server sends it. Both are said in docs/applications/client.md. */
-const ENTRY_GZIP_BYTES_MAX = 130_000
+const ENTRY_GZIP_BYTES_MAX = 128_000
 
 let directory: string
 beforeAll(async () => {
