@@ -1,6 +1,7 @@
 /** Switches, failovers and returns that meet each other, a third cluster, or a mistake (docs/development/faults.md MR5 to MR8). */
 import { describe, expect, it } from 'vitest'
 import { reopenTopics } from '../../../src/mirror/fail-over.ts'
+import { readPositions, writePositions } from '../../../src/mirror/positions.ts'
 import { MirrorState } from '../../../src/protocol/messages/mirrors.ts'
 import { begin, codesOf, commit, configure, recreate, ROUND_MS, start } from '../support/mirror-steps.ts'
 import { ALL } from '../support/mirror-world.ts'
@@ -228,6 +229,17 @@ describe('After a takeover', () => {
     await world.command('return', west, east)
     await world.command('switch', west, east)
     expect(await work(null)).toEqual(['a', 'new'])
+
+    // Brokers of 0.3.0 reset nothing at a truncation, so the mirror rewrites even a start offset that is equal.
+    const { client } = world.side(east)
+    const read = await world.run(readPositions(client, new Set(['t']), {}))
+    const positions = JSON.parse(
+      JSON.stringify(read, (key, value) => (key === 'delivery' ? undefined : value)),
+    )
+    await world.send(east, 't', ['b', 'c'])
+    expect(await work('b')).toEqual(['b', 'c'])
+    await world.run(writePositions(client, positions, () => 4, {}, true))
+    expect(await work(null), 'MR5').toEqual(['b', 'c'])
   })
 
   it('writes to a topic that the old source has created again are late', async () => {
