@@ -1,10 +1,8 @@
-/**
- * Hands what this machine has in native code to the folders that have it in JavaScript: CRC-32C, gzip, zstd. Loading
- * this module does it, once for the process; results are the same with and without, only the speed differs.
- */
+/** Importing this module installs the native CRC-32C and codecs for the thread. Without them, portable code does the same work. */
 import { crc32c, setNativeCrc32c } from '../bytes/crc32c.ts'
+import { loadNativeLz4, loadNativeSnappy } from '../env/node/native-blocks.ts'
 import { loadNativeCrc32c, loadNativeZstd, nativeGzip } from '../env/node/native.ts'
-import { setNativeCodec } from '../records/compression/native-codecs.ts'
+import { nativeBlockLoaders, setNativeCodec } from '../records/compression/native-codecs.ts'
 
 /** Loads the native checksum now. A client leaves that to its first large batch. */
 export function useNativeCrc32c(): void {
@@ -17,3 +15,4 @@ setNativeCrc32c((bytes, seed) => {
 })
 setNativeCodec('gzip', nativeGzip)
 setNativeCodec('zstd', loadNativeZstd())
+nativeBlockLoaders.set('lz4', loadNativeLz4).set('snappy', loadNativeSnappy)

@@ -29,6 +29,12 @@ export const NEEDS_YOUNG_COLLECTIONS = Number.parseInt(process.versions.v8, 10) 
 /** More than a log's tail cache (4 MiB): what survives two young collections is left to the full ones. */
 export const BYTES_BETWEEN_COLLECTIONS = 8 * MIB
 
+/**
+ * glibc returns free memory to the system once it exceeds twice the largest block that was freed so far. With buffers of 1 MiB it does so
+ * after every collection, and each new buffer faults its pages in again. Freeing one untouched block of this size makes it reuse them.
+ */
+const LARGEST_BLOCK_BYTES = 12 * MIB
+
 // Process-wide, like the heap.
 let growthFactor: number | null = null
 let collectYoung: (() => void) | null = null
@@ -36,6 +42,7 @@ let bytesSinceCheck = 0
 let bytesSinceCollection = 0
 
 export function tuneBrokerHeap(): void {
+  Buffer.allocUnsafeSlow(LARGEST_BLOCK_BYTES)
   setFlagsFromString(`--heap-growing-percent=${GROWTH_PERCENT}`)
   // Up to Node 22, the start of a worker thread resets the growth factor.
   if (growthFactor === null) process.on('worker', (worker) => worker.once('online', applyGrowthFactor))

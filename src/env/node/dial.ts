@@ -4,7 +4,6 @@
  */
 import { isIP } from 'node:net'
 import type { Socket } from 'node:net'
-import { connect as connectTls } from 'node:tls'
 import type * as Ws from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
@@ -30,8 +29,7 @@ const HTTPS_PORT = 443
 /** This machine cannot dial the address at all, for example `::1` without IPv6. */
 const UNUSABLE_ADDRESS: ReadonlySet<string> = new Set(['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'ENETUNREACH'])
 
-/** `reads` is null for a TLS socket, which is read as a stream. */
-type OpenSocket = () => { readonly socket: Socket; readonly reads: DirectReads | null }
+type OpenSocket = () => DirectReads
 
 /** One attempt: how it is begun, and how it is given up. */
 type Attempt = (
@@ -140,27 +138,24 @@ function socketOpener(target: URL, tls: TlsOptions | undefined): OpenSocket {
     port: Number(target.port || (target.protocol === 'wss:' ? HTTPS_PORT : HTTP_PORT)),
   }
   if (tls === undefined && target.protocol !== 'wss:') {
-    return () => {
-      const reads = DirectReads.connect({
+    return () =>
+      DirectReads.connect({
         ...address,
         noDelay: true,
         keepAlive: true,
         keepAliveInitialDelay: KEEP_ALIVE_MS,
       })
-      return { socket: reads.socket, reads }
-    }
   }
   try {
     const options =
       tls === undefined
         ? { servername: isIP(address.host) === 0 ? address.host : '' }
         : clientOptions(tls, address.host)
-    return () => ({
-      socket: connectTls({ ...address, ...options })
-        .setNoDelay(true)
-        .setKeepAlive(true, KEEP_ALIVE_MS),
-      reads: null,
-    })
+    return () => {
+      const reads = DirectReads.connectTls({ ...address, ...options })
+      reads.socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS)
+      return reads
+    }
   } catch (error) {
     throw tlsFailed(target, `${TLS_FAILURE}the client certificate is unusable: ${tlsCause(error)}`)
   }
@@ -174,10 +169,11 @@ function dialTcp(
   deadlines: Deadlines,
 ): Attempt {
   return (resolve, reject) => {
-    const { socket, reads } = open()
+    const reads = open()
+    const { socket } = reads
     const onError = (error: Error) => reject(unreachable(target, error))
     socket.once('error', onError)
-    socket.once(reads === null ? 'secureConnect' : 'connect', () => {
+    socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => {
       const connection = new TcpConnection(socket, clock, limits, deadlines, null, reads)
       socket.removeListener('error', onError)
       resolve(connection)
@@ -199,9 +195,8 @@ function dialWebSocket(
     let socket: Socket | null = null
     let reads: DirectReads | null = null
     const createConnection = (): Socket => {
-      const opened = open()
-      reads = opened.reads
-      return opened.socket
+      reads = open()
+      return reads.socket
     }
     const webSocket = new WebSocket(target, [subprotocol], {
       createConnection,

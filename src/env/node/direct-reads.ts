@@ -11,6 +11,7 @@
  * Invariants:
  * - Bytes keep their order. What is in the stream, as during the handshake of a WebSocket, is looked at before anything is read past it.
  * - The reader hears nothing while the socket is paused: what is read then waits in the stream, which bounds it.
+ * - Nothing writes zero bytes to a TLS socket once a reader has started. Node then decrypts within the write, which may be within a read.
  *
  * Data plane.
  *
@@ -18,6 +19,8 @@
  */
 import { connect, Socket } from 'node:net'
 import type { OnReadOpts, SocketConstructorOpts, TcpNetConnectOpts } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
 
 /** Of all sockets of the thread: what is read is copied out before anything else happens. */
 const scratch = new Uint8Array(64 * 1024)
@@ -27,6 +30,14 @@ const scratch = new Uint8Array(64 * 1024)
  * its own, not Node's pool, so that a message which waits keeps no bytes of other connections alive.
  */
 const BLOCK_BYTES_MAX = 8 * 1024
+
+/** The fields in which a socket keeps its `onread` option: the current buffer, its source, and the callback. */
+const ONREAD_FIELDS = ['kBuffer', 'kBufferGen', 'kBufferCb']
+
+/** Other runtimes only imitate it: Bun 1.3 reports bytes that it has not put into the buffer. */
+function supportsOnread(): boolean {
+  return !('bun' in process.versions || 'deno' in process.versions)
+}
 
 /** Who looks at the bytes. */
 export interface Reader {
@@ -53,7 +64,37 @@ export class DirectReads {
   }
 
   static connect(to: TcpNetConnectOpts): DirectReads {
-    return new DirectReads((onread) => connect({ ...to, onread }))
+    return new DirectReads((onread) => connect(supportsOnread() ? { ...to, onread } : to))
+  }
+
+  static connectTls(to: ConnectionOptions): DirectReads {
+    return new DirectReads((onread) =>
+      connectTls(supportsOnread() ? ({ ...to, onread } as ConnectionOptions) : to),
+    )
+  }
+
+  /**
+   * Node ignores `onread` for a TLS socket that wraps another, so this sets the fields of that option. Without them, it stays a stream.
+   *
+   * @param secure - Has just completed its handshake.
+   */
+  static adoptTls(
+    secure: Socket & { _handle?: { useUserBuffer?: (buffer: Uint8Array) => void } | null },
+  ): DirectReads {
+    if (!supportsOnread()) return new DirectReads(() => secure)
+    const symbols = Object.getOwnPropertySymbols(secure)
+    const [current, source, callback] = ONREAD_FIELDS.map((name) =>
+      symbols.find(({ description }) => description === name),
+    )
+    return new DirectReads((onread) => {
+      if (!current || !source || !callback || secure._handle?.useUserBuffer === undefined) return secure
+      secure._handle.useUserBuffer(scratch)
+      return Object.assign(secure, {
+        [current]: scratch,
+        [source]: onread.buffer,
+        [callback]: onread.callback.bind(onread),
+      })
+    })
   }
 
   /**
@@ -64,7 +105,8 @@ export class DirectReads {
    */
   static adopt(accepted: Socket & { _handle?: { useUserBuffer?: unknown } | null }): DirectReads {
     const handle = accepted._handle
-    if (typeof handle?.useUserBuffer !== 'function') return new DirectReads(() => accepted)
+    if (!supportsOnread() || typeof handle?.useUserBuffer !== 'function')
+      return new DirectReads(() => accepted)
     accepted._handle = null
     accepted.destroy()
     return new DirectReads((onread) => new Socket({ handle, onread } as SocketConstructorOpts))

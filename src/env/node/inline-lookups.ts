@@ -2,7 +2,7 @@
  * Runs file lookups (stat, list, open for reading, close) on the main thread while a broker starts or stops.
  *
  * A cached lookup takes microseconds, and a round trip through the thread pool several times that. A broker makes dozens
- * for each partition. While it serves clients they all use the pool, because a lookup can wait for the disk. So do calls
+ * for each partition. While it serves clients, those that can wait for the disk use the pool. So do calls
  * that change a directory or sync, at any time: they can block for as long as the device does.
  */
 import { DiskGauge } from './disk-gauge.ts'
@@ -11,9 +11,12 @@ import { DiskGauge } from './disk-gauge.ts'
 const TURN_MS_MAX = 25
 /** The pool's four threads overlap their waits, so a slow lookup moves there at a quarter of the time of a slow read. */
 const SLOWNESS = 4
+/** Makes a read slow from 50 µs, which only the page cache achieves. */
+const FIRST_READ_SLOWNESS = 40
 
 export class InlineLookups {
   readonly #gauge = new DiskGauge()
+  readonly #firstReads = new DiskGauge()
   /** Several brokers may share a process. */
   #taskCount = 0
   /** When the first lookup of this event loop turn began. */
@@ -30,7 +33,27 @@ export class InlineLookups {
 
   /** Calls one of two equivalent functions. */
   run<T>(inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
-    if (this.#taskCount === 0) return pooled()
+    return this.#taskCount === 0 ? pooled() : this.runCached(inline, pooled)
+  }
+
+  /**
+   * The first read of a file. A startup reads several small files for each partition; if they are not cached, the pool overlaps
+   * waits that are too short for the gauge of all reads to notice.
+   */
+  firstRead<T>(bytes: number, inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
+    if (this.#taskCount === 0) return inline()
+    if (!this.#firstReads.isFast) {
+      this.#firstReads.recordAway(0, bytes)
+      return pooled()
+    }
+    const startMs = performance.now()
+    const result = inline()
+    this.#firstReads.recordHere((performance.now() - startMs) * FIRST_READ_SLOWNESS, bytes)
+    return result
+  }
+
+  /** As `run`, at any time, for a call that needs only an inode that was just used. */
+  runCached<T>(inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
     const startMs = performance.now()
     if (this.#turnStartMs === null) {
       this.#turnStartMs = startMs

@@ -26,7 +26,7 @@ export function loadNativeCrc32c(): Crc32c | null {
 export interface NativeCodec {
   compress(bytes: Uint8Array, level?: number): Uint8Array
   /** @throws {RangeError} When the output would pass `sizeMax` bytes. @throws {Error} When the input is damaged. */
-  decompress(bytes: Uint8Array, sizeMax: number): Uint8Array
+  decompress(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array
 }
 
 export const nativeGzip: NativeCodec = {
@@ -37,6 +37,10 @@ export const nativeGzip: NativeCodec = {
 /** `ZSTD_c_compressionLevel`, which the types of Node 20 lack. */
 const ZSTD_LEVEL_PARAMETER = 100
 const ZSTD_DEFAULT_LEVEL = 3
+/** A call costs about as much as decoding this much, so the limit of the output also limits the calls. */
+const ZSTD_CALL_BYTES = 16 * 1024
+const ZSTD_CALLS_MIN = 64
+const RETAINED_RATIO_MAX = 4
 
 /** From Node 22.15 on; null before. */
 export function loadNativeZstd(): NativeCodec | null {
@@ -45,8 +49,36 @@ export function loadNativeZstd(): NativeCodec | null {
   return {
     compress: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
       zstdCompressSync(bytes, { params: { [ZSTD_LEVEL_PARAMETER]: level } }),
-    decompress: (bytes, sizeMax) => bounded(sizeMax, (options) => zstdDecompressSync(bytes, options)),
+    decompress: (bytes, sizeMax, sizeHint = zlib.constants.Z_DEFAULT_CHUNK) =>
+      decompressFrames(zstdDecompressSync, bytes, sizeMax, sizeHint),
   }
+}
+
+/** Some versions of Node stop after one frame, and report no error. */
+function decompressFrames(
+  decompress: ZstdFunctions['zstdDecompressSync'],
+  bytes: Uint8Array,
+  sizeMax: number,
+  sizeHint: number,
+): Uint8Array {
+  const parts: Uint8Array[] = []
+  const callsMax = Math.max(ZSTD_CALLS_MIN, sizeMax / ZSTD_CALL_BYTES)
+  let position = 0
+  let size = 0
+  do {
+    if (parts.length >= callsMax) throw new RangeError(`It has more than ${parts.length} frames`)
+    // One chunk with room to spare. By default, Node decodes 16 KiB per call and then joins the chunks.
+    const chunkSize = position === 0 ? sizeHint + zlib.constants.Z_MIN_CHUNK : ZSTD_CALL_BYTES
+    const part = bounded(sizeMax - size, (options) => {
+      const { buffer, engine } = decompress(bytes.subarray(position), { ...options, chunkSize, info: true })
+      position += engine.bytesWritten
+      return buffer
+    })
+    parts.push(part)
+    size += part.length
+  } while (position < bytes.length)
+  // A record keeps its whole chunk alive.
+  return parts.length === 1 && sizeHint <= RETAINED_RATIO_MAX * size ? parts[0]! : Buffer.concat(parts, size)
 }
 
 /** Node takes no bound of 0, which is what nothing at all fits into. */
@@ -61,5 +93,8 @@ function bounded(
 
 interface ZstdFunctions {
   zstdCompressSync(bytes: Uint8Array, options: { params: Record<number, number> }): Uint8Array
-  zstdDecompressSync(bytes: Uint8Array, options: { maxOutputLength: number }): Uint8Array
+  zstdDecompressSync(
+    bytes: Uint8Array,
+    options: { maxOutputLength: number; chunkSize: number; info: true },
+  ): { buffer: Uint8Array; engine: { bytesWritten: number } }
 }

@@ -70,6 +70,7 @@ export class SocketWriter {
 
   /** Queues a message as one frame. */
   write(message: readonly Uint8Array[]): void {
+    if (this.#gatheredCount === GATHERED_MAX) this.flush()
     if (this.#gatheredBytes === 0) this.#clock.endOfTurn(() => this.flush())
     let messageBytes = 0
     for (const piece of message) messageBytes += piece.length
@@ -88,7 +89,7 @@ export class SocketWriter {
       this.#blockEnd += piece.length
     }
     if (this.bufferedBytes > this.#highWaterBytes) this.#isOverHighWater = true
-    if (++this.#gatheredCount === GATHERED_MAX) this.flush()
+    this.#gatheredCount++
   }
 
   flush(): void {
@@ -102,10 +103,9 @@ export class SocketWriter {
     this.#endsAfterFlush?.()
   }
 
-  /** Calls `callback` once the operating system has everything written so far; never if the socket is destroyed first. */
+  /** Call directly after `write`. Calls `callback` once the operating system has that message; never if the socket is destroyed first. */
   whenWritten(callback: () => void): void {
-    if (this.#gatheredBytes > 0) this.#callbacks.push(callback)
-    else if (this.#socket.writable) this.#socket.write(EMPTY, this.#afterWrite([callback]))
+    this.#callbacks.push(callback)
   }
 
   /** Runs `end` once everything sent so far has been given to the socket. */

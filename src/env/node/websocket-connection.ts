@@ -82,7 +82,7 @@ export class WebSocketConnection extends SocketConnection {
   readonly #frames: FrameReader
   #passedBytes = 0
 
-  /** @param reads - Of the socket, if it is not encrypted. */
+  /** @param reads - Null if the socket is read as a stream. */
   constructor(
     webSocket: WebSocket,
     socket: Socket,

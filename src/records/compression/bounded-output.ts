@@ -11,12 +11,16 @@ const LOOP_BYTES_MAX = 96
 /** A loop copies two words in each step, so it can read and write up to 7 bytes too many. Later output overwrites them. */
 const STEP_BYTES = 8
 const WORD_BYTES = 4
+const EMPTY = new Uint8Array(0)
+const NO_WORDS = new DataView(EMPTY.buffer)
 
 export class BoundedOutput {
   readonly #source: Uint8Array
   readonly #sourceWords: DataView
-  #bytes: Uint8Array
-  #words: DataView
+  /** Allocated on first use, because `appendDecoded` may bring its own. */
+  #bytes: Uint8Array = EMPTY
+  #words: DataView = NO_WORDS
+  readonly #firstCapacity: number
   #size = 0
   readonly #sizeMax: number
   readonly #codec: string
@@ -31,13 +35,28 @@ export class BoundedOutput {
     this.#sizeMax = sizeMax
     this.#source = source
     this.#sourceWords = new DataView(source.buffer, source.byteOffset, source.length)
-    this.#bytes = new Uint8Array(Math.min(capacity, sizeMax))
-    this.#words = new DataView(this.#bytes.buffer)
+    this.#firstCapacity = capacity
   }
 
   /** Bytes put out so far. */
   get size(): number {
     return this.#size
+  }
+
+  /** Bytes that may still be added. */
+  get remainingBytes(): number {
+    return this.#sizeMax - this.#size
+  }
+
+  /** Appends a block that native code has decoded, and takes ownership of it. */
+  appendDecoded(block: Uint8Array): void {
+    // A full buffer is never written to: the next append grows it.
+    if (this.#size === 0 && block.length <= this.#sizeMax) this.#bytes = block
+    else {
+      this.#reserve(block.length)
+      this.#bytes.set(block, this.#size)
+    }
+    this.#size += block.length
   }
 
   /** What came out, without a copy. */
@@ -99,7 +118,9 @@ export class BoundedOutput {
 
   #grow(needed: number): void {
     if (needed > this.#sizeMax) throw tooLarge(this.#codec, this.#sizeMax)
-    const grown = new Uint8Array(Math.min(this.#sizeMax, Math.max(needed, 2 * this.#bytes.length)))
+    const grown = new Uint8Array(
+      Math.min(this.#sizeMax, Math.max(needed, this.#firstCapacity, 2 * this.#bytes.length)),
+    )
     grown.set(this.#bytes.subarray(0, this.#size))
     this.#bytes = grown
     this.#words = new DataView(grown.buffer)

@@ -9,7 +9,7 @@ import { codecId } from '../batch-header.ts'
 import { RecordError } from '../record-error.ts'
 import { CODEC_NAMES, type Codec, type CodecName } from './codec.ts'
 import { codecFromNative } from './from-native.ts'
-import { findNativeCodec } from './native-codecs.ts'
+import { findNativeCodec, nativeBlockLoaders } from './native-codecs.ts'
 
 export interface LoadOptions {
   /** False spares what only compressing needs (zstd's writer). Default true. */
@@ -31,9 +31,13 @@ export async function loadCodec(name: CodecName, options: LoadOptions = {}): Pro
       return once('gzip', async () => (await import('./gzip.ts')).gzip)
     }
     case 'snappy':
-      return once('snappy', async () => (await import('./snappy.ts')).snappy)
+      return once(name, async () =>
+        (await import('./snappy.ts')).createSnappy(nativeBlockLoaders.get(name)?.() ?? null),
+      )
     case 'lz4':
-      return once('lz4', async () => (await import('./lz4.ts')).lz4)
+      return once(name, async () =>
+        (await import('./lz4.ts')).createLz4(nativeBlockLoaders.get(name)?.() ?? null),
+      )
     case 'zstd': {
       const native = findNativeCodec('zstd')
       if (native !== null) return codecFromNative('zstd', 4, native)

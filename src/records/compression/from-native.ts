@@ -2,6 +2,10 @@
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
+import { measureZstd } from './zstd-frames.ts'
+
+/** Assumed for a frame that does not declare its size. */
+const RATIO_TYPICAL = 8
 
 export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: NativeCodec): Codec {
   return {
@@ -9,8 +13,9 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     id,
     compress: (bytes, level) => native.compress(bytes, level),
     decompress(bytes, sizeMax) {
+      const sizeHint = name === 'zstd' ? expectedZstdSize(bytes, sizeMax) : undefined
       try {
-        return native.decompress(bytes, sizeMax)
+        return native.decompress(bytes, sizeMax, sizeHint)
       } catch (error) {
         // By name: under Jest, errors of the runtime belong to another realm.
         if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
@@ -18,4 +23,11 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
       }
     },
   }
+}
+
+/** Also rejects incomplete frames and trailing bytes, which some versions of Node ignore. */
+function expectedZstdSize(bytes: Uint8Array, sizeMax: number): number {
+  const measured = measureZstd(bytes)
+  if (measured.sizeClaimed !== null && measured.sizeClaimed > sizeMax) throw tooLarge('zstd', sizeMax)
+  return Math.min(sizeMax, measured.sizeMax, measured.sizeClaimed ?? RATIO_TYPICAL * bytes.length)
 }

@@ -5,12 +5,9 @@
 import { malformed } from './bounded-output.ts'
 import type { CodecName } from './codec.ts'
 import { isSingleIndependentFrame } from './lz4.ts'
-import { measureZstd } from './zstd-frames.ts'
 
 /** @param block - Has decompressed without error. @throws {RecordError} `RECORDS_COMPRESSED_MALFORMED`. */
 export function assertInteroperable(codec: CodecName, block: Uint8Array): void {
-  // Checks that the frames are complete, whichever decoder the runtime has.
-  if (codec === 'zstd') measureZstd(block)
   if (codec === 'lz4' && !isSingleIndependentFrame(block)) {
     throw malformed('lz4', 'Kafka requires one frame of independent blocks')
   }

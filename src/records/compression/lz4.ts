@@ -16,7 +16,7 @@
  * verifies each checksum that is there. Dictionaries are refused. Writing emits independent blocks of 64 KiB without
  * checksums (the batch has its CRC-32C): Kafka's Java client refuses linked blocks.
  *
- * Own code, because no maintained library in JavaScript reads frames (docs/development/decisions/0002-compression-libraries.md).
+ * Native code handles the blocks where it is installed (docs/development/decisions/0002-compression-libraries.md).
  *
  * @see The LZ4 frame format 1.6 and block format descriptions; KIP-57 for the header check.
  */
@@ -30,6 +30,7 @@ import {
   MATCH_BYTES_MIN,
   stepAfterMiss,
 } from './match-finder.ts'
+import { NATIVE_BYTES_MIN, type NativeBlocks } from './native-codecs.ts'
 import { xxHash32 } from './xxhash32.ts'
 
 const FRAME_MAGIC = 0x184d2204
@@ -59,14 +60,28 @@ const MATCH_FREE_BYTES = 12
 export const LZ4_FAST_LEVEL = 9
 const SEARCH_DEPTH_PER_LEVEL = 4
 
-export const lz4: Codec = { name: 'lz4', id: 3, compress, decompress }
+/** A block does not declare its size, and native code allocates its limit. One that expands more is decoded here. */
+const NATIVE_RATIO_MAX = 16
 
-function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
+export function createLz4(native: NativeBlocks | null): Codec {
+  return {
+    name: 'lz4',
+    id: 3,
+    compress: (bytes, level = LZ4_FAST_LEVEL) =>
+      compress(bytes, level, level === LZ4_FAST_LEVEL ? native : null),
+    decompress: (bytes, sizeMax) => decompress(bytes, sizeMax, native),
+  }
+}
+
+/** The portable codec. */
+export const lz4: Codec = createLz4(null)
+
+function decompress(bytes: Uint8Array, sizeMax: number, native: NativeBlocks | null): Uint8Array {
   if (bytes.length === 0) throw malformed('lz4', 'it is empty')
   const output = new BoundedOutput('lz4', bytes, 4 * bytes.length, sizeMax)
   for (let position = 0; position < bytes.length;) {
     const magic = wordAt(bytes, position)
-    if (magic === FRAME_MAGIC) position = inflateFrame(bytes, position + 4, output)
+    if (magic === FRAME_MAGIC) position = inflateFrame(bytes, position + 4, output, native)
     else if (magic >>> 4 === SKIPPABLE_MAGIC >>> 4) position = skipFrame(bytes, position + 4)
     else
       throw malformed('lz4', `its magic is 0x${magic.toString(16)}, expected 0x${FRAME_MAGIC.toString(16)}`)
@@ -93,7 +108,12 @@ function skipFrame(bytes: Uint8Array, position: number): number {
 }
 
 /** @returns The position after the frame whose header, without the magic, begins at `start`. */
-function inflateFrame(bytes: Uint8Array, start: number, output: BoundedOutput): number {
+function inflateFrame(
+  bytes: Uint8Array,
+  start: number,
+  output: BoundedOutput,
+  native: NativeBlocks | null,
+): number {
   const outputStart = output.size
   const flags = byteAt(bytes, start)
   const blockSizeCode = byteAt(bytes, start + 1) >> 4
@@ -126,10 +146,14 @@ function inflateFrame(bytes: Uint8Array, start: number, output: BoundedOutput): 
     if ((sizeField & STORED_BIT) !== 0) output.append(position, end)
     else {
       const historyStart = (flags & FLAG_INDEPENDENT) !== 0 ? blockStart : outputStart
-      inflateBlock(bytes, position, end, output, historyStart, blockStart + blockSizeMax)
+      const room = Math.min(blockSizeMax, output.remainingBytes, NATIVE_RATIO_MAX * size)
+      const isNative = native !== null && size >= NATIVE_BYTES_MIN && historyStart === blockStart
+      const decoded = isNative ? native.tryDecompress(bytes.subarray(position, end), room) : null
+      if (decoded !== null) output.appendDecoded(decoded)
+      else inflateBlock(bytes, position, end, output, historyStart, blockStart + blockSizeMax)
     }
     if ((flags & FLAG_BLOCK_CHECK) !== 0) {
-      if (wordAt(bytes, end) !== xxHash32(bytes, position, end))
+      if (wordAt(bytes, end) !== checksum(bytes.subarray(position, end), native))
         throw malformed('lz4', 'a block fails its checksum')
       position = end + 4
     } else position = end
@@ -141,13 +165,17 @@ function inflateFrame(bytes: Uint8Array, start: number, output: BoundedOutput): 
       throw malformed('lz4', `it holds ${contentSize} bytes: its frame says ${claimed}`)
   }
   if ((flags & FLAG_CONTENT_CHECK) !== 0) {
-    const content = output.since(outputStart)
-    if (wordAt(bytes, position) !== xxHash32(content, 0, content.length)) {
+    if (wordAt(bytes, position) !== checksum(output.since(outputStart), native)) {
       throw malformed('lz4', 'its content fails its checksum')
     }
     position += 4
   }
   return position
+}
+
+function checksum(bytes: Uint8Array, native: NativeBlocks | null): number {
+  const hash = bytes.length >= NATIVE_BYTES_MIN ? native?.xxHash32 : undefined
+  return hash?.(bytes) ?? xxHash32(bytes, 0, bytes.length)
 }
 
 /** Inflates the sequences of one block. Matches reach back to `historyStart`, output must end by `outputEndMax`. */
@@ -202,7 +230,7 @@ function inflateBlock(
   throw malformed('lz4', 'a block ends with a match')
 }
 
-function compress(source: Uint8Array, level = LZ4_FAST_LEVEL): Uint8Array {
+function compress(source: Uint8Array, level: number, native: NativeBlocks | null): Uint8Array {
   const blockCount = Math.ceil(source.length / BLOCK_BYTES)
   const blockBytesMax = 4 + BLOCK_BYTES + Math.ceil(BLOCK_BYTES / 255) + 16
   const target = new Uint8Array(
@@ -219,8 +247,11 @@ function compress(source: Uint8Array, level = LZ4_FAST_LEVEL): Uint8Array {
   let position = 7
   for (let start = 0; start < source.length; start += BLOCK_BYTES) {
     const end = Math.min(start + BLOCK_BYTES, source.length)
-    const size = compressBlock(source, start, end, target, position + 4, level) - position - 4
+    const block = end - start >= NATIVE_BYTES_MIN ? native?.compress(source.subarray(start, end)) : undefined
+    const size =
+      block?.length ?? compressBlock(source, start, end, target, position + 4, level) - position - 4
     if (size < end - start) {
+      if (block !== undefined) target.set(block, position + 4)
       setWordAt(target, position, size)
       position += 4 + size
     } else {

@@ -14,7 +14,7 @@
  * copy. Writing emits raw: every client reads it, librdkafka, Sarama and franz-go
  * write it too, and it has one size field where xerial has one for every 32 KiB.
  *
- * Own code, because no maintained library survives hostile input (docs/development/decisions/0002-compression-libraries.md).
+ * Native code handles the blocks where it is installed (docs/development/decisions/0002-compression-libraries.md).
  *
  * @see Snappy's format description; KIP-98 leaves the shape open.
  */
@@ -22,6 +22,7 @@ import { int32At } from '../integers.ts'
 import { BoundedOutput, malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import { BLOCK_BYTES, matchLength, MatchFinder, MATCH_BYTES_MIN, stepAfterMiss } from './match-finder.ts'
+import { NATIVE_BYTES_MIN, type NativeBlocks } from './native-codecs.ts'
 
 const XERIAL_MAGIC = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]
 const XERIAL_HEADER_BYTES = 16
@@ -33,25 +34,32 @@ const EXPANSION_MAX = 22
 const LITERAL_SIZE_INLINE_MAX = 60
 const COPY_BYTES_MAX = 64
 
-export const snappy: Codec = { name: 'snappy', id: 2, compress, decompress }
-
-function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
-  return isXerial(bytes) ? inflateXerial(bytes, sizeMax) : inflateRaw(bytes, sizeMax)
+export function createSnappy(native: NativeBlocks | null): Codec {
+  return {
+    name: 'snappy',
+    id: 2,
+    compress: (bytes) =>
+      native !== null && bytes.length >= NATIVE_BYTES_MIN ? native.compress(bytes) : compress(bytes),
+    decompress: (bytes, sizeMax) => (isXerial(bytes) ? inflateXerial : inflateRaw)(bytes, sizeMax, native),
+  }
 }
+
+/** The portable codec. */
+export const snappy: Codec = createSnappy(null)
 
 function isXerial(bytes: Uint8Array): boolean {
   return bytes.length >= XERIAL_HEADER_BYTES && XERIAL_MAGIC.every((byte, index) => bytes[index] === byte)
 }
 
-function inflateRaw(bytes: Uint8Array, sizeMax: number): Uint8Array {
+function inflateRaw(bytes: Uint8Array, sizeMax: number, native: NativeBlocks | null): Uint8Array {
   const size = claimedSize(bytes, 0, bytes.length)
   if (size > sizeMax) throw tooLarge('snappy', sizeMax)
   const output = new BoundedOutput('snappy', bytes, size, size)
-  inflateBlock(bytes, 0, bytes.length, output)
+  inflateBlock(bytes, 0, bytes.length, output, native)
   return output.finish()
 }
 
-function inflateXerial(bytes: Uint8Array, sizeMax: number): Uint8Array {
+function inflateXerial(bytes: Uint8Array, sizeMax: number, native: NativeBlocks | null): Uint8Array {
   const output = new BoundedOutput('snappy', bytes, 4 * bytes.length, sizeMax)
   for (let position = XERIAL_HEADER_BYTES; position < bytes.length;) {
     if (bytes.length - position < 4) throw malformed('snappy', 'a block size is truncated')
@@ -62,7 +70,7 @@ function inflateXerial(bytes: Uint8Array, sizeMax: number): Uint8Array {
     }
     if (claimedSize(bytes, position, position + blockSize) > sizeMax - output.size)
       throw tooLarge('snappy', sizeMax)
-    inflateBlock(bytes, position, position + blockSize, output)
+    inflateBlock(bytes, position, position + blockSize, output, native)
     position += blockSize
   }
   return output.finish()
@@ -84,9 +92,21 @@ function claimedSize(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /** Inflates one raw block. Copies reach back to the block's own start only. */
-function inflateBlock(bytes: Uint8Array, start: number, end: number, output: BoundedOutput): void {
+function inflateBlock(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  output: BoundedOutput,
+  native: NativeBlocks | null,
+): void {
   const outputStart = output.size
   const outputEnd = outputStart + claimedSize(bytes, start, end)
+  const isNative = native !== null && end - start >= NATIVE_BYTES_MIN
+  const decoded = isNative ? native.tryDecompress(bytes.subarray(start, end), outputEnd - outputStart) : null
+  if (decoded !== null) {
+    output.appendDecoded(decoded)
+    return
+  }
   let position = start
   while (bytes[position]! >= 0x80) position++
   position++

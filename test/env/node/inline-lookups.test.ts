@@ -1,4 +1,4 @@
-/** File lookups run on the main thread while a broker starts or stops, and only then. */
+/** File lookups run on the main thread while a broker starts or stops. At other times, only cached ones do. */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { afterEach, expect, it, vi } from 'vitest'
 import { InlineLookups } from '../../../src/env/node/inline-lookups.ts'
@@ -18,6 +18,25 @@ async function run(lookups: InlineLookups, count: number, ms: number): Promise<s
   }
   return places
 }
+
+it('overlaps the first reads of a startup only if they miss the page cache', async () => {
+  let nowMs = 0
+  vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+  const lookups = new InlineLookups()
+  const countPooled = async (ms: number) => {
+    let count = 0
+    for (let index = 0; index < 100; index++)
+      count += await lookups.firstRead(
+        50,
+        () => ((nowMs += ms), 0),
+        () => Promise.resolve(1),
+      )
+    return count
+  }
+  expect(await lookups.during(() => countPooled(0.01))).toBe(0)
+  expect(await lookups.during(() => countPooled(0.2))).toBeGreaterThan(90)
+  expect(await countPooled(0.2)).toBe(0)
+})
 
 it('uses the pool outside a task, also after one has failed', async () => {
   const lookups = new InlineLookups()

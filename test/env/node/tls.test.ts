@@ -5,6 +5,7 @@ import { connect as connectTls } from 'node:tls'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Connection, ListenLimits } from '../../../src/env/index.ts'
 import { lengthPrefix } from '../../../src/env/length-prefix.ts'
+import { MessageAssembler } from '../../../src/env/message-assembler.ts'
 import { nodeEnv } from '../../../src/env/node/index.ts'
 import { SocketWriter } from '../../../src/env/node/socket-writer.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
@@ -72,7 +73,7 @@ async function serve(
       connection.onClose = (reason) => reject(new Error(reason))
     }).finally(() => connection.close())
   }
-  return { listener, accepted, log, echo, address: { host: '127.0.0.1', port: listener.port, ca } }
+  return { network, listener, accepted, log, echo, address: { host: '127.0.0.1', port: listener.port, ca } }
 }
 
 const closed = (socket: Socket) =>
@@ -84,6 +85,52 @@ const closed = (socket: Socket) =>
   )
 
 describe.each(['tcp', 'ws'])('X30: TLS over %s', (scheme) => {
+  it('reads into the messages on both sides, and keeps their order through pauses', async () => {
+    const fill = MessageAssembler.prototype.filled
+    const filled = vi.spyOn(MessageAssembler.prototype, 'filled')
+    onTestFinished(() => filled.mockRestore())
+    const { accepted, listener, network } = await serve()
+    const sizes = [1, 300_000, 16_380, 16_384, 1_000_000, 40_000, ...Array(150).fill(9), 270_000]
+    const messages = Array(6)
+      .fill(sizes)
+      .flat()
+      .map((size, index) => Buffer.alloc(size, `${index}.`))
+    const connection = await network.connect(`${scheme}://127.0.0.1:${listener.port}`, {
+      ...BOUNDS,
+      timeoutMs: 30_000,
+      tls: { ca },
+    })
+    onTestFinished(() => connection.close())
+    const received = []
+    let sentCount = 0
+    connection.onMessage = (message) => {
+      if (received.push(message) % 5 > 0) return
+      const side = received.length % 2 === 0 ? connection : accepted[0]
+      side.pause()
+      setImmediate(() => side.resume())
+    }
+    // Node has then chosen the place of the next record, and delivers it despite the pause.
+    filled.mockImplementation(function (bytes) {
+      if (filled.mock.calls.length % 7 === 0) {
+        for (const side of [connection, accepted[0]]) {
+          queueMicrotask(() => side.pause())
+          setImmediate(() => side.resume())
+        }
+      }
+      return fill.call(this, bytes)
+    })
+    for (const message of messages) {
+      connection.send([message])
+      connection.whenSent(() => sentCount++)
+    }
+    await vi.waitFor(
+      () => expect([received.length, sentCount]).toEqual([messages.length, messages.length]),
+      LONG,
+    )
+    expect(received.findIndex((message, index) => !messages[index].equals(message))).toBe(-1)
+    expect(new Set(filled.mock.contexts).size).toBe(2)
+  })
+
   it('carries large messages and releases the connection', async () => {
     const { echo, accepted, listener } = await serve()
     expect(await echo(scheme, { ca }, Buffer.alloc(3_000_001, 'abcdefg'))).toBe(true)

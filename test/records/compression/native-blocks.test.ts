@@ -1,0 +1,159 @@
+import * as zlib from 'node:zlib'
+import { describe, expect, it, vi } from 'vitest'
+import { loadNativeLz4, loadNativeSnappy } from '../../../src/env/node/native-blocks.ts'
+import { loadNativeZstd } from '../../../src/env/node/native.ts'
+import { codecFromNative } from '../../../src/records/compression/from-native.ts'
+import { createLz4, lz4 } from '../../../src/records/compression/lz4.ts'
+import { createSnappy, snappy } from '../../../src/records/compression/snappy.ts'
+import { xxHash32 } from '../../../src/records/compression/xxhash32.ts'
+import { loadZstd } from '../../../src/records/compression/zstd.ts'
+
+function numbers(seed) {
+  return (below) => Math.floor(((seed = (Math.imul(seed, 1664525) + 1013904223) >>> 0) / 2 ** 32) * below)
+}
+
+function events(size) {
+  const next = numbers(size)
+  let text = ''
+  while (text.length < size) text += `{"user":${next(1e9)},"event":"${'view'.repeat(next(9))}"}`
+  return new TextEncoder().encode(text.slice(0, size))
+}
+
+function verdict(codec, bytes, sizeMax) {
+  try {
+    return Buffer.from(codec.decompress(bytes, sizeMax)).toString('latin1')
+  } catch (error) {
+    return `${error.code}: ${error.message}`
+  }
+}
+
+/** Every truncation, every zeroed pair of bytes, and seeded changes of up to three bytes. */
+function* damaged(bytes) {
+  const next = numbers(7)
+  for (let at = 0; at < bytes.length; at++) {
+    yield bytes.subarray(0, at)
+    yield bytes.slice().fill(0, at, at + 2)
+    yield bytes.slice().fill(255, at, at + 5)
+    const changed = bytes.slice()
+    for (let count = 1 + next(3); count > 0; count--) changed[next(bytes.length)] = next(256)
+    yield changed
+  }
+}
+
+it.runIf(process.platform === 'linux' && process.arch === 'x64')('finds the native packages', () => {
+  expect(loadNativeSnappy()).not.toBeNull()
+  const bytes = events(5000)
+  expect(loadNativeLz4().xxHash32(bytes.subarray(3))).toBe(xxHash32(bytes, 3, bytes.length))
+})
+
+for (const [portable, create, blocks] of [
+  [lz4, createLz4, loadNativeLz4()],
+  [snappy, createSnappy, loadNativeSnappy()],
+]) {
+  describe.runIf(blocks)(`native ${portable.name}`, () => {
+    const native = create(blocks)
+
+    it('reads what the portable codec writes, and the reverse', () => {
+      const next = numbers(1)
+      const noise = Uint8Array.from({ length: 70_000 }, () => next(256))
+      const mixed = new Uint8Array(
+        Buffer.concat([events(65_536), new Uint8Array(70_000), noise, events(70_000)]),
+      )
+      for (const bytes of [...[0, 511, 512, 65_536, 65_537, 300_000].map(events), noise, mixed.subarray(5)]) {
+        expect(Buffer.compare(portable.decompress(native.compress(bytes), bytes.length), bytes)).toBe(0)
+        expect(Buffer.compare(native.decompress(portable.compress(bytes), bytes.length), bytes)).toBe(0)
+      }
+    })
+
+    it('gives the same verdicts on damaged input', () => {
+      const outcomes = new Set()
+      for (const bytes of damaged(native.compress(events(3000)))) {
+        const expected = verdict(portable, bytes, 3100)
+        expect(verdict(native, bytes, 3100)).toBe(expected)
+        outcomes.add(/^RECORDS_\w+/.exec(expected)?.[0])
+      }
+      expect(outcomes).toEqual(new Set([undefined, 'RECORDS_TOO_LARGE', 'RECORDS_COMPRESSED_MALFORMED']))
+    })
+
+    it('bounds the output before each call', () => {
+      const tryDecompress = vi.fn(blocks.tryDecompress)
+      const watched = create({ ...blocks, tryDecompress })
+      const bytes = native.compress(events(200_000))
+      const allowed = () => tryDecompress.mock.calls.reduce((sum, [, sizeMax]) => sum + sizeMax, 0)
+      expect(verdict(watched, bytes, 100_000)).toMatch(/^RECORDS_TOO_LARGE/)
+      expect(allowed()).toBeLessThanOrEqual(100_000)
+      tryDecompress.mockClear()
+      watched.decompress(bytes, 200_000)
+      expect(allowed()).toBe(200_000)
+      expect(tryDecompress.mock.results.every(({ value }) => value !== null)).toBe(true)
+    })
+
+    it('returns memory that no later call changes', () => {
+      const first = native.decompress(native.compress(events(9000)), 9000)
+      native.decompress(native.compress(events(8000)), 9000)
+      expect(first).toStrictEqual(events(9000))
+    })
+  })
+}
+
+it.runIf(loadNativeLz4())('judges an LZ4 block that ends early as the portable codec does', () => {
+  const native = createLz4(loadNativeLz4())
+  const frame = native.compress(events(3000))
+  for (let size = 512; size < frame.length - 15; size++) {
+    const shortened = Buffer.concat([frame.subarray(0, 11 + size), Buffer.alloc(4)])
+    shortened.writeUInt32LE(size, 7)
+    expect(verdict(native, shortened, 3000)).toBe(verdict(lz4, shortened, 3000))
+  }
+})
+
+it.runIf(loadNativeZstd())(
+  'judges incomplete zstd frames and trailing bytes as the portable codec does',
+  async () => {
+    const [native, portable] = [codecFromNative('zstd', 4, loadNativeZstd()), await loadZstd(true)]
+    const frame = native.compress(events(100_000))
+    for (const bytes of [frame, frame.subarray(0, -1), Buffer.concat([frame, Buffer.of(1)])])
+      for (const sizeMax of [99_999, 100_000])
+        expect(verdict(native, bytes, sizeMax)).toBe(verdict(portable, bytes, sizeMax))
+  },
+)
+
+describe.runIf(loadNativeZstd())('native zstd', () => {
+  const native = codecFromNative('zstd', 4, loadNativeZstd())
+
+  it('reads every frame, as the portable codec does', async () => {
+    const portable = await loadZstd(false)
+    const [empty, short, chunk, long] = [0, 300, 16_384, 100_000].map((size) => native.compress(events(size)))
+    const skippable = Buffer.from('502a4d180100000007', 'hex')
+    for (const frames of [
+      [short, long],
+      [skippable, long],
+      [empty, chunk, chunk, skippable, short, empty],
+    ]) {
+      for (const sizeMax of [100_299, 100_300]) {
+        const [found, expected] = [native, portable].map((codec) =>
+          verdict(codec, Buffer.concat(frames), sizeMax),
+        )
+        expect(found.length).toBe(expected.length)
+        expect(found).toBe(expected)
+      }
+    }
+  })
+
+  it('bounds the output of all frames together, and the number of calls', () => {
+    const { compress, decompress } = loadNativeZstd()
+    const frames = (count) => Buffer.concat(Array(count).fill(compress(events(10))))
+    expect(() => decompress(frames(3), 29)).toThrow(RangeError)
+    expect(decompress(frames(300), 2 ** 23)).toHaveLength(3000)
+    const stopsAfterFrame = zlib.zstdDecompressSync(frames(2)).length === 10
+    if (stopsAfterFrame) expect(() => decompress(frames(300), 2 ** 20)).toThrow(RangeError)
+  })
+
+  it('keeps little spare memory alive if a frame does not declare its size', () => {
+    const next = numbers(1)
+    const digits = Uint8Array.from({ length: 20_000 }, () => next(100))
+    const frame = zlib.zstdCompressSync(digits, {
+      params: { [zlib.constants.ZSTD_c_contentSizeFlag]: 0 },
+    })
+    expect(native.decompress(frame, 2 ** 20).buffer.byteLength).toBeLessThanOrEqual(4 * 20_000)
+  })
+})
