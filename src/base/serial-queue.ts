@@ -8,30 +8,40 @@ import fastq from 'fastq'
 import { broken } from './assert.ts'
 
 export class SerialQueue {
-  readonly #queue: fastq.queueAsPromised<() => Promise<unknown>>
+  /** Created on demand: it takes several KiB. */
+  #queue: fastq.queueAsPromised<() => Promise<unknown>> | null = null
   readonly #waitingMax: number
+  readonly #isRarelyUsed: boolean
 
-  /** @param waitingMax - Tasks that may wait; one more is a defect of the caller, who must apply back-pressure. */
-  constructor(waitingMax: number) {
-    this.#queue = fastq.promise(start, 1)
+  /**
+   * @param waitingMax - Tasks that may wait; one more is a defect of the caller, who must apply back-pressure.
+   * @param isRarelyUsed - Frees its memory whenever it is idle.
+   */
+  constructor(waitingMax: number, isRarelyUsed = false) {
+    this.#isRarelyUsed = isRarelyUsed
     this.#waitingMax = waitingMax
   }
 
   /** Tasks that wait or run. */
   get depth(): number {
-    return this.#queue.length() + this.#queue.running()
+    return this.#queue === null ? 0 : this.#queue.length() + this.#queue.running()
   }
 
   /** Runs `task` after all pushed before it; settles as the task does. */
   async run<T>(task: () => Promise<T>): Promise<T> {
+    this.#queue ??= fastq.promise(start, 1)
     if (this.#queue.length() >= this.#waitingMax)
       broken(`Serial queue over its bound of ${this.#waitingMax} tasks`)
-    return (await this.#queue.push(task)) as T
+    try {
+      return (await this.#queue.push(task)) as T
+    } finally {
+      if (this.depth === 0 && this.#isRarelyUsed) this.#queue = null
+    }
   }
 
   /** Resolves when everything pushed before the call has settled. */
   async idle(): Promise<void> {
-    await this.#queue.push(() => Promise.resolve())
+    await (this.#queue ??= fastq.promise(start, 1)).push(() => Promise.resolve())
   }
 }
 

@@ -1,6 +1,7 @@
 /** Checkpoints a log, which advances its recovery point, and closes it. Runs on the log's maintenance queue. */
 import type { LogCore } from './log-core.ts'
 import { LogError } from './log-error.ts'
+import { DEFERRED_SNAPSHOT_BYTES_MAX } from './state/snapshot-store.ts'
 import { saveTransactionIndexes } from './transactions/transaction-index.ts'
 
 /** See `PartitionLog.isCheckpointed`. */
@@ -8,22 +9,39 @@ export function isCheckpointed(core: LogCore): boolean {
   const offset = core.offsets.end
   const isDone =
     offset === core.offsets.recoveryPoint && (core.producers.count === 0 || core.snapshots.has(offset))
-  return isDone && !core.areTransactionIndexesStale
+  return isDone && !core.areTransactionIndexesStale && !core.snapshots.isDeferred
+}
+
+/** See `PartitionLog.canDeferSnapshot`. The replay must stay within the active segment, which compaction never changes. */
+export function canDeferSnapshot(core: LogCore): boolean {
+  // The snapshot holds the checksums of the transaction indexes.
+  if (core.aborted.count > 0 || core.areTransactionIndexesStale) return false
+  const { snapshots } = core
+  const { baseOffset, sizeBytes } = core.segments.active
+  const last = snapshots.checkpointed
+  if (last !== null && last.offset > baseOffset && snapshots.has(last.offset))
+    return sizeBytes - last.position <= DEFERRED_SNAPSHOT_BYTES_MAX
+  return (baseOffset === 0 || snapshots.has(baseOffset)) && sizeBytes <= DEFERRED_SNAPSHOT_BYTES_MAX
 }
 
 /** See `PartitionLog.checkpoint`. */
-export async function checkpointLog(core: LogCore): Promise<void> {
+export async function checkpointLog(core: LogCore, mayDeferSnapshot = false): Promise<void> {
   const offset = core.offsets.end
   const generation = core.segments.generation
   if (core.state.kind !== 'open' || isCheckpointed(core)) return
-  const snapshot = core.snapshotAt(offset)
+  const snapshot = mayDeferSnapshot && canDeferSnapshot(core) ? null : core.snapshotAt(offset)
   const active = core.segments.active
+  const position = active.sizeBytes
   await core.writer.flushTo(offset)
   // Reread: the log may have failed, or been rolled back below `offset`.
   if (core.writer.syncedEndOffset < offset || generation !== core.segments.generation) return
-  if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
-  if (!(await core.snapshots.write(offset, snapshot))) return
-  core.markTransactionIndexesSaved()
+  if (snapshot !== null) {
+    if (!(await saveTransactionIndexes(core.ports, core.aborted, core.segments.all, offset))) return
+    if (!(await core.snapshots.write(offset, snapshot))) return
+    core.markTransactionIndexesSaved()
+    core.snapshots.checkpointed = { offset, position }
+  }
+  core.snapshots.isDeferred = snapshot === null
   // Recovery checks no index of a segment below the one that contains the recovery point, so sync those now. The list is
   // fixed before the loop: segments that are rolled meanwhile start above `offset`.
   const unwritten = core.segments.all.filter(

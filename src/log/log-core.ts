@@ -6,7 +6,7 @@
  *
  * Invariants:
  * - `logStartOffset <= durableEndOffset <= writer.writtenEndOffset <= logEndOffset`
- * - `recoveryPoint <= writer.syncedEndOffset`, and a producer snapshot exists at it unless the disk was full.
+ * - `recoveryPoint <= writer.syncedEndOffset`, and a producer snapshot exists at it unless it was deferred or the disk was full.
  * - Transitions are synchronous. Operations that await the disk run on `maintenance`, except for saves of derived state.
  *
  * Data plane.
@@ -63,7 +63,7 @@ export interface LogEvents {
 export class LogCore {
   readonly ports: LogDependencies
   readonly checkpoints: LogCheckpoints
-  readonly maintenance = new SerialQueue(MAINTENANCE_WAITING_MAX)
+  readonly maintenance = new SerialQueue(MAINTENANCE_WAITING_MAX, true)
   readonly segments: SegmentList
   readonly offsets: LogOffsets
   readonly timestamps: TimestampTrust
@@ -83,6 +83,8 @@ export class LogCore {
   #backoffUntilMs = 0
   /** At most one index flush is queued at a time. */
   #isIndexFlushQueued = false
+  /** Until the first epoch checkpoint is saved, whose directory sync also covers this segment's file. */
+  #firstSegment: Segment | null
   readonly #events: LogEvents
 
   constructor(
@@ -97,7 +99,14 @@ export class LogCore {
     this.checkpoints = options.checkpoints ?? NO_CHECKPOINTS
     this.#config = options.config
     this.segments = new SegmentList(recovered.segments)
-    this.epochs = new EpochStore(ports.files, ports.directory, recovered.epochs, recovered.areEpochsStale)
+    this.epochs = new EpochStore(
+      ports.files,
+      ports.directory,
+      recovered.epochs,
+      recovered.epochFile === 'stale',
+      ports.epochSaves,
+    )
+    this.#firstSegment = recovered.epochFile === 'absent' ? this.segments.active : null
     this.#producers = recovered.transactions.producers
     this.aborted = recovered.transactions.aborted
     this.#areTransactionIndexesStale = recovered.transactions.areIndexesStale
@@ -235,7 +244,10 @@ export class LogCore {
 
   /** The next write waits for the save. A device failure is reported here, because no write may follow (D4). */
   #saveEpochs(): void {
-    const saved = this.epochs.save()
+    const saved = this.epochs.save().then(() => {
+      if (this.#firstSegment !== null) this.#firstSegment.isNameSynced = true
+      this.#firstSegment = null
+    })
     this.writer.writeAfter(saved)
     saved.catch((error: unknown) => {
       if (isDeviceFailure(error)) this.fail('Cannot save the leader epochs of', error)
@@ -263,7 +275,7 @@ export class LogCore {
     const aborted = this.#producers.update(header, baseOffset, nowMs, marker)
     if (aborted !== null) this.aborted.add(aborted)
     const batch = new CachedBatch(bytes, start, size, baseOffset, lastOffset + 1, segment, isCopied)
-    this.cache.add(batch)
+    this.cache.add(batch, nowMs)
     this.offsets.advanceEnd(lastOffset + 1)
     this.writer.enqueue(batch)
   }

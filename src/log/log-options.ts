@@ -1,4 +1,5 @@
 /** The options of a log and its dependencies on the data directory. */
+import { Lanes } from '../base/serial-queue.ts'
 import type { FileError, FileSystem } from '../env/index.ts'
 import { FilePool, type PooledDirectory } from './fs/file-pool.ts'
 import type { Journal } from './journal/journal.ts'
@@ -30,12 +31,17 @@ export const NO_CHECKPOINTS: LogCheckpoints = {
   deviceFailed: () => undefined,
 }
 
+/** A failover starts thousands at once. They would evict the segments' descriptors, and every other sync would wait behind them. */
+const EPOCH_SAVES_MAX = 64
+
 /** Resources that the logs of one process share. */
 export interface LogShared {
   readonly pool: FilePool
   readonly cacheBudget: TailCacheBudget
   readonly unsyncedBudget: UnsyncedBudget
   readonly setAside: SetAsideStore
+  /** @internal */
+  readonly epochSaves: Lanes
   /** Absent: every log syncs its own segments. */
   readonly journal?: Journal
 }
@@ -52,6 +58,7 @@ export function createLogShared(
     cacheBudget,
     unsyncedBudget,
     setAside: new SetAsideStore(),
+    epochSaves: new Lanes(EPOCH_SAVES_MAX),
   }
 }
 
@@ -60,6 +67,8 @@ export interface LogDependencies extends LogPorts {
   readonly cacheBudget: TailCacheBudget
   readonly unsyncedBudget: UnsyncedBudget
   readonly setAside: SetAsideStore
+  /** @internal */
+  readonly epochSaves: Lanes
   readonly journal?: Journal
   readonly directory: string
   readonly topicId: string
@@ -74,6 +83,10 @@ export interface PartitionLogOptions {
   readonly topicId: string
   /** The caller has just read `topicId` from the directory. Default: false. */
   readonly isTopicIdChecked?: boolean | undefined
+  /** The directory's current listing, if the caller has it. @internal */
+  readonly names?: readonly string[] | undefined
+  /** Given if the directory does not exist: syncs its parent. @internal */
+  readonly syncParent?: (() => Promise<void>) | undefined
   readonly config: LogConfig
   /** From the checkpoint: records below it were synced. 0 if unknown: recovery checks the whole log. */
   readonly recoveryPoint: number

@@ -45,6 +45,7 @@ import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryTruncation } from './recovery/log-recovery.ts'
 import { emptySlice, type LogSlice } from './log-slice.ts'
+import { createEmptyLog } from './log-creation.ts'
 import { claimDirectory } from './partition-metadata.ts'
 import { LogScrub } from './scrub/log-scrub.ts'
 import type { LogSpace } from './space/log-space.ts'
@@ -53,7 +54,7 @@ import type { ProducerState } from './state/producer-state.ts'
 import { type CachedBatch, TailCacheBudget } from './write/tail-cache.ts'
 import type { TimestampedOffset } from './read/timestamp-lookup.ts'
 import { applyRetention, deleteSegmentsBelowStart, advanceLogStart } from './cleanup/segment-deletion.ts'
-import { checkpointLog, closeLog, isCheckpointed, releaseLog } from './log-checkpoint.ts'
+import { canDeferSnapshot, checkpointLog, closeLog, isCheckpointed, releaseLog } from './log-checkpoint.ts'
 import { removeIncompleteMarker } from './state/incomplete-marker.ts'
 import type { TimestampTrust } from './state/timestamp-trust.ts'
 import type { AbortedTransactions } from './transactions/aborted-transactions.ts'
@@ -152,10 +153,13 @@ export class PartitionLog implements LogEvents {
     const { directory, topicId, partition } = options
     const pool = shared.pool.within(directory)
     const all = { clock, files, logger, ...shared, pool, directory, topicId, partition }
+    if (options.syncParent !== undefined)
+      return new PartitionLog(all, options, await createEmptyLog(all, options.config, options.syncParent))
     if (options.isTopicIdChecked !== true) await claimDirectory(files, directory, topicId)
     try {
-      const log = new PartitionLog(all, options, await recoverLog(all, options))
-      if (log.#core.epochs.isDirty) await log.#core.epochs.save()
+      const recovered = await recoverLog(all, options)
+      const log = new PartitionLog(all, options, recovered)
+      if (recovered.epochFile === 'stale') await log.#core.epochs.save()
       return log
     } catch (error) {
       // Pooled handles must not serve a later log that reuses these paths.
@@ -575,6 +579,16 @@ export class PartitionLog implements LogEvents {
    */
   async checkpoint(): Promise<void> {
     await this.#core.maintain('Cannot save the producer state of', () => checkpointLog(this.#core))
+  }
+
+  /** As `checkpoint`, without the snapshot if `canDeferSnapshot`. @internal */
+  async advanceRecoveryPoint(): Promise<void> {
+    await this.#core.maintain('Cannot advance the recovery point of', () => checkpointLog(this.#core, true))
+  }
+
+  /** Whether recovery can rebuild the producer state from an older snapshot with one small read. @internal */
+  get canDeferSnapshot(): boolean {
+    return canDeferSnapshot(this.#core)
   }
 
   /** Whether `checkpoint` has nothing to do. @internal */

@@ -15,7 +15,7 @@ export async function claimDirectory(files: FileSystem, directory: string, topic
     await files.makeDirectory(directory)
     // Even if the directory existed: the process that created it may have crashed before this sync.
     await files.syncDirectory(directory.slice(0, Math.max(1, directory.lastIndexOf('/'))))
-    return writeAtomically(files, directory, PARTITION_METADATA, formatPartitionMetadata(topicId))
+    return writeTopicId(files, directory, topicId)
   }
   if (found !== topicId) {
     throw new LogError(
@@ -23,6 +23,10 @@ export async function claimDirectory(files: FileSystem, directory: string, topic
       `Cannot open the log ${directory}: it belongs to topic id ${found}, expected ${topicId}`,
     )
   }
+}
+
+export function writeTopicId(files: FileSystem, directory: string, topicId: string): Promise<void> {
+  return writeAtomically(files, directory, PARTITION_METADATA, formatPartitionMetadata(topicId))
 }
 
 /** @returns Null if the file is missing or invalid. */

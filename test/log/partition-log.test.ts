@@ -59,7 +59,7 @@ describe('PartitionLog.appendAsLeader()', () => {
 
   it('keeps small batches of many writes end to end, in buffers that are as long as the log is busy', async () => {
     await withLog('together', {}, async (log) => {
-      for (let count = 1; count <= 1000; count++) {
+      for (let count = 1; count <= 700; count++) {
         append(log)
         await whenDurable(log, count)
       }

@@ -77,7 +77,7 @@ export class NodeFileSystem implements FileSystem {
       const fd = await (mode === 'read' ? this.#openForReading(path) : open(path, FLAGS[mode], FILE_MODE))
       if (mode === 'create') return new NodeFile(fd, path, mode, 0, this.#gauges)
       try {
-        const stat = await this.#lookups.run(
+        const stat = await this.#lookups.runCached(
           () => nodeFs.fstatSync(fd),
           () => fstat(fd),
         )
@@ -166,13 +166,16 @@ export class NodeFileSystem implements FileSystem {
         await fs.access(directory)
         return
       }
-      const fd = await this.#openForReading(directory)
+      const fd = await this.#lookups.runCached(
+        () => nodeFs.openSync(directory, FLAGS.read),
+        () => open(directory, FLAGS.read),
+      )
       try {
         await sync(this.syncDurations, nodeFs.fsync, fd)
       } catch (error) {
         throw toSyncError(error, 'Cannot sync the directory', directory)
       } finally {
-        await this.#lookups.run(
+        await this.#lookups.runCached(
           () => nodeFs.closeSync(fd),
           () => close(fd),
         )

@@ -26,10 +26,12 @@ const close = promisify(fs.close)
 
 /** The kernel's bound on the pieces of one gathered write (IOV_MAX). */
 const PIECES_MAX = 1024
-/** Larger reads are not made on the main thread: 256 KiB from the page cache take some 30 µs. */
-const SYNC_READ_BYTES_MAX = 256 * 1024
+/** Larger reads are not made on the main thread. It covers a consumer's default of 1 MiB per partition. */
+const SYNC_READ_BYTES_MAX = 1088 * 1024
 /** Larger gathered writes are not made on the main thread: 4 MiB of new pages may take 10 ms. */
 const SYNC_WRITE_BYTES_MAX = 4 * 1024 * 1024
+/** One block, as checkpoints and snapshots usually have. */
+const INLINE_CLOSE_BYTES_MAX = 4096
 
 export interface DiskGauges {
   readonly reads: DiskGauge
@@ -53,6 +55,7 @@ export class NodeFile implements File {
   #endPosition: number
   readonly #waiting: WaitingAppend[] = []
   #isWriting = false
+  #hasRead = false
   /** Set by a failed append until `truncate` says where to go on: bytes after it would be in the wrong place. */
   #failure: FileError | null = null
   /** The operations that `close` has to wait for. */
@@ -73,6 +76,16 @@ export class NodeFile implements File {
     this.#check('Cannot read', false)
     if (length > SYNC_READ_BYTES_MAX || !this.#gauges.reads.isFast)
       return this.#track(this.#readByPool(position, length, memory))
+    if (this.#hasRead) return this.#readNow(position, length, memory)
+    this.#hasRead = true
+    return this.#gauges.lookups.firstRead(
+      length,
+      () => this.#readNow(position, length, memory),
+      () => this.#track(this.#readByPool(position, length, memory)),
+    )
+  }
+
+  #readNow(position: number, length: number, memory: Uint8Array | undefined): Uint8Array {
     const buffer = memory?.subarray(0, length) ?? Buffer.allocUnsafeSlow(length)
     return readPart(buffer, this.#fillNow(position, buffer), memory)
   }
@@ -155,7 +168,9 @@ export class NodeFile implements File {
   async #close(): Promise<void> {
     while (this.#pendingCount > 0) await new Promise<void>((resolve) => (this.#onIdle = resolve))
     try {
-      await this.#gauges.lookups.run(
+      // Closing a removed file frees its blocks, which can take long. Only this handle's own writes tell that it is small.
+      const isSmall = this.#mode !== 'read' && this.#endPosition <= INLINE_CLOSE_BYTES_MAX
+      await this.#gauges.lookups[isSmall ? 'runCached' : 'run'](
         () => fs.closeSync(this.#fd),
         () => close(this.#fd),
       )

@@ -11,10 +11,12 @@ export interface RetentionRule extends Pick<
 
 /** A segment is deleted only if the log's own rule and one of these expire it. */
 export interface RetentionConsent {
-  /** Called only if the log's own rule has expired something. */
-  readonly rules: () => readonly RetentionRule[]
+  /** Called only if the log's own rule has expired something. Absent if the log decides alone. */
+  readonly rules?: () => readonly RetentionRule[]
   /** Called if the rules keep an expired segment, and would still do so after `CLOCK_TOLERANCE_MS`. */
-  readonly onHeldBack: () => void
+  readonly onHeldBack?: () => void
+  /** Retention by time spares the records from `offset` on. `onExpired` gets the offset up to which it would delete otherwise. */
+  readonly hold?: { readonly offset: number; readonly onExpired: (endOffset: number) => void }
 }
 
 /** Bounds on the removal of tombstones and transaction markers, in wall time. */
@@ -26,7 +28,7 @@ export interface TombstoneConsent {
 }
 
 export interface CleanupGuard<Log> {
-  /** Calls `apply` once; without a consent if the log decides alone. @returns Its result. */
+  /** Calls `apply`; without a consent if the log decides alone. @returns The sum of its results. */
   retain(log: Log, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number>
   /** @returns Null if the log must not be compacted now. */
   allowCompaction(log: Log): Promise<TombstoneConsent | null>

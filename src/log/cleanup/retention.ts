@@ -27,8 +27,13 @@ export async function countDeletableSegments(
 ): Promise<number> {
   // Evicting a segment that the bucket has deletes no record.
   const isEviction = core.config.keepsUncopied === true
-  const ownCount = await countExpiredSegments(core, nowMs, highWatermark)
-  if (consent === undefined || isEviction) return ownCount
+  const hold = consent?.hold
+  let ownCount = await countExpiredSegments(core, nowMs, highWatermark)
+  if (hold !== undefined && ownCount > 0) {
+    hold.onExpired(core.segments.all[ownCount]?.baseOffset ?? core.offsets.end)
+    ownCount = await countExpiredSegments(core, nowMs, highWatermark, core.config, 0, hold.offset)
+  }
+  if (consent?.rules === undefined || isEviction) return ownCount
   // A follower whose leader has deleted every record still has to roll and remove its active segment.
   if (core.offsets.start === core.offsets.end) return ownCount
   const rules = ownCount === 0 ? [] : consent.rules()
@@ -38,12 +43,19 @@ export async function countDeletableSegments(
       if (count < ownCount)
         count = Math.max(
           count,
-          await countExpiredSegments(core, rule.nowMs + delayMs, highWatermark, rule, NEAR_FUTURE_MS),
+          await countExpiredSegments(
+            core,
+            rule.nowMs + delayMs,
+            highWatermark,
+            rule,
+            NEAR_FUTURE_MS,
+            hold?.offset,
+          ),
         )
     return Math.min(count, ownCount)
   }
   const count = await countAfter(0)
-  if (count < ownCount && (await countAfter(CLOCK_TOLERANCE_MS)) < ownCount) consent.onHeldBack()
+  if (count < ownCount && (await countAfter(CLOCK_TOLERANCE_MS)) < ownCount) consent.onHeldBack?.()
   return count
 }
 
@@ -57,6 +69,7 @@ export async function countExpiredSegments(
   highWatermark: number,
   config: Omit<RetentionRule, 'nowMs'> = core.config,
   futureMsMax = 0,
+  heldOffset = Infinity,
 ): Promise<number> {
   const segments = core.segments.all
   if (!config.deletesOldSegments) return 0
@@ -70,6 +83,7 @@ export async function countExpiredSegments(
       if (!(await isOlderThan(core, segment, nowMs, config.retentionMs, futureMsMax))) break
       // Check again: during the await, the active segment may have grown or rolled.
       if (!isCommitted(count)) break
+      if ((segments[count + 1]?.baseOffset ?? segment.endOffset) > heldOffset) break
       count++
     }
   }

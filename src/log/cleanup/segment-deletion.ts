@@ -41,7 +41,7 @@ async function deleteExpiredSegments(
   const segments = core.segments.all
   if (state.kind !== 'open') return 0
   const count = await countDeletableSegments(core, nowMs, highWatermark, consent)
-  const endOffset = Math.min(highWatermark, deletableEndOffset(core))
+  const endOffset = Math.min(highWatermark, deletableEndOffset(core), consent?.hold?.offset ?? Infinity)
   if (count === segments.length && !(await rollSegment(core, endOffset))) return 0
   let isStartSaved = true
   if (count > 0 && advanceLogStart(core, segments[count]!.baseOffset)) {

@@ -19,6 +19,8 @@ export class DescriptorBudget {
   readonly evictable = new Set<Evictable>()
   readonly #countMax: number
   readonly #waiting = new Deque<() => void>()
+  /** The holders at the last sort, oldest last. Any that was used or added since is newer than the rest. */
+  #sorted: { readonly holder: Evictable; readonly lastUse: number }[] = []
   #count = 0
   #evictingCount = 0
   #ticks = 0
@@ -50,9 +52,7 @@ export class DescriptorBudget {
 
   evictForWaiters(): void {
     while (this.#evictingCount < Math.min(this.#waiting.count, this.#countMax * EVICTING_SHARE)) {
-      let oldest: Evictable | null = null
-      for (const holder of this.evictable)
-        if (oldest === null || holder.lastUse < oldest.lastUse) oldest = holder
+      const oldest = this.#takeOldest()
       if (oldest === null) return
       this.#evictingCount++
       void oldest.evict().then(() => {
@@ -60,5 +60,17 @@ export class DescriptorBudget {
         this.evictForWaiters()
       })
     }
+  }
+
+  #takeOldest(): Evictable | null {
+    while (this.evictable.size > 0) {
+      if (this.#sorted.length === 0) {
+        this.#sorted = Array.from(this.evictable, (holder) => ({ holder, lastUse: holder.lastUse }))
+        this.#sorted.sort((a, b) => b.lastUse - a.lastUse)
+      }
+      const { holder, lastUse } = this.#sorted.pop()!
+      if (holder.lastUse === lastUse && this.evictable.has(holder)) return holder
+    }
+    return null
   }
 }

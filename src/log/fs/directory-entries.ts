@@ -10,7 +10,7 @@ import { isLeftoverName, isOwnFileName, META_PROPERTIES, PARTITION_METADATA } fr
 export type EntryKind = 'log' | 'unfinished' | 'empty' | 'foreign' | 'inaccessible'
 
 /** @param path - An existing entry of the data directory, named `<topic>-<partition>`. */
-export async function classifyEntry(files: FileSystem, path: string): Promise<EntryKind> {
+export async function classifyEntry(files: Pick<FileSystem, 'list'>, path: string): Promise<EntryKind> {
   let names
   try {
     names = await files.list(path)

@@ -21,6 +21,9 @@ export interface LogStartupState {
   readonly trustedFromOffset: number
   readonly isClean: boolean
   readonly isTopicIdChecked?: boolean
+  /** The log's directory does not exist. */
+  readonly isNew?: boolean
+  readonly names?: readonly string[] | undefined
   readonly journaled?: JournaledWrites | undefined
   readonly isJournalDamaged?: boolean
   readonly isSalvaged?: boolean

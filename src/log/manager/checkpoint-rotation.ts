@@ -8,7 +8,7 @@
 import type { PartitionLog } from '../partition-log.ts'
 
 /** Up to this many busy logs are all checkpointed in every round. */
-const LOGS_PER_ROUND_MIN = 16
+export const LOGS_PER_ROUND_MIN = 16
 /** Every log has its turn within about this many rounds: a minute at the default interval. */
 const ROUNDS_MAX = 12
 /** A log that has grown by this much does not wait for its turn. */

@@ -59,10 +59,17 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
   const names = await files.list(path)
   for (const name of names.filter(isDeletedDirectoryName)) await host.removeTree(`${path}/${name}`)
   const logNames = new Set<string>()
+  const listings = new Map<string, readonly string[]>()
+  const list = async (directory: string): Promise<readonly string[]> => {
+    const listing = await files.list(directory)
+    // Rewriting a tail changes its directory.
+    if (host.dataDirectory.trustsPageCache) listings.set(directory, listing)
+    return listing
+  }
   await forEachInParallel(names, async (name) => {
     const topic = parseLogDirectoryName(name)?.topic
     if (topic === undefined) return
-    const kind = topic === METADATA_TOPIC ? 'log' : await classifyEntry(files, `${path}/${name}`)
+    const kind = topic === METADATA_TOPIC ? 'log' : await classifyEntry({ list }, `${path}/${name}`)
     if (kind === 'unfinished') await host.removeTree(`${path}/${name}`)
     // A known log with wrong permissions must stop the start instead of counting as lost.
     if (kind === 'log' || (kind === 'inaccessible' && recoveryPoints.has(name))) logNames.add(name)
@@ -140,10 +147,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     )
   await forEachInParallel(partitionLogs, ({ topic, partition }) =>
     load(topic, partition, 0, {
+      names: listings.get(`${path}/${partitionKey(topic, partition)}`),
       journaled: journal.logs.get(partitionKey(topic, partition)),
       isJournalDamaged: journal.damage.length > 0,
     }),
   )
+  listings.clear()
   await emptyJournal(ports, host, journal)
   host.dataDirectory.checkForMissingLogs(
     [...host.logs.keys(), ...host.quarantine.errors.keys()],

@@ -44,6 +44,7 @@ import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-ma
 import { PartitionLog } from '../partition-log.ts'
 import { Quarantine } from './quarantine.ts'
 import { removeTree } from '../fs/remove-tree.ts'
+import { shareSync } from '../fs/shared-sync.ts'
 import { TailCacheBudget } from '../write/tail-cache.ts'
 import { findNameConflict } from '../fs/directory-entries.ts'
 import { loadLogs } from './log-loader.ts'
@@ -89,6 +90,7 @@ export class LogManager {
   readonly #fileRemovals = new SerialQueue(Infinity)
   /** Removals that wait for `fileDeleteDelayMs`, or for the disk to fill. */
   readonly #delayedRemovals = new Set<() => Promise<void>>()
+  readonly #syncDirectory = shareSync(() => this.#ports.files.syncDirectory(this.directory))
   readonly #checkpoints: CheckpointSaver
   /** As checkpointed at startup, without the logs that were deleted since. */
   readonly #highWatermarks: Map<string, number>
@@ -299,7 +301,9 @@ export class LogManager {
       }
       const quarantine = this.#quarantine.errors.get(key)
       if (quarantine !== undefined) throw quarantine
-      const conflict = await findNameConflict(this.#filesFor(config), this.dataDirectory.path, key)
+      const files = this.#filesFor(config)
+      const isNew = (await files.stat(directory)) === null
+      const conflict = isNew ? null : await findNameConflict(files, this.dataDirectory.path, key)
       if (conflict !== null)
         throw new LogError('LOG_DIRECTORY_MISMATCH', `Cannot create the log ${directory}: ${conflict}`)
       if (this.#hasStaleCheckpoints) await this.#rewriteCheckpoints()
@@ -309,6 +313,7 @@ export class LogManager {
         cleanedEndOffset: 0,
         trustedFromOffset: Infinity,
         isClean: false,
+        isNew,
       })
     }
     return this.#changes.runCreation(topic, partition, () => this.#guarded(create))
@@ -524,9 +529,11 @@ export class LogManager {
       logStartOffset: startup.logStartOffset,
       isLogStartSaved: startup.acceptsMissingStart !== true,
       isTopicIdChecked: startup.isTopicIdChecked,
+      syncParent: startup.isNew === true && config.durability !== 'memory' ? this.#syncDirectory : undefined,
       cleanedEndOffset: startup.cleanedEndOffset,
       trustedFromOffset: startup.trustedFromOffset,
       wasClosedCleanly: startup.isClean,
+      names: startup.names,
       journaled: startup.journaled,
       isJournalDamaged: startup.isJournalDamaged,
       isSalvaged: startup.isSalvaged,
@@ -547,6 +554,7 @@ export class LogManager {
     })
     this.#logs.set(partitionKey(topic, partition), log)
     this.#quarantine.delete(partitionKey(topic, partition))
+    this.maintenance.hasUntrustedLogs = true
     return log
   }
 

@@ -11,7 +11,7 @@ import {
   TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import { LogCleaner } from '../cleanup/log-cleaner.ts'
-import { CheckpointRotation } from './checkpoint-rotation.ts'
+import { CheckpointRotation, LOGS_PER_ROUND_MIN } from './checkpoint-rotation.ts'
 import type { CheckpointName } from './log-directory.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { forEachInParallel } from '../fs/parallel.ts'
@@ -31,6 +31,8 @@ const SPACE_CHECK_MS = 1_000
 const PRODUCER_TRIM_MS = 5_000
 /** Node's thread pool has four threads, and a sync that acknowledges records must not wait for one. */
 const BACKGROUND_CHECKPOINTS_MAX = 2
+/** Deferred producer snapshots of idle logs that each checkpoint writes: too few to load an idle broker. */
+const LATE_SNAPSHOTS_PER_ROUND = 2
 
 /** The parts of `LogManager` that maintenance uses. */
 export interface MaintenanceHost {
@@ -66,6 +68,8 @@ export class LogMaintenance {
   /** The running cleaner round, which concurrent callers share. */
   #cleaning: Promise<number> | null = null
   #isTrustUnsaved = false
+  /** Set when a log opens, and cleared when every log trusts the timestamps of new batches. @internal */
+  hasUntrustedLogs = true
   #cleanerOptions: CleanerOptions
   #restartCleanerWait: () => void = () => undefined
 
@@ -164,8 +168,11 @@ export class LogMaintenance {
   }
 
   #trustNewBatches(): void {
+    if (!this.hasUntrustedLogs) return
+    this.hasUntrustedLogs = false
     for (const log of this.#host.logs()) {
       if (log.timestamps.trustedFromOffset < Infinity) continue
+      this.hasUntrustedLogs = true
       if (this.#options.receivesValidatedBatches?.(log) !== true) continue
       log.timestamps.trustNewBatches()
       this.#isTrustUnsaved = true
@@ -212,20 +219,38 @@ export class LogMaintenance {
 
   /** Logs that are not due keep their recovery points. */
   #checkpointDueLogs(): Promise<void> {
-    const logs = this.#host.logs().filter((log) => !log.isInBurst && !log.isCheckpointed)
+    const logs: PartitionLog[] = []
+    const withoutSnapshot: PartitionLog[] = []
+    for (const log of this.#host.logs()) {
+      if (log.isCheckpointed || log.isInBurst) continue
+      if (log.recoveryPoint === log.logEndOffset && log.canDeferSnapshot) withoutSnapshot.push(log)
+      else logs.push(log)
+    }
     const due = this.#rotation.select(logs)
+    const late = withoutSnapshot.slice(0, LATE_SNAPSHOTS_PER_ROUND)
+    const deferring = new Set(logs.length > LOGS_PER_ROUND_MIN ? due : [])
+    const step = (log: PartitionLog): Promise<void> =>
+      deferring.has(log) ? log.advanceRecoveryPoint() : log.checkpoint()
     // Draining the journal would sync every deferred log.
-    return this.checkpoint(due, due.length === logs.length)
+    return this.#checkpoint([...due, ...late], due.length === logs.length, step)
   }
 
   /** Advances the recovery point of each log to its end offset, and writes the checkpoint files. */
   async checkpoint(due = this.#host.logs(), drainsJournal = true): Promise<void> {
+    await this.#checkpoint(due, drainsJournal, (log) => log.checkpoint())
+  }
+
+  async #checkpoint(
+    due: readonly PartitionLog[],
+    drainsJournal: boolean,
+    step: (log: PartitionLog) => Promise<void>,
+  ): Promise<void> {
     const isDurable = (log: PartitionLog): boolean => log.config.durability === 'disk'
     await this.forEach(
       due.filter((log) => !isDurable(log)),
-      (log) => log.checkpoint(),
+      step,
     )
-    await this.forEach(due.filter(isDurable), (log) => log.checkpoint(), BACKGROUND_CHECKPOINTS_MAX)
+    await this.forEach(due.filter(isDurable), step, BACKGROUND_CHECKPOINTS_MAX)
     if (drainsJournal) await this.#host.drainJournal()
     await this.#saveRecoveryCheckpoints()
     await this.saveTimestampTrust()

@@ -34,6 +34,8 @@ import {
 import type { JournaledWrites } from '../journal/journal-reader.ts'
 import { entriesAfter, readSavedWrites, replayEntries, SAVED_JOURNAL } from '../journal/journal-replay.ts'
 import { type LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
+import type { EpochFileState } from '../state/epoch-store.ts'
+import { DEFERRED_SNAPSHOT_BYTES_MAX } from '../state/snapshot-store.ts'
 import type { LogConfig } from '../log-config.ts'
 import { isCorruptOrUnreadable, LogError, MissingStartError } from '../log-error.ts'
 import {
@@ -66,6 +68,7 @@ export interface RecoveryOptions {
   readonly logStartOffset: number
   readonly isLogStartSaved?: boolean | undefined
   readonly wasClosedCleanly: boolean
+  readonly names?: readonly string[] | undefined
   readonly journaled?: JournaledWrites | undefined
   readonly isJournalDamaged?: boolean | undefined
   readonly isSalvaged?: boolean | undefined
@@ -87,8 +90,7 @@ export interface RecoveredLog {
   readonly logStartOffset: number
   readonly logEndOffset: number
   readonly epochs: LeaderEpochCache
-  /** The epoch checkpoint must be rewritten. */
-  readonly areEpochsStale: boolean
+  readonly epochFile: EpochFileState
   readonly transactions: RecoveredTransactions
   /** The offsets of the existing snapshot files. */
   readonly snapshots: number[]
@@ -110,13 +112,19 @@ async function recover(
   isReplayed: boolean,
 ): Promise<RecoveredLog> {
   const { config, recoveryPoint } = options
-  let found = await listLogFiles(ports.files, ports.directory)
+  let found = await listLogFiles(ports.files, ports.directory, isReplayed ? undefined : options.names)
   if (found.names.some((name) => name.endsWith(SWAP_SUFFIX))) {
     await finishSwaps(ports.files, ports.directory)
     found = await listLogFiles(ports.files, ports.directory)
   }
   await ports.setAside.adopt(ports.files, ports.directory, found.names)
-  const segments = await openSegments(ports, found.baseOffsets, config, ports.clock.monotonicMs())
+  const segments = await openSegments(
+    ports,
+    found.baseOffsets,
+    config,
+    ports.clock.monotonicMs(),
+    new Set(found.names),
+  )
   // A clean shutdown leaves no log that ends below its start. Such an entry is from another topic of this name, or corrupt.
   const isStartWrong =
     options.wasClosedCleanly &&
@@ -149,7 +157,7 @@ async function recover(
     await checkSegmentBoundaries(ports, segments, segments.length - 1, { ...options, logStartOffset })
   let end: ValidEnd | null = null
   if (!isClean && segments.length > 0) {
-    end = await findValidEnd(ports, segments, savedEpochs, { ...options, logStartOffset })
+    end = await findValidEnd(ports, segments, savedEpochs, found.snapshots, { ...options, logStartOffset })
     if (end.offset < recoveryPoint) {
       const where = `${segments[end.segmentIndex]!.path} position ${end.position}`
       throw corrupt(
@@ -205,16 +213,18 @@ async function recover(
   })
   epochs.truncateFromEnd(logEndOffset, true)
   epochs.truncateFromStart(logStartOffset)
-  const ageMs = await activeSegmentAgeMs(ports, segments, ports.clock.wallTimeMs())
+  const ageMs = await activeSegmentAgeMs(ports, segments, ports.clock.wallTimeMs(), snapshots)
   segments.at(-1)!.openedMs = ports.clock.monotonicMs() - ageMs
-  const areEpochsStale = savedEpochs === null || !haveSameEpochs(savedEpochs, epochs.entries)
+  let epochFile: EpochFileState = 'current'
+  if (epochs.entries.length === 0 && !found.names.includes(EPOCH_CHECKPOINT)) epochFile = 'absent'
+  else if (savedEpochs === null || !haveSameEpochs(savedEpochs, epochs.entries)) epochFile = 'stale'
   const isIncomplete = found.hasIncompleteMarker || hasLoss
   return {
     segments,
     logStartOffset,
     logEndOffset,
     epochs,
-    areEpochsStale,
+    epochFile,
     transactions,
     snapshots,
     cut,
@@ -253,6 +263,7 @@ async function findValidEnd(
   ports: LogDependencies,
   segments: readonly Segment[],
   savedEpochs: readonly EpochEntry[] | null,
+  snapshots: readonly number[],
   options: RecoveryOptions,
 ): Promise<ValidEnd> {
   // A power cut during deletion may have restored any subset of the segments below the log start offset.
@@ -262,6 +273,17 @@ async function findValidEnd(
   await checkSegmentBoundaries(ports, segments, firstIndex, options)
   const first = segments[firstIndex]!
   let position = await first.probeBelow(startOffset)
+  // The batches that a deferred snapshot would have covered rebuild the producer state, so their CRCs are checked too.
+  const replayOffset = Math.max(first.baseOffset, snapshots.findLast((offset) => offset <= startOffset) ?? 0)
+  if (position > 0 && replayOffset < startOffset) {
+    const { position: replayPosition } = await first.scan(
+      await first.probeBelow(replayOffset),
+      false,
+      (bytes, at) => baseOffsetAt(bytes, at) < replayOffset,
+    )
+    if (position - replayPosition <= DEFERRED_SNAPSHOT_BYTES_MAX)
+      position = Math.min(position, replayPosition)
+  }
   const known = { segmentIndex: firstIndex, position, offset: first.baseOffset }
   const chain = new ChainCheck(startOffset, known, savedEpochs)
   for (let index = firstIndex; index < segments.length; index++) {

@@ -37,8 +37,12 @@ export interface LogFiles {
 }
 
 /** Files with unknown names appear only in `names`: they belong to the user. */
-export async function listLogFiles(files: FileSystem, directory: string): Promise<LogFiles> {
-  const names = await files.list(directory)
+export async function listLogFiles(
+  files: FileSystem,
+  directory: string,
+  listed?: readonly string[],
+): Promise<LogFiles> {
+  const names = listed ?? (await files.list(directory))
   const parsed = names.map((name) => ({ name, file: parseOffsetFileName(name) }))
   const offsetsOf = (suffix: string) =>
     parsed.flatMap(({ file }) => (file?.suffix === suffix ? [file.offset] : []))
@@ -83,9 +87,13 @@ export async function openSegments(
   baseOffsets: readonly number[],
   config: LogConfig,
   nowMs: number,
+  listed?: ReadonlySet<string>,
 ): Promise<Segment[]> {
-  const sizeOf = async (offset: number, suffix: string) =>
-    (await ports.files.stat(`${ports.directory}/${offsetFileName(offset, suffix)}`))?.size ?? null
+  const sizeOf = async (offset: number, suffix: string): Promise<number | null> => {
+    const name = offsetFileName(offset, suffix)
+    if (listed?.has(name) === false) return null
+    return (await ports.files.stat(`${ports.directory}/${name}`))?.size ?? null
+  }
   const segments: Segment[] = []
   for (const baseOffset of baseOffsets) {
     const log = (await sizeOf(baseOffset, LOG_SUFFIX)) ?? 0

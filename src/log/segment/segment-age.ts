@@ -20,13 +20,16 @@ export async function activeSegmentAgeMs(
   { files, directory }: SegmentPorts,
   segments: readonly Segment[],
   nowMs: number,
+  snapshots: readonly number[],
 ): Promise<number> {
   const active = segments.at(-1)!
   if (active.sizeBytes === 0) return 0
   const modifiedMs = async (path: string): Promise<number | undefined> => (await files.stat(path))?.modifiedMs
   // A roll writes this snapshot. Without it, the last write before the segment existed is the estimate.
   const createdMs =
-    (await modifiedMs(`${directory}/${offsetFileName(active.baseOffset, SNAPSHOT_SUFFIX)}`)) ??
+    (snapshots.includes(active.baseOffset)
+      ? await modifiedMs(`${directory}/${offsetFileName(active.baseOffset, SNAPSHOT_SUFFIX)}`)
+      : undefined) ??
     (await modifiedMs(segments.at(-2)?.path ?? `${directory}/${PARTITION_METADATA}`)) ??
     nowMs
   const firstMs = await firstTimestampMs(active)

@@ -77,6 +77,8 @@ export class Segment {
   appendFile: File | null = null
   /** It holds written bytes that are not synced. */
   needsSync = false
+  /** Its empty file has a durable name, so its first write needs no directory sync. @internal */
+  isNameSynced = false
   /** The file may extend past `writtenBytes`: a write is in flight or has failed, or a truncation is unfinished. */
   mayBeTorn = false
   /** The CRC of its `.txnindex`, or null if it has none: see `transaction-index.ts`. */

@@ -5,22 +5,28 @@
  * flipped bit (docs/development/faults.md ST-3). The log's writer waits for `save` when `isDirty` is set. The file may
  * list epochs that start at or above the log end offset, if their leaders wrote nothing or their batches were lost.
  */
+import type { Lanes } from '../../base/serial-queue.ts'
 import type { FileSystem } from '../../env/index.ts'
 import { writeAtomically } from '../fs/atomic-file.ts'
 import { formatEpochCheckpoint } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT } from '../fs/file-names.ts'
 import type { LeaderEpochCache } from './leader-epoch-cache.ts'
 
+/** `absent`: there is no file, and no epoch to save. `stale`: it is missing or differs from the log. */
+export type EpochFileState = 'current' | 'absent' | 'stale'
+
 export class EpochStore {
   readonly cache: LeaderEpochCache
   readonly #files: FileSystem
   readonly #directory: string
+  readonly #lanes: Lanes
   #isDirty: boolean
   /** The most recent save, which the next one waits for. */
   #saving: Promise<void> = Promise.resolve()
 
-  /** @param isDirty - The file is missing or differs from `cache`. */
-  constructor(files: FileSystem, directory: string, cache: LeaderEpochCache, isDirty: boolean) {
+  /** @param isDirty - The file is missing or differs from `cache`. @internal */
+  constructor(files: FileSystem, directory: string, cache: LeaderEpochCache, isDirty: boolean, lanes: Lanes) {
+    this.#lanes = lanes
     this.#files = files
     this.#directory = directory
     this.cache = cache
@@ -61,11 +67,13 @@ export class EpochStore {
     const previous = this.#saving.catch(() => undefined) // Its own caller gets the error.
     this.#saving = previous.then(async () => {
       try {
-        await writeAtomically(
-          this.#files,
-          this.#directory,
-          EPOCH_CHECKPOINT,
-          formatEpochCheckpoint(this.cache.entries),
+        await this.#lanes.run(() =>
+          writeAtomically(
+            this.#files,
+            this.#directory,
+            EPOCH_CHECKPOINT,
+            formatEpochCheckpoint(this.cache.entries),
+          ),
         )
       } catch (error) {
         this.#isDirty = true

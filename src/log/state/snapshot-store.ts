@@ -11,7 +11,14 @@ import { offsetFileName, SNAPSHOT_SUFFIX } from '../fs/file-names.ts'
 
 const BETWEEN_SEGMENTS_KEPT = 2
 
+/** The default index interval. Recovery already checks this much before the recovery point, so replaying it adds no risk. */
+export const DEFERRED_SNAPSHOT_BYTES_MAX = 4096
+
 export class SnapshotStore {
+  /** The last snapshot of a checkpoint in this process, and its position in the segment that was active. @internal */
+  checkpointed: { readonly offset: number; readonly position: number } | null = null
+  /** The last checkpoint wrote no snapshot. @internal */
+  isDeferred = false
   readonly #files: FileSystem
   readonly #logger: Logger
   readonly #directory: string

@@ -104,6 +104,8 @@ export class LogWriter {
   #active: Segment | null = null
   #closing: Segment[] = []
   #isDirectoryDirty = false
+  /** No sync has begun since a segment's first write, which must not go to the journal. */
+  #isSegmentNew = false
   /** Woken after each write and sync. They cannot wait for a loop to end, because on a busy log it never does. */
   #waiters: (() => void)[] = []
   /** Running totals in bytes; their difference is the unwritten bytes. */
@@ -202,10 +204,16 @@ export class LogWriter {
     this.#clock.endOfTurn(this.#writeScheduled)
   }
 
-  /** Makes the next write wait for `ready`. A rejection counts as a failed write. */
+  /** Makes the next write wait for `ready`. A rejection counts as a failed write. It replaces an earlier save that lacked space. */
   writeAfter(ready: Promise<void>): void {
     const before = this.#barrier
-    const barrier = before === null ? ready : before.then(() => ready)
+    const barrier =
+      before === null
+        ? ready
+        : before.then(
+            () => ready,
+            (error: unknown) => (isResourceExhausted(error) ? ready : before),
+          )
     barrier.catch(() => undefined) // reported by the write that awaits it, or by the caller
     ready.catch(() => undefined) // never awaited if `before` rejects
     this.#barrier = barrier
@@ -414,7 +422,8 @@ export class LogWriter {
   async #openAndAppend(segment: Segment, write: GatheredWrite): Promise<void> {
     const isNew = segment.writtenBytes === 0
     const file = await this.#files.open(segment.path, 'append')
-    if (isNew) this.#isDirectoryDirty = true
+    if (isNew) this.#isSegmentNew = true
+    if (isNew && !segment.isNameSynced) this.#isDirectoryDirty = true
     segment.appendFile = file
     await this.#append(segment, file, write)
   }
@@ -453,6 +462,7 @@ export class LogWriter {
   /** @returns False if the write needs a sync of the segment, as it does when that is new. */
   #addToJournal({ baseOffset, endOffset, chunks, bytes }: GatheredWrite): boolean {
     if (this.#journal === null || !this.#syncsWrites) return false
+    if (this.#isSegmentNew) return false
     if (this.#isDirectoryDirty || this.#closing.length > 0) return false
     return this.#journal.add(this.#member, baseOffset, endOffset, chunks, bytes)
   }
@@ -519,6 +529,7 @@ export class LogWriter {
     // Later writes belong to the next sync. A failure below is final, so nothing needs to be restored.
     this.#unsyncedSegments = []
     this.#isDirectoryDirty = false
+    this.#isSegmentNew = false
     for (const segment of segments) segment.needsSync = false
     for (let index = 0; index < segments.length; index++) await segments[index]!.appendFile?.sync()
     if (closing !== null) await this.#closeSegments(closing)

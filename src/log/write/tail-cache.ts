@@ -6,6 +6,7 @@
  * - Batches are contiguous and end at the log end offset. An unwritten batch is never evicted.
  * - Written batches are evicted oldest first when the log's limit (`bytesMax`) or the budget of all logs is exceeded.
  *   Batches from `keptFromOffset` on may take `KEPT_SHARES_MAX` times the limit.
+ * - A write also evicts the committed batches that are older than `AGE_MS_MAX`, except the log's last `AGELESS_BYTES`.
  * - A batch keeps its whole buffer alive. One that would retain much more than its size is copied into `buffer` when it is
  *   written (`gather-write.ts`). Retained memory is therefore at most 16 times the counted bytes, and usually equal to
  *   them; a nearly empty cache may retain one tail buffer of 64 KiB.
@@ -29,6 +30,8 @@ export class CachedBatch {
   readonly segment: Segment
   /** The writer copies it into the tail buffer, because it is small or would retain a much larger buffer. */
   readonly isCopied: boolean
+  /** On the monotonic clock, wrapped to 32 bits. @internal */
+  addedMs = 0
 
   constructor(
     bytes: Uint8Array,
@@ -99,6 +102,14 @@ const SLACK = 1024
  */
 const KEPT_SHARES_MAX = 4
 
+/**
+ * Consumers at the tail read a batch within milliseconds, and those further behind read enough at once for a file read to be cheap.
+ * Older batches would only fill the budget, and then wait for a full garbage collection.
+ */
+const AGE_MS_MAX = 500
+/** A log with little traffic keeps this much, for consumers that poll rarely. */
+const AGELESS_BYTES = 64 * 2 ** 10
+
 export class TailCache {
   /** Holds small batches once they are written. */
   readonly buffer = new TailBuffer()
@@ -133,7 +144,9 @@ export class TailCache {
     this.evict(this.#bytes - bytesMax)
   }
 
-  add(batch: CachedBatch): void {
+  /** @param nowMs - Monotonic. */
+  add(batch: CachedBatch, nowMs = 0): void {
+    batch.addedMs = nowMs | 0
     this.#batches.push(batch)
     this.#bytes += batch.size
     this.#budget.add(batch.size)
@@ -146,7 +159,20 @@ export class TailCache {
       this.evict(this.#bytes - this.#bytesMax, this.keptFromOffset)
       this.evict(this.#bytes - KEPT_SHARES_MAX * this.#bytesMax)
     }
+    if (this.#bytes > AGELESS_BYTES) this.#evictOld()
     this.#budget.touch(this)
+  }
+
+  #evictOld(): void {
+    const nowMs = this.#batches.at(-1)!.addedMs
+    let bytes = 0
+    for (let index = this.#first; ; index++) {
+      const { size, addedMs, endOffset } = this.#batches[index]!
+      const isOld = ((nowMs - addedMs) | 0) > AGE_MS_MAX && endOffset <= this.keptFromOffset
+      if (!isOld || this.#bytes - bytes - size < AGELESS_BYTES) break
+      bytes += size
+    }
+    if (bytes > 0) this.evict(bytes)
   }
 
   /** Evicts the oldest written batches below `endOffset` until `bytes` are freed or none is left. */

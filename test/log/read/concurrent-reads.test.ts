@@ -4,6 +4,9 @@ import { type Env } from '../../../src/env/index.ts'
 import { MemoryFileSystem } from '../../../src/env/memory/memory-file-system.ts'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import { LogError } from '../../../src/log/log-error.ts'
+import { writeAtomically } from '../../../src/log/fs/atomic-file.ts'
+import { FilePool } from '../../../src/log/fs/file-pool.ts'
+import { removeLogFiles } from '../../../src/log/segment/log-files.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { type PartitionLog } from '../../../src/log/partition-log.ts'
 import { readBatchHeader } from '../../../src/records/batch-header.ts'
@@ -77,6 +80,25 @@ describe('File handles', () => {
       )
       expect(simulation.node('a').openFiles).toEqual([])
     }
+  })
+
+  it('RP-20: a read during the removal of a segment leaves no handle for its successor', async () => {
+    const { simulation, env } = simulate('read during removal')
+    const { files } = env
+    const [pool, path] = [new FilePool(files, 8), '/data/0.log']
+    const write = (tag) => writeAtomically(files, '/data', '0.log', Uint8Array.of(tag))
+    const read = () => pool.withFile(path, (file) => file.read(0, 1))
+    const ports = {
+      pool,
+      directory: '/data',
+      files: {
+        remove: (name) => read().then(() => files.remove(name)),
+        syncDirectory: () => files.syncDirectory('/data'),
+      },
+    }
+    await simulation.runUntil(files.makeDirectory('/data').then(() => write(OLD)))
+    await simulation.runUntil(removeLogFiles(ports, [{ paths: [path] }], []))
+    expect([...(await simulation.runUntil(write(NEW).then(read)))]).toEqual([NEW])
   })
 
   it('RP-20: what is appended after a cut is never read from a file that the cut removed', async () => {

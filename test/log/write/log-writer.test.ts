@@ -59,6 +59,24 @@ describe('A sync that completes late', () => {
     ).toEqual([0, 5, 10])
   })
 
+  it('RP-18 D8: a stalled sync of the segment does not cover what is written after a truncation', async () => {
+    const { simulation, env } = simulate('stalled sync')
+    const { disk } = simulation.node('a')
+    const log = await simulation.runUntil(openLog(env, { durability: 'disk' }))
+    append(log, {}, 1)
+    await simulation.runUntil(whenDurable(log, 1))
+    disk.latency = { ...USUAL_LATENCY, sync: [200, 200] }
+    for (let count = 1; count < 10; count++) append(log, {}, 1)
+    await simulation.run(simulation.nowMs + 5)
+    expect(log.durableEndOffset).toBe(1)
+    disk.latency = USUAL_LATENCY
+    await simulation.runUntil(log.truncateTo(5))
+    disk.latency = { ...USUAL_LATENCY, sync: [5000, 5000] }
+    for (let count = 0; count < 5; count++) append(log, {}, 1)
+    await simulation.run(simulation.nowMs + 1000)
+    expect(log.durableEndOffset).toBe(5)
+  })
+
   it('D8: a log that is to sync its writes from now on does not begin with one while it is cut', async () => {
     const { simulation, env } = simulate('a switch beside a cut')
     const { disk } = simulation.node('a')

@@ -402,6 +402,31 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'new-log-unsynced-in-parent',
+    file: 'src/log/log-creation.ts',
+    find: 'await syncParent()',
+    replace: 'void syncParent',
+    what: 'the directory of a new log has no durable name',
+    breaks: ['D1'],
+    scenarios: ['ST-6'],
+    catcher: { test: { file: 'test/log/manager/many-logs.test.ts', name: 'D1: takes five syncs a log' } },
+  },
+  {
+    id: 'deferred-snapshot-unchecked',
+    file: 'src/log/recovery/log-recovery.ts',
+    find: 'position = Math.min(position, replayPosition)',
+    replace: 'void replayPosition',
+    what: 'producer state is rebuilt from batches whose CRC was not checked',
+    breaks: ['D3'],
+    scenarios: ['ST-2'],
+    catcher: {
+      test: {
+        file: 'test/log/manager/many-logs.test.ts',
+        name: 'D3: never rebuild producer state from a corrupt batch',
+      },
+    },
+  },
+  {
     id: 'clean-stop-with-a-cut-due',
     file: 'src/log/log-checkpoint.ts',
     find: "if (state.kind === 'truncating' || recoveryPoint !== logEndOffset) {",
@@ -443,7 +468,7 @@ export const LOG_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/log/read/concurrent-reads.test.ts',
-        name: 'RP-20: what is appended after a cut is never read from a file that the cut removed',
+        name: 'RP-20: a read during the removal of a segment',
       },
     },
   },
