@@ -19,13 +19,8 @@ async function sendEmail({ value: { to }, deliveryCount }) {
 
 try {
   const admin = client.admin()
-  await admin.createTopics([{ name: 'emails' }, { name: 'emails-dead' }], { ifNotExists: true })
-  await admin.configureQueue('mailer', {
-    from: 'beginning',
-    deliveryLimit: 3,
-    retryBackoffMs: 200,
-    deadLetterTopic: 'emails-dead',
-  })
+  // The defaults retry for eight minutes, which is too long to watch.
+  await admin.createQueue('mailer', { topic: 'emails', deliveryLimit: 3, retryBackoffMs: 200 })
 
   const recipients = [
     'nobody@example.invalid',

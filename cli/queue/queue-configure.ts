@@ -1,6 +1,6 @@
 /** `millrace queue configure`: changes the settings of a queue. */
 import { Command, Option } from 'commander'
-import type { QueueSettings } from '../../src/index.ts'
+import type { QueueSettings, QueueSettingsChange } from '../../src/index.ts'
 import { parseCount, parseDuration } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
@@ -10,7 +10,7 @@ import { EXIT } from '../exit-codes.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 
-interface ConfigureOptions extends ConnectOptions {
+export interface ConfigureOptions extends ConnectOptions {
   readonly from?: 'beginning' | 'end'
   readonly isolation?: QueueSettings['isolation']
   readonly lockDuration?: number
@@ -19,6 +19,8 @@ interface ConfigureOptions extends ConnectOptions {
   readonly retryBackoff?: number
   readonly retryBackoffMax?: number
   readonly delays?: boolean
+  readonly orderByKey?: boolean
+  readonly adaptivePrefetch?: boolean
   /** False for `--no-dead-letter-topic`. */
   readonly deadLetterTopic?: string | false
 }
@@ -34,6 +36,8 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
     ['retryBackoffMaxMs', 'Longest retry backoff'],
     ['delays', 'Delays'],
     ['deadLetterTopic', 'Dead-letter topic'],
+    ['orderByKey', 'Order by key'],
+    ['adaptivePrefetch', 'Adaptive prefetch'],
   ] as const
 ).map(([name, title]) => ({
   name,
@@ -50,6 +54,32 @@ export function configureCommand(context: Context): Command {
         'Other settings are unchanged.',
     )
     .argument('<group>', 'queue name')
+  addSettingOptions(command)
+  return addConnectOptions(command).action((groupId: string, options: ConfigureOptions) => {
+    const { deadLetterTopic } = options
+    const change = settingsChangeOf(options)
+    if (Object.values(change).every((value) => value === undefined)) {
+      const advice =
+        'See `millrace queue configure --help`; `millrace queue describe` shows the current settings'
+      throw new CommandError(EXIT.usage, 'Cannot configure the queue: no setting was given', advice)
+    }
+    return withClient(context, options, async (client) => {
+      await client.admin().configureQueue(groupId, change)
+      await context.out.line(`Configured queue ${printable(groupId)}`)
+      if (
+        typeof deadLetterTopic === 'string' &&
+        deadLetterTopic !== '' &&
+        (await findTopicMissing(client, deadLetterTopic)) !== null
+      )
+        await context.err.note(
+          `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it`,
+        )
+    })
+  })
+}
+
+export function addSettingOptions(command: Command): void {
+  command
     .addOption(
       new Option('--from <position>', 'where to start in partitions that it has not read').choices([
         'beginning',
@@ -69,37 +99,27 @@ export function configureCommand(context: Context): Command {
     .option('--retry-backoff-max <time>', 'longest delay before a retry', parseDuration)
     .option('--delays', 'honour the header millrace-not-before')
     .option('--no-delays', 'ignore that header')
-    .option('--dead-letter-topic <topic>', 'an existing topic for records that fail')
+    .option('--order-by-key', 'run the jobs of a key one at a time, in order')
+    .option('--no-order-by-key', 'run jobs in any order')
+    .option('--adaptive-prefetch', 'let workers fetch ahead while jobs are very short')
+    .option('--no-adaptive-prefetch', 'fetch ahead only with the prefetch option')
+    .option('--dead-letter-topic <topic>', 'the topic for records that fail')
     .option('--no-dead-letter-topic', 'drop records that fail')
-  return addConnectOptions(command).action((groupId: string, options: ConfigureOptions) => {
-    const { deadLetterTopic } = options
-    const change = {
-      from: options.from,
-      isolation: options.isolation,
-      lockDurationMs: options.lockDuration,
-      deliveryLimit: options.deliveryLimit,
-      inFlightMax: options.inFlightMax,
-      retryBackoffMs: options.retryBackoff,
-      retryBackoffMaxMs: options.retryBackoffMax,
-      delays: options.delays,
-      deadLetterTopic: deadLetterTopic === false ? null : deadLetterTopic,
-    }
-    if (Object.values(change).every((value) => value === undefined)) {
-      const advice =
-        'See `millrace queue configure --help`; `millrace queue describe` shows the current settings'
-      throw new CommandError(EXIT.usage, 'Cannot configure the queue: no setting was given', advice)
-    }
-    return withClient(context, options, async (client) => {
-      await client.admin().configureQueue(groupId, change)
-      await context.out.line(`Configured queue ${printable(groupId)}`)
-      if (
-        typeof deadLetterTopic === 'string' &&
-        deadLetterTopic !== '' &&
-        (await findTopicMissing(client, deadLetterTopic)) !== null
-      )
-        await context.err.note(
-          `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it`,
-        )
-    })
-  })
+}
+
+export function settingsChangeOf(options: ConfigureOptions): QueueSettingsChange {
+  const { deadLetterTopic } = options
+  return {
+    from: options.from,
+    isolation: options.isolation,
+    lockDurationMs: options.lockDuration,
+    deliveryLimit: options.deliveryLimit,
+    inFlightMax: options.inFlightMax,
+    retryBackoffMs: options.retryBackoff,
+    retryBackoffMaxMs: options.retryBackoffMax,
+    delays: options.delays,
+    orderByKey: options.orderByKey,
+    adaptivePrefetch: options.adaptivePrefetch,
+    deadLetterTopic: deadLetterTopic === false ? null : deadLetterTopic,
+  }
 }

@@ -27,6 +27,14 @@ const PARTITION_COLUMNS: readonly Column<QueuePartition>[] = [
   { name: 'deadLettered', title: 'DEAD-LETTERED', value: ({ deadLettered }) => deadLettered },
 ]
 
+/** The columns of plain output are fixed, so only the table has these. */
+const TABLE_COLUMNS: readonly Column<QueuePartition>[] = [
+  ...PARTITION_COLUMNS,
+  { name: 'dropped', title: 'DROPPED', value: ({ dropped }) => dropped ?? null },
+  { name: 'expired', title: 'EXPIRED', value: ({ expired }) => expired ?? null },
+  { name: 'cancelled', title: 'CANCELLED', value: ({ cancelled }) => cancelled ?? null },
+]
+
 const COLUMNS: readonly Column<QueuePartition & { readonly groupId: string }>[] = [
   { name: 'groupId', title: 'QUEUE', value: ({ groupId }) => groupId },
   ...PARTITION_COLUMNS,
@@ -44,7 +52,8 @@ export function describeCommand(context: Context): Command {
     .summary('show partitions, workers and settings of queues')
     .description(
       'Show the workers and settings of a queue. For each partition, show the START offset, before which every record is ' +
-        'finished, the counts of unfinished records, and how many were DEAD-LETTERED so far.',
+        'finished, the counts of unfinished records, and how many were DEAD-LETTERED, DROPPED without a dead-letter topic, ' +
+        'EXPIRED by retention or CANCELLED so far. Plain output lacks the last three, and reports lost jobs on standard error.',
     )
     .argument('<groups...>', 'queue names')
   addOutputOption(command)
@@ -52,15 +61,24 @@ export function describeCommand(context: Context): Command {
     withClient(context, options, async (client) => {
       const queues: QueueDescription[] = []
       for (const groupId of new Set(groupIds)) queues.push(await getQueue(client, groupId))
-      await printDescriptions(context.out, outputFormat(options.output, context.out), queues, {
+      const format = outputFormat(options.output, context.out)
+      await printDescriptions(context.out, format, queues, {
         toJson: (queue) => queue,
         columns: COLUMNS,
         rows: ({ groupId, partitions }) => partitions.map((partition) => ({ groupId, ...partition })),
         showTable: (queue) => showTable(context, queue),
       })
+      if (format === 'plain') await warnOfLosses(context, queues)
       await warnOfDeadLetterErrors(context, queues)
     }),
   )
+}
+
+async function warnOfLosses({ err }: Context, queues: readonly QueueDescription[]): Promise<void> {
+  for (const { groupId, dropped = 0, expired = 0 } of queues) {
+    const text = `Queue ${printable(groupId)} has lost jobs: ${dropped} dropped, ${expired} expired`
+    if (dropped + expired > 0) await err.line(`${err.style('yellow', 'warning:')} ${text}`)
+  }
 }
 
 async function showTable({ out }: Context, queue: QueueDescription): Promise<void> {
@@ -69,7 +87,7 @@ async function showTable({ out }: Context, queue: QueueDescription): Promise<voi
   if (deadLetters !== null) facts.push(counted(deadLetters, 'dead letter'))
   await out.line(`${out.style('bold', printable(groupId))}  ${out.style('dim', facts.join(', '))}`)
   await out.line()
-  await printRows(out, 'table', PARTITION_COLUMNS, partitions, 'The queue has not read a partition yet')
+  await printRows(out, 'table', TABLE_COLUMNS, partitions, 'The queue has not read a partition yet')
   if (members.length > 0) {
     await out.line()
     await printRows(out, 'table', WORKER_COLUMNS, members)

@@ -43,7 +43,7 @@ export async function getQueue(client: Client, groupId: string): Promise<QueueDe
   const nearest = nearestName(groupId, names)
   const advice =
     nearest === null
-      ? 'A queue appears when its first worker joins; list them with `millrace queue list`'
+      ? 'Create it with `millrace queue create`. A queue also appears when its first worker joins; list them with `millrace queue list`'
       : `Did you mean ${nearest}?`
   throw new CommandError(EXIT.notFound, `${attempted}: it does not exist`, advice)
 }

@@ -12,6 +12,8 @@ import { deadLettersCommand, discardCommand, redriveCommand } from './queue-dead
 import { describeCommand } from './queue-describe.ts'
 import { seekCommand } from './queue-seek.ts'
 import { getQueue, QUEUE_COLUMNS, requireConfirmation, warnOfDeadLetterErrors } from './queue-view.ts'
+import { createCommand } from './queue-create.ts'
+import { cancelCommand, jobsCommand } from './queue-jobs.ts'
 
 interface DeleteOptions extends ConnectOptions {
   readonly yes?: boolean
@@ -19,10 +21,13 @@ interface DeleteOptions extends ConnectOptions {
 
 export function queueCommand(context: Context): Command {
   return new Command('queue')
-    .description('Inspect and configure work queues (share groups), and redrive their dead letters')
+    .description('Create, inspect and configure work queues (share groups), and redrive their dead letters')
+    .addCommand(createCommand(context))
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
     .addCommand(configureCommand(context))
+    .addCommand(jobsCommand(context))
+    .addCommand(cancelCommand(context))
     .addCommand(deadLettersCommand(context))
     .addCommand(redriveCommand(context))
     .addCommand(discardCommand(context))
@@ -41,8 +46,7 @@ function listCommand(context: Context): Command {
   return addConnectOptions(command).action((options: OutputOptions) =>
     withClient(context, options, async (client) => {
       const queues = await client.admin().describeQueues(null)
-      const whenEmpty =
-        'There are no queues; a worker creates one, as in `client.queue({ group, topics }).run(handler)`'
+      const whenEmpty = 'There are no queues; create one with `millrace queue create`'
       await printRows(
         context.out,
         outputFormat(options.output, context.out),

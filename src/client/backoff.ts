@@ -6,24 +6,32 @@ import type { Clock } from '../env/index.ts'
 import { abortedError } from './client-error.ts'
 
 /**
- * Resolves after `delayMs`.
+ * Resolves after `delayMs`, or as soon as `closeSignal` fires, so that the caller's next step finds the client closed.
  *
  * @throws {ClientError} `CLIENT_ABORTED`.
  */
-export function pause(clock: Clock, delayMs: number, attempted: string, signal?: AbortSignal): Promise<void> {
+export function pause(
+  clock: Clock,
+  delayMs: number,
+  attempted: string,
+  signal?: AbortSignal,
+  closeSignal?: AbortSignal,
+): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted === true) {
       reject(abortedError(attempted, signal))
       return
     }
-    const cancel = clock.after(delayMs, () => {
-      forget()
-      resolve()
-    })
-    const forget = onAbort(signal, () => {
+    const end = (): void => {
       cancel()
-      reject(abortedError(attempted, signal!))
-    })
+      forget()
+      forgetClose()
+      if (signal?.aborted === true) reject(abortedError(attempted, signal))
+      else resolve()
+    }
+    const cancel = clock.after(closeSignal?.aborted === true ? 0 : delayMs, end)
+    const forget = onAbort(signal, end)
+    const forgetClose = onAbort(closeSignal, end)
   })
 }
 

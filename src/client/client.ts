@@ -23,7 +23,8 @@ import { Queue } from './queue/queue.ts'
 import type { QueueOptions } from './queue/queue-options.ts'
 import { SchemaRegistry } from './schemas/schema-registry.ts'
 import type { SchemaRegistryOptions } from './schemas/schema-types.ts'
-import type { Payload } from './serde.ts'
+import { text } from './serde.ts'
+import type { Payload, Serde } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 import { Election } from './keys/election.ts'
 import { KeySession } from './keys/key-session.ts'
@@ -33,6 +34,8 @@ import { runLocked } from './keys/lock.ts'
 import { Service } from './keys/service.ts'
 import { Table } from './table/table.ts'
 import type { TableOptions } from './table/table-types.ts'
+import { loadModule } from '../base/module-loads.ts'
+import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule/schedule-types.ts'
 
 /** Connects to a cluster on first use, and creates producers, consumers, queues and an admin interface. */
 export class Client {
@@ -101,6 +104,23 @@ export class Client {
    */
   queue<K = ConsumedBytes | null, V = ConsumedBytes | null>(options: QueueOptions<K, V>): Queue<K, V> {
     return this.#opened(new Queue(this.#cluster, options, (closed) => this.#open.delete(closed)))
+  }
+
+  /**
+   * Sends `record` at each tick of a cron expression, until the schedule or the client is closed. However many processes run a
+   * schedule of this name, each tick yields one job. The topic needs deduplication, which `createQueue` turns on.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `UNKNOWN_TOPIC_OR_PARTITION` and others. Once it has started, it retries failures.
+   */
+  async schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule> {
+    const { Scheduler } = await loadModule(() => import('./schedule/scheduler.ts'))
+    const parts = {
+      cluster: this.#cluster,
+      keys: this.keys<string>({ value: text as Serde<string> }),
+      admin: this.admin(),
+      onClosed: (closed: Schedule) => void this.#open.delete(closed),
+    }
+    return this.#opened(new Scheduler(parts, name, options, record)).start()
   }
 
   /**

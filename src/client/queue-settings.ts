@@ -24,6 +24,10 @@ export interface QueueSettings {
   readonly retryBackoffMaxMs: number
   /** Whether the broker honours `NOT_BEFORE_HEADER`. Default false. */
   readonly delays: boolean
+  /** Whether the jobs of one key run one at a time, in order. Default false. */
+  readonly orderByKey?: boolean
+  /** Whether workers without `prefetch` acquire up to 128 jobs ahead while their handlers take only milliseconds. Default false. */
+  readonly adaptivePrefetch?: boolean
   /** An existing topic for rejected records and those at the delivery limit. Default '': they are dropped. */
   readonly deadLetterTopic: string
 }
@@ -44,6 +48,8 @@ const CONFIGS: Readonly<
   retryBackoffMs: ['share.retry.backoff.ms', 'number'],
   retryBackoffMaxMs: ['share.retry.backoff.max.ms', 'number'],
   delays: ['share.not.before.enable', 'boolean'],
+  orderByKey: ['share.key.order.enable', 'boolean'],
+  adaptivePrefetch: ['share.adaptive.prefetch.enable', 'boolean'],
   deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
 }
 

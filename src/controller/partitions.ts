@@ -18,6 +18,8 @@ import {
   newPartitionRecord,
   placeReplicas,
 } from './placement.ts'
+import { resolveTopicConfig, topicEntries } from '../metadata/config-resolution.ts'
+import { isCopy } from '../metadata/mirrored-topics.ts'
 
 type CreatePartitionsRequest = RequestOf<'CreatePartitions'>
 type CreatePartitionsResponse = ResponseOf<'CreatePartitions'>
@@ -85,6 +87,7 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
       `Number of partitions is ${requested}, at most ${PARTITIONS_PER_TOPIC_MAX} are allowed in a topic`,
     )
   }
+  checkDeduplication(topic, context)
   checkedGrowth(image, addedCount, requested - currentCount)
   const assignments =
     request.assignments === null
@@ -92,6 +95,16 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
       : givenAssignments(topic, request, context)
   return assignments.map((replicas, index) =>
     newPartitionRecord(image, topic.id, currentCount + index, replicas),
+  )
+}
+
+/** A mirror's copy must follow its source, and takes no IDs from clients. */
+function checkDeduplication({ id, name }: TopicImage, { image }: DecisionContext): void {
+  const config = resolveTopicConfig([{ source: 'dynamic topic', entries: topicEntries(image, name) }])
+  if (config.deduplicationWindowMs === 0 || isCopy(image.mirrors.get(id))) return
+  throw new Rejection(
+    'POLICY_VIOLATION',
+    `Cannot add partitions to topic ${quote(name)}: IDs would move to partitions that do not know their duplicates. Set deduplication.window.ms=0, add the partitions, and set it again`,
   )
 }
 

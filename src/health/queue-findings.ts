@@ -1,6 +1,12 @@
 /** Health findings about queues. */
 import type { QueueDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
+import { humanCount } from '../base/human-count.ts'
+
+type Note = Omit<Finding, 'status' | 'name'>
+
+/** The counts of lost jobs never fall, so their note ends three days after the last loss, which covers a weekend. */
+const LOSS_NOTE_MS = 3 * 86_400_000
 
 export function findDeadLetterFailures(queues: readonly QueueDescription[]): Finding[] {
   return queues.flatMap(({ groupId, partitions }): Finding[] => {
@@ -17,4 +23,56 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
       },
     ]
   })
+}
+
+/** @param nowMs - Wall clock. Without it, losses of any age have a note. */
+export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): Note[] {
+  return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue)])
+}
+
+/** Null if the brokers do not count them. */
+export function countLostJobs({ dropped, expired = 0 }: QueueDescription): number | null {
+  return dropped === undefined ? null : dropped + expired
+}
+
+function lossNotes({ groupId, partitions }: QueueDescription, nowMs: number): Note[] {
+  const recent = partitions.filter(({ lastLossMs = nowMs }) => nowMs - lastLossMs < LOSS_NOTE_MS)
+  return (['dropped', 'expired'] as const).flatMap((kind) => {
+    const affected = recent.filter((partition) => (partition[kind] ?? 0) > 0)
+    if (affected.length === 0) return []
+    const jobs = countJobs(partitions.reduce((sum, partition) => sum + (partition[kind] ?? 0), 0))
+    const remedy = `Run \`millrace queue create ${argumentOf(groupId)} --topic ${affected[0]!.topic}\``
+    const [message, advice] =
+      kind === 'dropped'
+        ? [
+            `Queue ${groupId} has dropped ${jobs} that failed while it had no dead-letter topic`,
+            `${remedy} to add one and a retry backoff. \`millrace queue seek\` delivers old records again`,
+          ]
+        : [
+            `Queue ${groupId} has lost ${jobs} that expired unfinished, by retention or a trim`,
+            `${remedy} so that retention.ms spares unfinished jobs, and check the topic's retention.bytes`,
+          ]
+    return { message, advice, partitions: affected.map(({ topic, partition }) => `${topic}-${partition}`) }
+  })
+}
+
+function hotKeyNotes({ groupId, partitions }: QueueDescription): Note[] {
+  return partitions.flatMap(({ topic, partition, hotKey }) =>
+    hotKey === undefined
+      ? []
+      : {
+          message: `Queue ${groupId} has a hot key with ${countJobs(hotKey.count)} in line, from job ${topic}:${partition}:${hotKey.offset} on, which can stall the other keys of its partition`,
+          advice: `See that job with \`millrace queue jobs ${argumentOf(groupId)}\`, and cancel it if it keeps failing. Otherwise use finer keys`,
+          partitions: [`${topic}-${partition}`],
+        },
+  )
+}
+
+function countJobs(count: number): string {
+  return count === 1 ? '1 job' : `${humanCount(count)} jobs`
+}
+
+/** Any client can choose a group ID, and an operator may paste the advice into a shell. */
+function argumentOf(groupId: string): string {
+  return /^\w[\w.-]*$/.test(groupId) ? groupId : 'NAME'
 }

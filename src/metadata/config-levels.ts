@@ -11,6 +11,7 @@ import type { ConfigEntries } from './config-table.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from './features.ts'
 import { topicConfigs } from './topic-config.ts'
 import { balancerConfigShape, excludedConfig, runtimeConfigShape } from './config-runtime.ts'
+import { shareConfigShape } from './config-share.ts'
 
 /** Whether level 1 accepts a value that is valid in this version. */
 type ValueTest = (text: string) => boolean
@@ -58,6 +59,10 @@ const CONDITION_CONFIGS = [
   [topicConfigs.shape.conditionalAppendEnable, VersionLevel.KEYS],
   [topicConfigs.shape.fencingLock, VersionLevel.KEYS],
   [topicConfigs.shape.keyConditionEnable, VersionLevel.KEY_CONDITIONS],
+  [topicConfigs.shape.deduplicationWindowMs, VersionLevel.JOB_TOPICS],
+  [topicConfigs.shape.retentionShareGroups, VersionLevel.JOB_TOPICS],
+  [shareConfigShape.ordersByKey, VersionLevel.JOB_TOPICS],
+  [shareConfigShape.adaptsPrefetch, VersionLevel.JOB_TOPICS],
 ] as const
 
 /** A broker of level 2 would ignore them. */

@@ -9,7 +9,8 @@ export const connectionLimitShape = {
     name: 'max.connections',
     min: 1, // Kafka allows 0, which would also lock out the client that has to undo it.
     fallback: '10000',
-    documentation: 'Maximum open connections per listener. Further connections are closed.',
+    documentation:
+      'Maximum open connections per listener. Further connections are closed. While scoped tokens or event streams fill it, other clients may exceed it by a tenth, or by 16 if that is more.',
   }),
   connectionsPerAddressMax: intConfig({
     name: 'max.connections.per.ip',

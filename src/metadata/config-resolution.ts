@@ -119,6 +119,12 @@ export function checkTopicConfig(entries: ConfigEntries, brokerLayers: readonly 
 
 /** @throws {ConfigError} `CONFIG_INVALID` if two settings contradict each other. */
 export function checkTopicConstraints(config: TopicConfig): TopicConfig {
+  const deduplicates = config.deduplicationWindowMs > 0
+  if (config.cleanupPolicy.includes('compact') && (deduplicates || config.retentionShareGroups.length > 0)) {
+    const name = deduplicates ? 'deduplication.window.ms' : 'retention.share.groups'
+    const message = `Cannot combine ${name} with cleanup.policy=compact: compaction would delete the records that it relies on`
+    throw new ConfigError('CONFIG_INVALID', name, message)
+  }
   if (config.minCompactionLagMs > config.maxCompactionLagMs) {
     throw new ConfigError(
       'CONFIG_INVALID',

@@ -4,9 +4,6 @@ import { booleanConfig, defineConfig, intConfig, wordConfig } from './config-tab
 import type { ConfigOf } from './config-table.ts'
 import { findTopicNameProblem } from './topic-name.ts'
 
-/** The record header that delays the first delivery: a decimal Unix time in ms. */
-export const NOT_BEFORE_HEADER = 'millrace-not-before'
-
 /** Where a group starts without a stored position. A number is a duration before now, in ms. */
 export type OffsetReset = 'latest' | 'earliest' | number
 
@@ -78,7 +75,19 @@ export const shareConfigShape = {
   honorsNotBefore: booleanConfig({
     name: 'share.not.before.enable',
     fallback: 'false',
-    documentation: `Whether the record header ${NOT_BEFORE_HEADER}, a Unix time in ms, delays the first delivery.`,
+    documentation:
+      'Whether the record header millrace-not-before, a Unix time in ms, delays the first delivery.',
+  }),
+  ordersByKey: booleanConfig({
+    name: 'share.key.order.enable',
+    fallback: 'false',
+    documentation: 'Whether the records of one key are delivered one at a time, in order.',
+  }),
+  adaptsPrefetch: booleanConfig({
+    name: 'share.adaptive.prefetch.enable',
+    fallback: 'false',
+    documentation:
+      "Whether Millrace's workers acquire records ahead while their handlers take only milliseconds.",
   }),
   deadLetterTopic: defineConfig(
     {

@@ -63,12 +63,16 @@ export const VersionLevel = {
   COPY_ORIGINS: 5,
   /** Brokers guard the salt of a mirror's ledgers. */
   LEDGER_SALT: 5,
+  /** The reads that an HTTP gateway makes at other brokers. */
+  EVENT_STREAMS: 5,
   /** The point that covers a stopped partition's committed records, and elections that rely on it. */
   COMMIT_POINTS: 5,
   /** Config records of client metrics subscriptions. */
   CLIENT_METRICS: 5,
   /** The request with which a coordinator learns where the log of a share partition was truncated. */
   QUEUE_TRUNCATION: 5,
+  /** The topic configs for deduplication by ID, and for retention that spares unfinished jobs. */
+  JOB_TOPICS: 5,
   /** Quotas on IP addresses and on partition mutations. */
   RATE_QUOTAS: 5,
   /** Keystores and truststores as dynamic configs of a broker. */

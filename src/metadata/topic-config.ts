@@ -2,7 +2,7 @@
  * Every setting a topic can have. One table: the typed `TopicConfig`, the checks of CreateTopics and AlterConfigs,
  * DescribeConfigs and docs/reference/configuration.md all come from it.
  *
- * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and the three for conditional writes are ours. Ranges
+ * Keys, defaults and synonyms are Kafka's, so that tools find what they look for; `durability` and those for conditional writes and queues are ours. Ranges
  * are Kafka's or wider. config-levels.ts decides which keys and values need a finalized upgrade.
  */
 import {
@@ -14,6 +14,7 @@ import {
   limitConfig,
   listConfig,
   longConfig,
+  splitList,
   wordConfig,
 } from './config-table.ts'
 import type { ConfigOf } from './config-table.ts'
@@ -23,6 +24,8 @@ import type { TopicConfigDefinition } from './topic-config-use.ts'
 
 const HOUR_MS = 3_600_000
 const MINUTE_MS = 60_000
+/** Each costs a request in a retention check. */
+const RETAINING_GROUPS_MAX = 32
 const INT64_MAX_TEXT = '9223372036854775807'
 
 export const topicConfigs = new ConfigTable('topic', {
@@ -356,6 +359,34 @@ export const topicConfigs = new ConfigTable('topic', {
       'string',
       'the name of a lock, or empty',
       (text) => text,
+    ),
+  ),
+  // A backup can hold an ID twice, a window apart.
+  deduplicationWindowMs: used(
+    { copy: 'if set', whileRestoring: { ifSet: '0' }, internalTopic: 'default' },
+    intConfig({
+      name: 'deduplication.window.ms',
+      min: 0,
+      fallback: '0',
+      documentation:
+        'How long a partition refuses a second record with the same header millrace-deduplication-id. With 0, the header is ignored.',
+    }),
+  ),
+  retentionShareGroups: used(
+    { copy: 'if set', internalTopic: 'default' },
+    defineConfig<readonly string[]>(
+      {
+        name: 'retention.share.groups',
+        fallback: '',
+        documentation:
+          'Queues whose unfinished jobs retention.ms does not delete. retention.bytes and DeleteRecords still do.',
+      },
+      'list',
+      `at most ${RETAINING_GROUPS_MAX} group IDs, separated by commas`,
+      (text) => {
+        const groupIds = splitList(text)
+        return groupIds.length > RETAINING_GROUPS_MAX || groupIds.includes('') ? undefined : groupIds
+      },
     ),
   ),
   // Old records may have the ID of a deleted version.

@@ -201,6 +201,12 @@ import {
   MirrorBatchesResponse,
 } from './messages/mirrors.ts'
 import { DescribeRetentionRequest, DescribeRetentionResponse } from './messages/describe-retention.ts'
+import {
+  CancelJobRequest,
+  CancelJobResponse,
+  ListJobsRequest,
+  ListJobsResponse,
+} from './messages/queue-jobs.ts'
 
 /** Who may send a request: `client`, anybody; `peer`, other brokers of the cluster alone. */
 export type Audience = 'client' | 'peer'
@@ -428,6 +434,10 @@ const extensionApis = {
   TakeCut: api('TakeCut', 1032, TakeCutRequest, TakeCutResponse),
   RestoreBatches: api('RestoreBatches', 1033, RestoreBatchesRequest, RestoreBatchesResponse),
   ExportCredentials: api('ExportCredentials', 1034, ExportCredentialsRequest, ExportCredentialsResponse),
+
+  // Queues: 1070 to 1079.
+  ListJobs: api('ListJobs', 1070, ListJobsRequest, ListJobsResponse),
+  CancelJob: api('CancelJob', 1071, CancelJobRequest, CancelJobResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

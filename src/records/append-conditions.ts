@@ -6,6 +6,8 @@ import { xxHash32 } from './compression/xxhash32.ts'
 import { reject } from './produce-rejection.ts'
 import type { Rejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
+import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX, idText } from './record-ids.ts'
+import type { BatchIds } from './record-ids.ts'
 
 /** The header with the offset that its record must get, on a topic with `conditional.append.enable`. */
 export const EXPECTED_OFFSET_HEADER = 'millrace-expected-offset'
@@ -24,6 +26,7 @@ export const NO_KEY = -1
 export const CHECKS_OFFSET = 1
 export const CHECKS_TOKEN = 2
 export const CHECKS_KEY = 4
+export const CHECKS_ID = 8
 
 export interface AppendConditions {
   /** The offset that the batch's first record must get, or `NO_CONDITION`. */
@@ -31,6 +34,8 @@ export interface AppendConditions {
   readonly token: number
   /** Null without `CHECKS_KEY`, and above `KEYED_RECORDS_MAX`: the leader then assumes that the batch has every key. */
   readonly keys: BatchKeys | null
+  /** Set with `CHECKS_ID` if a record has an ID. @internal */
+  readonly ids?: BatchIds | undefined
 }
 
 /** By record. */
@@ -43,6 +48,7 @@ export interface BatchKeys {
 const OFFSET_NAME = new TextEncoder().encode(EXPECTED_OFFSET_HEADER)
 const TOKEN_NAME = new TextEncoder().encode(FENCING_TOKEN_HEADER)
 const KEY_NAME = new TextEncoder().encode(KEY_CONDITION_HEADER)
+const ID_NAME = new TextEncoder().encode(DEDUPLICATION_ID_HEADER)
 const DIGIT_0 = 0x30
 /** As many as 2^53 - 1 has. */
 const DIGITS_MAX = 16
@@ -52,11 +58,11 @@ export function isConditionHeader(name: string): boolean {
 }
 
 /**
- * Whether a header was a condition on the place of its record. It is false for any later write, so every path that appends a copy
- * of a record leaves it out.
+ * Whether a header was a condition on the place of its record, or on being the first with its ID. It is false for any later write, so
+ * every path that appends a copy of a record leaves it out.
  */
 export function isOffsetCondition(name: string): boolean {
-  return name === EXPECTED_OFFSET_HEADER || name === KEY_CONDITION_HEADER
+  return name === EXPECTED_OFFSET_HEADER || name === KEY_CONDITION_HEADER || name === DEDUPLICATION_ID_HEADER
 }
 
 /** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. */
@@ -69,6 +75,7 @@ export function readConditions(
   const cursor = new VarintCursor(bytes, start)
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
+  let ids: BatchIds | undefined
   const keys: BatchKeys | null =
     (checks & CHECKS_KEY) === 0 || recordCount > KEYED_RECORDS_MAX ? null : { hashes: [], unchangedSince: [] }
   for (let index = 0; index < recordCount; index++) {
@@ -76,6 +83,8 @@ export function readConditions(
     cursor.position++
     cursor.varlong()
     cursor.varint()
+    // The length of a null key is negative, which is odd in zigzag encoding.
+    const lacksKey = (bytes[cursor.position]! & 1) === 1
     if (keys === null) skipBytes(cursor)
     else keys.hashes.push(hashKey(cursor))
     skipBytes(cursor)
@@ -85,7 +94,14 @@ export function readConditions(
       const isOffset = (checks & CHECKS_OFFSET) !== 0 && endsWith(cursor, nameLength, OFFSET_NAME)
       const isToken = (checks & CHECKS_TOKEN) !== 0 && endsWith(cursor, nameLength, TOKEN_NAME)
       const isKey = (checks & CHECKS_KEY) !== 0 && endsWith(cursor, nameLength, KEY_NAME)
+      const isId = (checks & CHECKS_ID) !== 0 && endsWith(cursor, nameLength, ID_NAME)
       const valueLength = skipBytes(cursor)
+      if (isId) {
+        ids ??= { indexes: [], texts: [], lacksKey }
+        ids.lacksKey ||= lacksKey
+        const problem = addId(ids, index, bytes.subarray(cursor.position - valueLength, cursor.position))
+        if (problem !== null) return invalid(problem)
+      }
       if (!isOffset && !isToken && !isKey) continue
       const name = isKey ? KEY_CONDITION_HEADER : isOffset ? EXPECTED_OFFSET_HEADER : FENCING_TOKEN_HEADER
       const value = parseDecimal(bytes, cursor.position - valueLength, cursor.position)
@@ -119,7 +135,20 @@ export function readConditions(
       )
   }
   if (keys !== null && keys.unchangedSince.length > 1) markRepeatedKeys(keys)
-  return { expectedOffset, token, keys }
+  return { expectedOffset, token, keys, ids }
+}
+
+/** @returns Why the ID is invalid, or null. */
+function addId({ indexes, texts }: BatchIds, index: number, id: Uint8Array): string | null {
+  const header = `header ${DEDUPLICATION_ID_HEADER}`
+  if (id.length === 0 || id.length > ID_BYTES_MAX)
+    return `${header} of record ${index} has ${id.length} bytes, expected 1 to ${ID_BYTES_MAX}`
+  if (indexes.at(-1) === index) return `record ${index} has the ${header} twice`
+  if (indexes.length === KEYED_RECORDS_MAX)
+    return `more than ${KEYED_RECORDS_MAX} of its records have the ${header}`
+  indexes.push(index)
+  texts.push(idText(id))
+  return null
 }
 
 /** Sorts, because the writer chooses the keys and could make a hash table slow. */

@@ -181,6 +181,16 @@ export class RecordCursor {
     return this.#remaining
   }
 
+  /** @internal The decompressed size of the records that are still to come. */
+  get unreadBytes(): number {
+    return this.#cursor.end - this.#cursor.position
+  }
+
+  /** @internal Copies those records. */
+  copyUnread(target: Uint8Array): void {
+    target.set(new Uint8Array(this.#buffer, this.#byteOffset + this.#cursor.position, this.unreadBytes))
+  }
+
   /** Moves to the next record; false behind the last one. @throws {RecordError} `RECORDS_RECORD_MALFORMED`. */
   next(): boolean {
     if (this.#remaining === 0) {

@@ -2,7 +2,7 @@
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
-import { moveBounds, moveSpans } from '../protocol/messages/queue-delivery.ts'
+import { CANCELLED_STATE, moveBounds, moveSpans } from '../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
 
 /** The position, of any type of group, in a log that ends at `endOffset`. */
@@ -51,7 +51,9 @@ export function isSamePosition(a: Position, b: Position): boolean {
 export function countRepeats({ offset, delivery, depth = 0 }: Position, endOffset: number): number {
   if (delivery === undefined) return Math.max(0, endOffset - offset - depth)
   const unfinishedCount =
-    delivery.ranges.reduce((sum, range) => sum + range.endOffset - range.startOffset, 0) +
+    delivery.ranges
+      .filter(({ state }) => state !== CANCELLED_STATE)
+      .reduce((sum, range) => sum + range.endOffset - range.startOffset, 0) +
     delivery.spans.reduce((sum, span) => sum + span.recordCount, 0)
   return Math.max(0, delivery.nextOffset - offset - unfinishedCount)
 }
@@ -81,7 +83,11 @@ function move<P extends Position>(position: P, newOffsetOf: (offset: number) => 
   const nextOffset = newOffsetOf(delivery.nextOffset)
   const ranges = moveBounds(delivery.ranges, newOffsetOf)
   const spans = moveSpans(delivery.spans, newOffsetOf)
-  const offset = Math.min(ranges[0]?.startOffset ?? nextOffset, spans[0]?.startOffset ?? nextOffset)
+  const offset = Math.min(
+    nextOffset,
+    ranges[0]?.startOffset ?? nextOffset,
+    spans[0]?.startOffset ?? nextOffset,
+  )
   return { ...position, offset, delivery: { ...delivery, nextOffset, ranges, spans } }
 }
 

@@ -100,3 +100,30 @@ it.each([
   await cluster.pass(6000)
   expect(fetchedBytes(await fetchFrom(admin, ['dead']))).toBeGreaterThan(0)
 })
+
+it('lists and cancels jobs only with READ on group and topic, and audits the cancellation', async () => {
+  const { cluster, admin, grant, connect, logged } = await startSecured()
+  await createTopics(admin, ['jobs'])
+  await produce(admin, ['jobs'])
+  const alice = await connect('alice', 2, 'websocket')
+  const job = { groupId, topicName: 'jobs', partition: 0, offset: 0, states: 15, limit: 1 }
+  const errors = async () => [
+    ...errorsOf(await alice('ListJobs', job)),
+    ...errorsOf(await alice('CancelJob', job)),
+  ]
+  await grant('alice', 'DESCRIBE GROUP workers', 'DESCRIBE TOPIC jobs')
+  expect(await errors()).toEqual(Array(2).fill('GROUP_AUTHORIZATION_FAILED'))
+  await grant('alice', 'READ GROUP workers')
+  expect(await errors()).toEqual(Array(2).fill('TOPIC_AUTHORIZATION_FAILED'))
+  await grant('alice', 'READ TOPIC jobs')
+  await alice('FindCoordinator', { coordinatorKeys: [groupId] })
+  await cluster.pass(500)
+  await alice('AlterShareGroupOffsets', {
+    groupId,
+    topics: [{ topicName: 'jobs', partitions: [{ startOffset: 0 }] }],
+  })
+  expect(await errors()).toEqual([])
+  expect(logged('audit.change').filter(({ api }) => api === 'CancelJob')).toMatchObject([
+    { groupId, topic: 'jobs', offset: 0, result: 'NONE' },
+  ])
+})

@@ -72,7 +72,7 @@ export const groupSettingsShape = {
   }),
   sessionTimeoutMsMin: intConfig({
     name: 'group.min.session.timeout.ms',
-    min: 1,
+    min: 0,
     fallback: String(DEFAULTS.sessionTimeoutMsMin),
     update: 'read-only',
     documentation: 'Minimum session timeout in a classic group.',
@@ -204,7 +204,7 @@ export type GroupSettings = ConfigOf<typeof groupSettingsShape>
 /** What the state machines of groups read of it. */
 export function toGroupConfig(settings: GroupSettings): GroupConfig {
   return {
-    sessionTimeoutMsMin: settings.sessionTimeoutMsMin,
+    sessionTimeoutMsMin: Math.max(1, settings.sessionTimeoutMsMin),
     sessionTimeoutMsMax: settings.sessionTimeoutMsMax,
     initialRebalanceDelayMs: settings.initialRebalanceDelayMs,
     groupSizeMax: settings.groupSizeMax,

@@ -10,6 +10,7 @@ import type { Clock } from '../../env/index.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import {
+  CHECKS_ID,
   CHECKS_KEY,
   CHECKS_OFFSET,
   CHECKS_TOKEN,
@@ -51,6 +52,7 @@ export interface ConditionalBatch {
 export function checksOf(config: TopicConfig): number {
   return (
     (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) |
+    (config.deduplicationWindowMs > 0 ? CHECKS_ID : 0) |
     (config.keyConditionEnable ? CHECKS_KEY : 0) |
     (config.fencingLock === '' ? 0 : CHECKS_TOKEN)
   )
@@ -60,6 +62,8 @@ export function checksOf(config: TopicConfig): number {
 export function findMissingCheck(requiredChecks: number, config: TopicConfig): string | null {
   const missing = requiredChecks & ~checksOf(config)
   if (missing === 0) return null
+  if ((missing & CHECKS_ID) !== 0)
+    return 'Cannot append a record with an ID: the topic does not deduplicate. Set deduplication.window.ms'
   if ((missing & CHECKS_KEY) !== 0)
     return 'Cannot append with a key condition: the topic does not check it. Set key.condition.enable=true'
   return (missing & CHECKS_OFFSET) !== 0

@@ -76,7 +76,7 @@ export class ValidationScheduler {
   /** @returns Null if the batch turns out to be large. */
   #tryInline(job: RecordsJob): RecordsResult | null {
     const result = this.#validator.runWithin(job, SLICE_BYTES)
-    const outputBytes = result?.kind === 'valid' ? result.uncompressedBytes : SLICE_BYTES
+    const outputBytes = result?.kind === 'valid' ? result.uncompressedBytes / speedOf(job) : SLICE_BYTES
     this.#sliceBytes += SETUP_BYTES + job.batch.length + outputBytes
     return result
   }
@@ -113,6 +113,12 @@ export class ValidationScheduler {
 export function growthOf(job: RecordsJob, result: RecordsResult): number {
   if (result.kind === 'invalid' || result.recompressed === null) return 0
   return Math.max(0, BATCH_HEADER_BYTES + result.recompressed.block.length - job.batch.length)
+}
+
+/** Relative to gzip and recompression. Each release of the event loop splits the writes of a request, and so costs a sync. */
+function speedOf({ header, recompression }: RecordsJob): number {
+  const codec = CODEC_NAMES[codecId(header.attributes)]
+  return recompression === null && codec !== 'gzip' ? 4 : 1
 }
 
 function hasSlowEncoder({ recompression }: RecordsJob): boolean {

@@ -73,6 +73,8 @@ export interface BucketRestoreResult {
     readonly offset: number
     readonly metadata: string
   })[]
+  /** The groups of `positions` whose offsets could not be set, usually because they have members. Absent if there are none. */
+  readonly skippedGroups?: readonly string[]
   /** What was not restored as expected. */
   readonly notes: readonly string[]
 }
@@ -201,12 +203,22 @@ export async function restoreFromBucket(
     if (!(error instanceof ClientError) || error.code === 'CLIENT_ABORTED') throw error
     notes.push(error.message)
   }
+  const skippedGroups: string[] = []
   if (options.validateOnly !== true) {
     const { signal } = options
     for (const [groupId, offsets] of groupBy(result.positions, (position) => position.groupId))
-      await alterGroupOffsets(requests, groupId, offsets, { signal }).catch(noteFailure)
+      await alterGroupOffsets(requests, groupId, offsets, { signal }).catch((error: unknown) => {
+        noteFailure(error)
+        skippedGroups.push(groupId)
+      })
     for (const [groupId, positions] of groupBy(queues, (position) => position.groupId))
       await writeQueuePositions(requests, groupId, positions, { signal }).catch(noteFailure)
   }
-  return { ...result, topics, notes, ...(pointId === '' ? {} : { pointId }) }
+  return {
+    ...result,
+    topics,
+    notes,
+    ...(skippedGroups.length === 0 ? {} : { skippedGroups }),
+    ...(pointId === '' ? {} : { pointId }),
+  }
 }

@@ -79,10 +79,14 @@ export async function alterConfigs(
       })),
       validateOnly: options.validateOnly ?? false,
     }
+    // The controller also stores the configs of a broker that is down, and of a dedicated controller.
+    const isAbsent = brokerId !== null && !requests.cluster.nodes.has(brokerId)
     const answer =
-      brokerId === null
+      brokerId === null || isAbsent
         ? await requests.change('IncrementalAlterConfigs', 'Cannot alter configurations', options, () => body)
         : await requests.link(brokerId).request('IncrementalAlterConfigs', body, { signal: options.signal })
+    // If it refuses, this throws the error for an unreachable broker, whose code programs rely on.
+    if (isAbsent && answer.responses.some(({ errorCode }) => errorCode !== 0)) requests.link(brokerId)
     throwFailures(
       'Cannot alter configurations',
       failuresOf(answer.responses, (one) => [

@@ -1,7 +1,7 @@
 /** The arguments and results of queue administration. */
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import type { QueueSettings } from '../queue-settings.ts'
+import type { QueueSettings, QueueSettingsChange } from '../queue-settings.ts'
 import type { GroupMember } from './admin-group-types.ts'
 import type { AdminOptions } from './admin-types.ts'
 
@@ -19,8 +19,24 @@ export interface QueueCounts {
   readonly deadLettered: number | null
 }
 
+/** Counts of jobs that brokers report from Millrace 0.4.0 on. */
+export interface JobCounts {
+  /** Rejected or at the delivery limit so far, while the queue had no dead-letter topic. */
+  readonly dropped?: number
+  /** Deleted by retention or a trim so far, before they were finished. */
+  readonly expired?: number
+  /** Cancelled so far. */
+  readonly cancelled?: number
+  /** Waiting behind another job of their key, with `orderByKey`. */
+  readonly blocked?: number
+}
+
 /** The state of a queue in one partition. */
-export interface QueuePartition extends TopicPartition, QueueCounts {
+export interface QueuePartition extends TopicPartition, QueueCounts, JobCounts {
+  /** When a job was last dropped or found expired, in ms since the Unix epoch. */
+  readonly lastLossMs?: number
+  /** Set while so many jobs wait for their keys that the partition stalls: the first job and the length of the longest line. */
+  readonly hotKey?: { readonly offset: number; readonly count: number }
   /** Every record before it is finished. Null until the first fetch, or while the partition is unavailable. */
   readonly startOffset: number | null
   /** Why records cannot be copied to the dead-letter topic; null if nothing is wrong. */
@@ -28,7 +44,7 @@ export interface QueuePartition extends TopicPartition, QueueCounts {
 }
 
 /** A queue. Its counts are sums over the partitions that report them. */
-export interface QueueDescription extends QueueCounts {
+export interface QueueDescription extends QueueCounts, JobCounts {
   readonly groupId: string
   /** `Stable`, or `Empty` without workers. */
   readonly state: string
@@ -46,9 +62,67 @@ export interface QueueDescription extends QueueCounts {
   readonly deadLetters: number | null
 }
 
+/**
+ * The topic and settings for `createQueue`. Its defaults differ from those of `QueueSettings`: `from: 'beginning'`,
+ * `isolation: 'read_committed'`, `delays: true`, `deliveryLimit: 10`, `retryBackoffMs: 1000`, `adaptivePrefetch: true` and
+ * `deadLetterTopic: 'NAME-dead-letters'`.
+ */
+export interface NewQueue extends QueueSettingsChange {
+  /** Default: the queue's name. */
+  readonly topic?: string | undefined
+  /** Of a new topic. Default: the cluster's. */
+  readonly partitions?: number | undefined
+  /** Of new topics. Default: the cluster's. */
+  readonly replicationFactor?: number | undefined
+  /** How long the topic remembers the `id` of a send, in ms; 0 turns that off. Default 300,000. */
+  readonly deduplicationWindowMs?: number | undefined
+  /** Further configs of the topic, such as `retention.ms`. */
+  readonly topicConfigs?: Readonly<Record<string, string | number | boolean>> | undefined
+}
+
+/** The result of `createQueue`. */
+export interface CreatedQueue {
+  readonly groupId: string
+  readonly topic: string
+  /** Empty if the queue has none. */
+  readonly deadLetterTopic: string
+  /** False if the queue existed. */
+  readonly isNew: boolean
+}
+
 /** A start offset for `alterQueueOffsets`. */
 export interface QueueOffset extends TopicPartition {
   readonly offset: number
+}
+
+/** `delayed`: before its due time or in retry backoff. `failed`: waiting to be dead-lettered. */
+export type JobState = 'waiting' | 'delayed' | 'running' | 'failed'
+
+/** An unfinished job, from `listJobs`. */
+export interface Job extends QueueOffset {
+  readonly state: JobState
+  readonly deliveryCount: number
+  /** When a delayed job is due, in ms since the Unix epoch. */
+  readonly dueMs: number | null
+  /** The worker of a running job. */
+  readonly memberId: string | null
+  readonly timestamp: number
+  /** Its first 1,024 bytes. */
+  readonly key: Uint8Array | null
+  /** Its first 1,024 bytes. */
+  readonly value: Uint8Array | null
+  /** The size of the whole value. */
+  readonly valueBytes: number
+}
+
+/** Options of `listJobs`. */
+export interface ListJobsOptions extends AdminOptions {
+  /** Default: all. */
+  readonly states?: readonly JobState[] | undefined
+  /** Default 100. */
+  readonly limit?: number | undefined
+  /** Continues after this job, such as the last one of the previous call. */
+  readonly after?: QueueOffset | undefined
 }
 
 /** A record of a dead-letter topic. Its `headers` are the original ones. */

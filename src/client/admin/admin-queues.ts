@@ -20,7 +20,13 @@ import {
   only,
   repeated,
 } from './admin-groups.ts'
-import type { QueueCounts, QueueDescription, QueueOffset, QueuePartition } from './admin-queue-types.ts'
+import type {
+  JobCounts,
+  QueueCounts,
+  QueueDescription,
+  QueueOffset,
+  QueuePartition,
+} from './admin-queue-types.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { pendingRanges } from './dead-letter-ranges.ts'
@@ -73,7 +79,7 @@ async function describeQueue(
       throw error
     }),
   ])
-  const sum = (name: keyof QueueCounts): number | null => {
+  const sum = (name: keyof QueueCounts | keyof JobCounts): number | null => {
     const known = partitions.flatMap((partition) => partition[name] ?? [])
     return known.length === 0 ? null : known.reduce((a, b) => a + b)
   }
@@ -86,6 +92,7 @@ async function describeQueue(
     delayed: sum('delayed'),
     deadLetterPending: sum('deadLetterPending'),
     deadLettered: sum('deadLettered'),
+    ...jobCounts(sum),
     deadLetters: await countDeadLetters(requests, groupId, settings.deadLetterTopic ?? '', options),
     settings,
     partitions,
@@ -137,7 +144,17 @@ function partitionOf(topic: string, wire: WirePartition): QueuePartition {
     deadLetterPending: known(wire.deadLetterPendingCount),
     deadLettered: known(wire.deadLetteredCount),
     deadLetterError: wire.deadLetterError,
+    ...jobCounts((name) => known(wire[`${name}Count`])),
+    ...(wire.lastLossMs > 0 && { lastLossMs: wire.lastLossMs }),
+    ...(wire.hotKeyCount > 0 && { hotKey: { offset: wire.hotKeyOffset, count: wire.hotKeyCount } }),
   }
+}
+
+function jobCounts(countOf: (name: keyof JobCounts) => number | null): JobCounts {
+  const names = ['dropped', 'expired', 'cancelled', 'blocked'] as const
+  return Object.fromEntries(
+    names.map((name) => [name, countOf(name)] as const).filter(([, count]) => count !== null),
+  )
 }
 
 async function countDeadLetters(
@@ -280,7 +297,7 @@ export async function deleteQueueOffsets(
   )
 }
 
-async function changeEmptyGroup<R extends { errorCode: number; errorMessage: string | null }>(
+export async function changeEmptyGroup<R extends { errorCode: number; errorMessage: string | null }>(
   requests: AdminRequests,
   groupId: string,
   attempted: string,

@@ -31,11 +31,14 @@ import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features
 import * as users from './admin-users.ts'
 import type { SetUserOptions, UserDescription, UserOptions } from './admin-users.ts'
 import * as groups from './admin-groups.ts'
-import * as deadLetters from './admin-dead-letters.ts'
 import * as queues from './admin-queues.ts'
 import type {
+  CreatedQueue,
   DeadLetter,
   DeadLetterOptions,
+  Job,
+  ListJobsOptions,
+  NewQueue,
   QueueDescription,
   QueueOffset,
   RedriveOptions,
@@ -86,14 +89,13 @@ import type {
   TransactionDescription,
   TransactionListing,
 } from './admin-transaction-types.ts'
-import * as transactions from './admin-transactions.ts'
 import * as validation from './admin-validation.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
-import { restoreWithSchemas } from './admin-bucket-schemas.ts'
 import * as bucket from './admin-bucket.ts'
 import type { BucketRestoreOptions, BucketRestoreResult, RestorePointDescription } from './admin-bucket.ts'
+import { loadModule } from '../../base/module-loads.ts'
 
 /**
  * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts
@@ -180,8 +182,11 @@ export class Admin {
   }
 
   /** Lists the transactional IDs of all running coordinators, sorted by ID. */
-  listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
-    return transactions.listTransactions(this.#requests, options)
+  async listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
+    return (await loadModule(() => import('./admin-transactions.ts'))).listTransactions(
+      this.#requests,
+      options,
+    )
   }
 
   /**
@@ -189,24 +194,36 @@ export class Admin {
    *
    * @throws {ClientError} `TRANSACTIONAL_ID_NOT_FOUND` and others.
    */
-  describeTransactions(
+  async describeTransactions(
     transactionalIds: readonly string[],
     options: AdminOptions = {},
   ): Promise<TransactionDescription[]> {
-    return transactions.describeTransactions(this.#requests, transactionalIds, options)
+    return (await loadModule(() => import('./admin-transactions.ts'))).describeTransactions(
+      this.#requests,
+      transactionalIds,
+      options,
+    )
   }
 
   /** Returns the producers that the leaders of these partitions know, with their open transactions. */
-  describeProducers(
+  async describeProducers(
     partitions: readonly TopicPartition[],
     options: AdminOptions = {},
   ): Promise<ProducerDescription[]> {
-    return transactions.describeProducers(this.#requests, partitions, options)
+    return (await loadModule(() => import('./admin-transactions.ts'))).describeProducers(
+      this.#requests,
+      partitions,
+      options,
+    )
   }
 
   /** Fences the producers of these transactional IDs and aborts their open transactions. An unknown ID is created. */
-  fenceProducers(transactionalIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
-    return transactions.fenceProducers(this.#requests, transactionalIds, options)
+  async fenceProducers(transactionalIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
+    return (await loadModule(() => import('./admin-transactions.ts'))).fenceProducers(
+      this.#requests,
+      transactionalIds,
+      options,
+    )
   }
 
   /**
@@ -215,8 +232,12 @@ export class Admin {
    *
    * @param producer - From `describeProducers`.
    */
-  abortTransaction(producer: ProducerDescription, options: ValidatingOptions = {}): Promise<void> {
-    return transactions.abortTransaction(this.#requests, producer, options)
+  async abortTransaction(producer: ProducerDescription, options: ValidatingOptions = {}): Promise<void> {
+    return (await loadModule(() => import('./admin-transactions.ts'))).abortTransaction(
+      this.#requests,
+      producer,
+      options,
+    )
   }
 
   /** Looks up offsets in the order given. */
@@ -360,6 +381,21 @@ export class Admin {
   }
 
   /**
+   * Creates a queue that loses no job: its topic, a dead-letter topic and its settings. It is safe to repeat, also while workers run.
+   * It then applies the given settings, adds what is missing, and changes no job.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `INVALID_CONFIG`, the errors of `createTopics`, and others.
+   */
+  async createQueue(
+    groupId: string,
+    queue: NewQueue = {},
+    options: AdminOptions = {},
+  ): Promise<CreatedQueue> {
+    const { createQueue } = await loadModule(() => import('./create-queue.ts'))
+    return createQueue(this.#requests, groupId, queue, options)
+  }
+
+  /**
    * Describes queues (share groups) in the order given, with their depth, locked records and dead letters. Null describes all
    * queues, sorted by ID. `listGroups` and `deleteGroups` also work on queues.
    *
@@ -413,13 +449,42 @@ export class Admin {
   }
 
   /**
+   * Lists a queue's unfinished jobs, by topic, partition and offset.
+   *
+   * @throws {ClientError} `GROUP_ID_NOT_FOUND`, `CLIENT_UNSUPPORTED_BY_BROKER` and others.
+   */
+  async listJobs(groupId: string, options: ListJobsOptions = {}): Promise<Job[]> {
+    return (await loadModule(() => import('./admin-jobs.ts'))).listJobs(this.#requests, groupId, options)
+  }
+
+  /**
+   * Finishes a job that is not running, so that this queue never delivers it. The record stays in its topic.
+   *
+   * @param job - A result of `send` or `listJobs`.
+   * @returns False if the queue has no such unfinished job. After a lost response, that can be the effect of this very call.
+   * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running or has failed, `GROUP_ID_NOT_FOUND` and others.
+   */
+  async cancelJob(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
+    return (await loadModule(() => import('./admin-jobs.ts'))).cancelJob(
+      this.#requests,
+      groupId,
+      job,
+      options,
+    )
+  }
+
+  /**
    * Lists a queue's dead letters that were neither redriven nor discarded, oldest first within a partition. The default limit
    * is 100.
    *
    * @throws {ClientError} `INVALID_CONFIG` if the queue has no dead-letter topic, `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  listDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<DeadLetter[]> {
-    return deadLetters.listDeadLetters(this.#requests, groupId, options)
+  async listDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<DeadLetter[]> {
+    return (await loadModule(() => import('./admin-dead-letters.ts'))).listDeadLetters(
+      this.#requests,
+      groupId,
+      options,
+    )
   }
 
   /**
@@ -429,8 +494,12 @@ export class Admin {
    * @returns The number of records.
    * @throws {ClientError} As `listDeadLetters` and `Producer.send`.
    */
-  redriveDeadLetters(groupId: string, options: RedriveOptions = {}): Promise<number> {
-    return deadLetters.redriveDeadLetters(this.#requests, groupId, options)
+  async redriveDeadLetters(groupId: string, options: RedriveOptions = {}): Promise<number> {
+    return (await loadModule(() => import('./admin-dead-letters.ts'))).redriveDeadLetters(
+      this.#requests,
+      groupId,
+      options,
+    )
   }
 
   /**
@@ -438,8 +507,12 @@ export class Admin {
    *
    * @returns The number of records.
    */
-  discardDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<number> {
-    return deadLetters.discardDeadLetters(this.#requests, groupId, options)
+  async discardDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<number> {
+    return (await loadModule(() => import('./admin-dead-letters.ts'))).discardDeadLetters(
+      this.#requests,
+      groupId,
+      options,
+    )
   }
 
   /** Lists the users that have SCRAM credentials, sorted by name. */
@@ -601,6 +674,7 @@ export class Admin {
    * @throws {ClientError} `TOPIC_ALREADY_EXISTS`, `RESOURCE_NOT_FOUND`, `INVALID_REQUEST` and others.
    */
   async restoreFromBucket(options: BucketRestoreOptions = {}): Promise<BucketRestoreResult> {
+    const { restoreWithSchemas } = await loadModule(() => import('./admin-bucket-schemas.ts'))
     return restoreWithSchemas(this.#requests, options)
   }
 

@@ -20,7 +20,7 @@ export async function retryThrottled<R extends Result>(
     options: AdminOptions,
   ) => Promise<readonly [results: readonly R[], throttleTimeMs: number]>,
 ): Promise<readonly R[]> {
-  const { ports, config, monitor } = requests.cluster
+  const { ports, config, monitor, closeSignal } = requests.cluster
   const deadlineMs = ports.clock.monotonicMs() + requests.timeoutMs(options)
   let [results, throttleTimeMs] = await send(() => true, options)
   for (let attempt = 1; ; attempt++) {
@@ -30,7 +30,7 @@ export async function retryThrottled<R extends Result>(
     const timeoutMs = Math.floor(deadlineMs - ports.clock.monotonicMs() - waitMs)
     if (timeoutMs <= 0) return results
     monitor.retrying('admin', attempt, null)
-    await pause(ports.clock, waitMs, attempted, options.signal)
+    await pause(ports.clock, waitMs, attempted, options.signal, closeSignal)
     const pending = new Set(throttled.map(({ name }) => name))
     const [retried, nextMs] = await send((name) => pending.has(name), { ...options, timeoutMs })
     const byName = new Map(retried.map((result) => [result.name, result]))

@@ -124,7 +124,7 @@ export class BrokerLink {
   async unthrottled(attempted: string, signal?: AbortSignal): Promise<ReadyLink> {
     const ready = await this.connect(signal)
     const throttleMs = ready.throttleMs()
-    if (throttleMs > 0) await pause(this.#ports.clock, throttleMs, attempted, signal)
+    if (throttleMs > 0) await pause(this.#ports.clock, throttleMs, attempted, signal, this.#closing.signal)
     return ready
   }
 

@@ -7,7 +7,7 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import { PARTITIONS_ADDED } from '../../records/append-conditions.ts'
+import { NO_CONDITION, PARTITIONS_ADDED } from '../../records/append-conditions.ts'
 import { reportAddedPartitions } from './key-routes.ts'
 import { splitBatch } from './batch-split.ts'
 import type { BuilderPool } from './builder-pool.ts'
@@ -29,6 +29,7 @@ import type { ProducerConfig } from './producer-options.ts'
 import { isDenial } from '../cluster/denial.ts'
 import { conditionError, findKeyConflicts, KeyConflictError, successorError } from './condition-errors.ts'
 import { successorsOf } from './send-conditions.ts'
+import { parseDuplicates } from '../../records/record-ids.ts'
 
 export const NO_OFFSET = -1
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
@@ -125,6 +126,7 @@ export class BatchOutcomes {
         this.#retry(queue, batch, error())
         return outcome.isAboutLeader
       case 'final':
+        if (this.#settleDuplicates(queue, batch, one)) return false
         batch.mayBeInLog ||= outcome.mayBeInLog
         this.#refused(
           queue,
@@ -134,6 +136,33 @@ export class BatchOutcomes {
         )
         return false
     }
+  }
+
+  /**
+   * Resolves the records that a response names as duplicates, and sends the others again. A record that repeats an ID of its own
+   * batch is sent after them, and is named then.
+   *
+   * @returns False if the response is about something else, or the batch cannot be divided.
+   */
+  #settleDuplicates(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
+    const named = parseDuplicates(one)
+    if (named.size === 0 || batch.hasOutcome || batch.isAtomic || batch.expectedOffset !== NO_CONDITION)
+      return false
+    let duplicates = batch
+    if (named.size < batch.recordCount) {
+      // The leader would have recognized an earlier attempt that it has, and refuses one that is still on its way.
+      batch.mayBeInLog = false
+      const parts = splitBatch(batch, this.#ports.pool, this.#ports.codecs, (index) => !named.has(index))
+      queue.replace(batch, ...parts)
+      this.#ports.onRequeued(queue)
+      duplicates = parts[1]
+    }
+    const originals = [...named.values()].filter((original) => original !== null)
+    if (originals.length !== duplicates.recordCount) return duplicates !== batch
+    queue.drop(duplicates)
+    duplicates.settleAsDuplicates(originals)
+    this.#ports.onSettled(duplicates, false)
+    return true
   }
 
   /** Independent sends with key conditions share a batch, so only those with a conflict fail. */

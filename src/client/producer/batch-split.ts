@@ -1,5 +1,5 @@
 /**
- * Splits a refused batch in two: into halves if it is too large, or into the records with a key conflict and the others.
+ * Splits a refused batch in two: into halves if it is too large, or into the records with a key conflict or a duplicate ID and the others.
  */
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
@@ -41,6 +41,7 @@ export function splitBatch(
     half.attemptCount = batch.attemptCount
     half.mayBeInLog = batch.mayBeInLog
     half.token = batch.token
+    half.hasIds = batch.hasIds
     half.keys = batch.keys
     half.partitionCount = batch.partitionCount
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex

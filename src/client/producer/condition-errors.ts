@@ -78,9 +78,9 @@ export function conditionError(
     // An attempt that is still on its way meets a certain conflict too, but may reach a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
-  // This is how 0.2.0 refuses any check that it does not know.
+  // This is how earlier releases refuse any check that they do not know.
   if (
-    batch.keys !== null &&
+    (batch.keys !== null || batch.hasIds) &&
     batch.token === NO_CONDITION &&
     message?.includes('with a fencing token') === true
   )

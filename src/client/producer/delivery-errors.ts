@@ -84,8 +84,11 @@ export function deliveryDenied(batch: ProducerBatch, cause: ClientError): Client
 
 /** Such a broker would append the batch without checking it. */
 export function conditionsUnsupported(batch: ProducerBatch): ClientError {
-  const [option, release] =
-    batch.keys === null ? ['expectedOffset or token', '0.2.0'] : ['keyUnchangedSince', '0.3.0']
+  const [option, release] = batch.hasIds
+    ? ['id', '0.4.0']
+    : batch.keys === null
+      ? ['expectedOffset or token', '0.2.0']
+      : ['keyUnchangedSince', '0.3.0']
   const message = `Cannot write ${describeBatch(batch)} with ${option}: the broker does not support it. It needs Millrace ${release} or later`
   return new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message, locationOf(batch))
 }

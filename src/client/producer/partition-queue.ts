@@ -150,6 +150,8 @@ export class PartitionQueue {
     if (retry !== undefined) return this.#inFlight.length === 0 ? retry : null
     const batch = this.#fresh.peek()
     if (batch === undefined) return null
+    // A duplicate costs the sequence numbers, and a successor whose response is lost could then not be confirmed.
+    if (this.#inFlight.at(-1)?.hasIds === true) return null
     if (isIdempotent) {
       if (this.#isBroken) return null // `needsIdentity`, once nothing is in flight
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null

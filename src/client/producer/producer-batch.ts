@@ -9,7 +9,14 @@
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
-import { CHECKS_KEY, CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
+import {
+  CHECKS_ID,
+  CHECKS_KEY,
+  CHECKS_OFFSET,
+  CHECKS_TOKEN,
+  NO_CONDITION,
+} from '../../records/append-conditions.ts'
+import type { Original } from '../../records/record-ids.ts'
 
 /** Who a batch is numbered by; the sequence counts per partition. */
 export interface ProducerIdentity {
@@ -110,6 +117,8 @@ export class ProducerBatch {
   keys: Set<string> | null = null
   /** The smallest partition count by which a table placed one of its keys, or 0. @internal */
   partitionCount = 0
+  /** Each of its records was sent with an `id`. @internal */
+  hasIds = false
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
@@ -135,6 +144,7 @@ export class ProducerBatch {
   get requiredChecks(): number {
     return (
       (this.expectedOffset === NO_CONDITION ? 0 : CHECKS_OFFSET) |
+      (this.hasIds ? CHECKS_ID : 0) |
       (this.keys === null ? 0 : CHECKS_KEY) |
       (this.token === NO_CONDITION ? 0 : CHECKS_TOKEN)
     )
@@ -191,6 +201,18 @@ export class ProducerBatch {
     for (const { group, firstIndex, count } of this.#shares ?? []) {
       group.delivered({ topic, partition, baseOffset: baseOffset < 0 ? -1 : baseOffset + firstIndex, count })
     }
+    this.#notify()
+  }
+
+  /** Reports each record as a duplicate of the original at its index. @internal */
+  settleAsDuplicates(originals: readonly Original[]): void {
+    if (this.hasOutcome) return
+    const { topic, partition } = this
+    for (let waiter = this.#firstWaiter; waiter !== null; waiter = waiter.next)
+      waiter.resolve({ topic, partition, ...originals[waiter.index]!, duplicate: true })
+    for (const { group, firstIndex, count } of this.#shares ?? [])
+      for (const { offset } of originals.slice(firstIndex, firstIndex + count))
+        group.delivered({ topic, partition, baseOffset: offset, count: 1, duplicate: true })
     this.#notify()
   }
 

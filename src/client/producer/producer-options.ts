@@ -62,6 +62,13 @@ export interface WriteOptions extends SendOptions {
   readonly keyUnchangedSince?: number | undefined
   /** The token of the lock that the topic names in `fencing.lock`. A stale one fails with a `FencedError`. */
   readonly token?: number | undefined
+  /**
+   * Writes only if no record with this ID and key was written within the topic's `deduplication.window.ms`. Otherwise `send` resolves
+   * with the first one's offset and `duplicate: true`. At most 256 bytes. The record gets the broker's timestamp. Not for `sendAll`.
+   */
+  readonly id?: string | undefined
+  /** A queue with `delays` delivers the record no earlier than this: a `Date`, or ms since the Unix epoch, rounded up. */
+  readonly notBefore?: number | Date | undefined
 }
 
 /** The location of an acknowledged record. */
@@ -72,6 +79,8 @@ export interface Delivery {
   readonly offset: number
   /** In ms since the Unix epoch: the broker's time on a `LogAppendTime` topic, otherwise the record's. */
   readonly timestamp: number
+  /** Set if nothing was written, because the topic has a record with this `id`. The other fields describe that record. */
+  readonly duplicate?: true
 }
 
 /** Consecutive records of one `sendAll` in one partition: offsets `[baseOffset, baseOffset + count)`. */
@@ -81,6 +90,8 @@ export interface DeliveredRange {
   /** -1 where `Delivery.offset` would be. */
   readonly baseOffset: number
   readonly count: number
+  /** As in `Delivery`, for a record with `DEDUPLICATION_ID_HEADER`. */
+  readonly duplicate?: true
 }
 
 /** The acknowledgement to wait for: from all in-sync replicas, from the leader, or none. */

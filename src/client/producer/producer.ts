@@ -21,7 +21,7 @@ import { TransactionManager } from './transaction/transaction-manager.ts'
 import { TransactionSession } from './transaction/transaction-session.ts'
 import type { Transaction } from './transaction/transaction.ts'
 import { SendChains } from './send-chains.ts'
-import { conditionsOf, noteFailure, spreadError } from './send-conditions.ts'
+import { conditionsOf, hasId, noteFailure, spreadError } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 
 /** Writes records to topics, in call order within each partition. Create one with `client.producer()`. */
@@ -105,7 +105,7 @@ export class Producer<K = Payload, V = Payload> {
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<Delivery> {
-    const error = recordFault(record, conditions) ?? this.#stateError(signal)
+    const error = recordFault(record, conditions) ?? this.#idError(conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
     this.#fields.check(record)
     return isSendTraced()
@@ -145,7 +145,7 @@ export class Producer<K = Payload, V = Payload> {
     signal: AbortSignal | undefined,
     conditions: SendConditions | null,
   ): Promise<readonly DeliveredRange[]> {
-    const error = recordsFault(records, conditions) ?? this.#stateError(signal)
+    const error = recordsFault(records, conditions) ?? this.#idError(conditions) ?? this.#stateError(signal)
     if (error !== null) return refuse(conditions, error)
     if (conditions?.isAtomic === true && records.some(({ topic }) => topic !== records[0]!.topic))
       return refuse(conditions, spreadError(conditions))
@@ -209,6 +209,14 @@ export class Producer<K = Payload, V = Payload> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
+  }
+
+  #idError(conditions: SendConditions | null): ClientError | null {
+    if (!hasId(conditions) || (this.#config.acks === 'all' && this.#transactions === null)) return null
+    return new ClientError(
+      'CLIENT_BAD_ARGUMENT',
+      "Cannot send with an id: it needs acks: 'all', and no transaction",
+    )
   }
 
   async #close(): Promise<void> {

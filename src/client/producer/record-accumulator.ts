@@ -32,6 +32,7 @@ import { awaitPartitions } from '../cluster/stale-metadata.ts'
 import { checkQueue, enterBatch, findRoute, mayJoin, noteFailure } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
+import { keyPartitioner } from './partitioner.ts'
 
 /** Room that a batch begins with, in bytes; it doubles from there, and its memory is used again. */
 const INITIAL_BATCH_BYTES = 16 * 1024
@@ -424,7 +425,11 @@ export class RecordAccumulator<K, V> {
     conditions: SendConditions | null,
   ): PartitionQueue {
     const { queues, partitionCount } = slot
-    const chosen = partition ?? this.#config.partitioner(slot.name, key, partitionCount)
+    const id = conditions?.job?.id ?? null
+    const chosen =
+      partition ??
+      this.#config.partitioner(slot.name, key, partitionCount) ??
+      keyPartitioner(slot.name, id, partitionCount)
     if (
       chosen === null &&
       partitionCount > 1 &&

@@ -21,6 +21,8 @@ const WRITE_OPTIONS: Readonly<Record<keyof WriteOptions, true>> = {
   expectedOffset: true,
   keyUnchangedSince: true,
   token: true,
+  id: true,
+  notBefore: true,
 }
 
 /** Why something cannot be sent as a record; null: it may be one. Called for every record. */
@@ -157,6 +159,7 @@ function nearestField(field: string, names: object = RECORD_PARTS): string | und
 }
 
 function suggestion(field: string, names: object = RECORD_PARTS): string {
+  if (field === 'id' || field === 'notBefore') return ` (it is an option: send(record, { ${field} }))`
   const nearest = nearestField(field, names)
   return nearest === undefined ? '' : ` (did you mean '${nearest}'?)`
 }

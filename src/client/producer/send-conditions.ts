@@ -1,7 +1,7 @@
 /**
  * Puts the conditions of a send into batches. The broker refuses a batch as a whole, so records share one only if they have the same
  * token, and either no other condition, consecutive expected offsets, or conditions on different keys. A key conflict names its records,
- * and the others are sent again.
+ * and the others are sent again. Records with IDs share batches in the same way.
  */
 import {
   EXPECTED_OFFSET_HEADER,
@@ -18,10 +18,13 @@ import { findKeyRoute } from './key-routes.ts'
 import type { KeyRoute } from './key-routes.ts'
 import { keyPartitioner } from './partitioner.ts'
 import type { Partitioner } from './partitioner.ts'
-import type { SendableRecord } from './producer-options.ts'
+import type { SendableRecord, WriteOptions } from './producer-options.ts'
 import { successorError } from './condition-errors.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
+import { jobOptionsOf, withJobHeaders } from './job-options.ts'
+import type { JobOptions } from './job-options.ts'
+import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
 
 const NAMES = ['expectedOffset', 'keyUnchangedSince', 'token'] as const
 
@@ -30,6 +33,7 @@ type ConditionValues = Readonly<Record<(typeof NAMES)[number], number>>
 
 /** Of one `send` or `sendAll`. */
 export interface SendConditions extends ConditionValues {
+  readonly job: JobOptions | null
   /** Several records with an expected offset or a key condition. They get a batch of their own, or none of them is sent. */
   readonly isAtomic: boolean
   /** The sends at whose end this one expects to be appended. */
@@ -42,11 +46,14 @@ export interface SendConditions extends ConditionValues {
 }
 
 export function conditionsOf(
-  options: { readonly [Name in keyof ConditionValues]?: number | undefined },
+  options: WriteOptions,
   recordCount: number,
 ): SendConditions | ClientError | null {
   const { expectedOffset, keyUnchangedSince, token } = options
-  if (expectedOffset === undefined && keyUnchangedSince === undefined && token === undefined) return null
+  const job = jobOptionsOf(options, recordCount)
+  if (job instanceof ClientError) return job
+  if (job === null && expectedOffset === undefined && keyUnchangedSince === undefined && token === undefined)
+    return null
   for (const name of NAMES) {
     const value = options[name]
     if (value !== undefined && !(Number.isSafeInteger(value) && value >= 0))
@@ -59,6 +66,7 @@ export function conditionsOf(
     keyUnchangedSince: keyUnchangedSince ?? NO_CONDITION,
     token: token ?? NO_CONDITION,
     isAtomic: (expectedOffset ?? keyUnchangedSince) !== undefined && recordCount > 1,
+    job,
     predecessors: [],
     queue: null,
     failure: null,
@@ -104,6 +112,9 @@ export function mayJoin(
 ): boolean {
   if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
+  if (batch.hasIds !== hasId(conditions)) return false
+  // One response can then name all duplicates.
+  if (batch.hasIds) return batch.recordCount < RECORD_ERRORS_MAX
   if (conditions.keyUnchangedSince !== NO_CONDITION)
     return !batch.isAtomic && batch.recordCount < KEYED_RECORDS_MAX && batch.keys?.has(key!.join()) === false
   if (batch.keys !== null) return false
@@ -121,13 +132,22 @@ export function enterBatch(
     batch.expectedOffset = conditions.expectedOffset
     batch.token = conditions.token
     batch.isAtomic = conditions.isAtomic
+    batch.hasIds = hasId(conditions)
   }
   if (conditions.isAtomic) conditions.batch = batch
   if (conditions.keyUnchangedSince !== NO_CONDITION) {
     const keys = (batch.keys ??= new Set())
     isFirst = keys.size < keys.add(input.key!.join()).size
   }
-  return withConditions(input, conditions, isFirst)
+  return withConditions(
+    conditions.job === null ? input : withJobHeaders(input, conditions.job),
+    conditions,
+    isFirst,
+  )
+}
+
+export function hasId(conditions: SendConditions | null): boolean {
+  return (conditions?.job?.id ?? null) !== null
 }
 
 /**

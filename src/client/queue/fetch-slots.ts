@@ -5,6 +5,7 @@
  * - The records that the worker holds and those that its fetches may acquire are at most `concurrency + prefetch`.
  * - A worker that may be given a suspect, a record that may have crashed other workers, holds and acquires nothing else.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
+ * - After a suspect, other records get as much time as it took, if there are any.
  *
  * The first two are given up for a fetch that is overdue: a broker that hangs must not stop the work on the others.
  *
@@ -64,6 +65,11 @@ export class FetchSlots {
   readonly #fetchMs = new Map<Session, number>()
   #turn: { readonly session: Session; fetchCount: number } | null = null
   #holdsSuspect = false
+  #suspectSinceMs = 0
+  /** Until then, no suspect is taken while there are other records. */
+  #othersUntilMs = 0
+  /** Their brokers may have other records. */
+  readonly #withOthers = new Set<Session>()
   #pauseMs = FIRST_PAUSE_MS
   #pauseEndMs = 0
   #nextPauseMs = 0
@@ -101,8 +107,10 @@ export class FetchSlots {
   ): Grant | 'unneeded' | null {
     const nowMs = this.#clock.monotonicMs()
     const isEmpty = this.#host.leaseCount() === want.settlingCount
+    if (isEmpty && this.#holdsSuspect) this.#othersUntilMs = nowMs + (nowMs - this.#suspectSinceMs)
     if (isEmpty) this.#holdsSuspect = false
-    const isIsolating = this.#withSuspect.size > 0 && (this.#isPaused(nowMs) || isEmpty)
+    const prefersOthers = nowMs < this.#othersUntilMs && this.#withOthers.size > 0
+    const isIsolating = !prefersOthers && this.#withSuspect.size > 0 && (this.#isPaused(nowMs) || isEmpty)
     const takesSuspect = isIsolating && this.#withSuspect.has(session)
     const demand = this.#host.demand()
     const mayTakeTurn = !isIsolating && demand <= TURN_RECORDS_MAX && this.#host.isIdle()
@@ -117,7 +125,8 @@ export class FetchSlots {
       freeCount -= isAlone ? Infinity : recordsMax
       this.#alarm.set(endsAtMs)
     }
-    const isAlone = isEmpty && this.#grants.size === 0 && (takesSuspect || want.isOnlySession)
+    const isAlone =
+      !prefersOthers && isEmpty && this.#grants.size === 0 && (takesSuspect || want.isOnlySession)
     if (freeCount <= 0 || this.#holdsSuspect) return null
     if (this.#turn !== null && this.#turn.session !== session) return null
     const place = this.#turn === null ? [...this.#waiting].indexOf(session) : 0
@@ -149,8 +158,12 @@ export class FetchSlots {
   }
 
   /** Reports the last response of a session. */
-  noteSuspects(session: Session, { isWaiting = false, wasAcquired = false } = {}): void {
+  noteSuspects(session: Session, { isWaiting = false, wasAcquired = false, hasOthers = false } = {}): void {
     this.#holdsSuspect ||= wasAcquired
+    if (wasAcquired) this.#suspectSinceMs = this.#clock.monotonicMs()
+    // Records may arrive while the suspect runs.
+    if (hasOthers || wasAcquired) this.#withOthers.add(session)
+    else this.#withOthers.delete(session)
     if (isWaiting) this.#withSuspect.add(session)
     else if (this.#withSuspect.delete(session)) this.#host.wake()
     if (!wasAcquired && this.#withSuspect.size > 0) return

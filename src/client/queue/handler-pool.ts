@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
- * - A handler starts only while its lock is held.
+ * - A handler starts only while its lock is held, and not while a timed-out handler of the same record still runs.
  * - Handlers that never wait do not keep renewals, acknowledgements, timers or signals from running between them.
  */
 import { Deque } from '../../base/deque.ts'
@@ -12,12 +12,28 @@ import { ClientError, locationOf, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { TimeSlice } from '../time-slice.ts'
 import { errorOf, reasonOf } from './failure-reason.ts'
+import { partitionKey } from './lease.ts'
 import type { Lease } from './lease.ts'
 import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from './reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
+import { AdaptivePrefetch } from './adaptive-prefetch.ts'
+
+/** How long a retry waits here for the timed-out handler of its record, in ms. Then other workers get a chance. */
+const PARK_MS = 5000
+/** A handler that runs this long beyond its timeout counts as hung, in ms. Its record would otherwise hold its key and its log for ever. */
+const HUNG_MS = 60_000
+const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
+
+interface Overdue {
+  /** Monotonic. */
+  readonly hungAtMs: number
+  isReported: boolean
+  retry: { readonly lease: Lease; readonly cancel: () => void } | null
+}
 
 export class HandlerPool<K, V> {
+  readonly ahead: AdaptivePrefetch
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
@@ -25,20 +41,44 @@ export class HandlerPool<K, V> {
   /** With the function that cancels the handler's timeout, if it has one. */
   readonly #running = new Map<Lease, (() => void) | null>()
   readonly #slice: TimeSlice
+  /** By `jobKey`: the records whose handlers run beyond their timeout, each with the retry that waits for it and takes no slot. */
+  readonly #overdue = new Map<string, Overdue>()
+  /** The leases of those handlers. */
+  readonly #timedOut = new Set<Lease>()
+  readonly #onStuck: (error: Error) => void
+  #cancelStuckCheck: (() => void) | null = null
+  /** Such handlers have filled every slot for another `handlerTimeoutMs`. */
+  #isStuck = false
   #isYielding = false
   #abandonedBy: Error | null = null
 
-  /** @param onProgress - Called when `demand` has grown. */
-  constructor(cluster: Cluster, config: QueueConfig<K, V> & RunConfig<K, V>, onProgress: () => void) {
+  /** @param onProgress - Called when `demand` has grown. @param onStuck - Called only with `rejectWhenStuck`. */
+  constructor(
+    cluster: Cluster,
+    config: QueueConfig<K, V> & RunConfig<K, V>,
+    onProgress: () => void,
+    onStuck: (error: Error) => void,
+  ) {
+    this.#onStuck = onStuck
     this.#cluster = cluster
     this.#config = config
     this.#onProgress = onProgress
     this.#slice = new TimeSlice(cluster.ports.clock)
+    this.ahead = new AdaptivePrefetch(cluster.ports.clock, () => {
+      this.#returnWaiting()
+      onProgress()
+    })
   }
 
   /** How many more records it can take. Negative if a broker has exceeded the limit of a fetch. */
   get demand(): number {
-    return this.#config.concurrency + this.#config.prefetch - this.#running.size - this.#waiting.count
+    if (this.#isStuck) return 0
+    return (
+      this.#config.concurrency +
+      (this.#config.prefetch ?? this.ahead.count) -
+      this.#running.size -
+      this.#waiting.count
+    )
   }
 
   /** Whether no handler is running or waiting, or the pool no longer waits for them. */
@@ -48,8 +88,10 @@ export class HandlerPool<K, V> {
 
   add(leases: readonly Lease[]): void {
     if (this.isIdle) this.#slice.restart()
+    if (this.#config.prefetch === null) this.ahead.noteAcquired()
     for (const lease of leases) {
       if (this.#abandonedBy !== null) lease.finish('release')
+      else if (this.#isStuck) lease.releaseUnstarted()
       else if (lease.isHeld) this.#waiting.push(lease)
     }
     this.#dispatch()
@@ -62,6 +104,7 @@ export class HandlerPool<K, V> {
    */
   abandon(reason: Error): Lease[] {
     this.#abandonedBy = reason
+    for (const key of [...this.#overdue.keys()]) this.#endOverdue(key)?.releaseUnstarted()
     const unstarted = [...this.#waiting]
     this.#waiting.clear()
     for (const [lease, cancelTimeout] of this.#running) {
@@ -70,6 +113,7 @@ export class HandlerPool<K, V> {
       lease.abort(reason)
     }
     this.#running.clear()
+    this.ahead.noteIdle()
     this.#onProgress()
     return unstarted
   }
@@ -87,6 +131,7 @@ export class HandlerPool<K, V> {
       if (lease.isHeld && lease.expiresAtMs > nowMs) this.#start(lease)
       else lease.finish('release')
     }
+    if (this.isIdle) this.ahead.noteIdle()
     this.#onProgress()
   }
 
@@ -98,6 +143,10 @@ export class HandlerPool<K, V> {
   }
 
   #start(lease: Lease): void {
+    if (this.#overdue.size > 0 && this.#overdue.has(jobKey(lease))) {
+      this.#park(lease)
+      return
+    }
     const record = this.#deserialize(lease.record!)
     if (record instanceof DeserializerPending) {
       void this.#startWhenReady(lease, record)
@@ -117,6 +166,8 @@ export class HandlerPool<K, V> {
     void this.#handle(lease, record).then(() => {
       cancelTimeout?.()
       this.#running.delete(lease)
+      const retry = this.#timedOut.delete(lease) ? this.#endOverdue(jobKey(lease)) : null
+      if (retry !== null) this.#waiting.push(retry)
       this.#dispatch()
     })
   }
@@ -148,12 +199,64 @@ export class HandlerPool<K, V> {
   }
 
   #timeOut(lease: Lease, record: QueueRecord<K, V>): void {
+    this.#timedOut.add(lease)
+    const hungAtMs = this.#cluster.ports.clock.monotonicMs() + HUNG_MS
+    if (!this.#overdue.has(jobKey(lease)))
+      this.#overdue.set(jobKey(lease), { hungAtMs, isReported: false, retry: null })
+    if (this.#timedOut.size === this.#config.concurrency)
+      this.#cancelStuckCheck = this.#cluster.ports.clock.after(this.#config.handlerTimeoutMs!, () =>
+        this.#reportStuck(),
+      )
     if (!lease.isHeld) return
     const message = `Cannot process ${describe(record)}: the handler exceeded handlerTimeoutMs`
     const error = new ClientError('CLIENT_TIMED_OUT', message, locationOf(record))
     this.#report(error, record)
     lease.finish('release', error.message)
     lease.abort(error)
+  }
+
+  #park(lease: Lease): void {
+    const { clock, logger } = this.#cluster.ports
+    const overdue = this.#overdue.get(jobKey(lease))!
+    const isHung = clock.monotonicMs() >= overdue.hungAtMs
+    overdue.retry?.cancel()
+    overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
+    if (!isHung || overdue.isReported) return
+    overdue.isReported = true
+    logger.warn(
+      'Cannot retry a job: its timed-out handler still runs. Restart the worker, and make the handler honour its signal',
+      {
+        event: 'client.handler_hung',
+        group: this.#config.group,
+        topic: lease.partition.topic,
+        partition: lease.partition.partition,
+        offset: lease.firstOffset,
+      },
+    )
+  }
+
+  /** @returns The retry that waited. */
+  #endOverdue(key: string): Lease | null {
+    const parked = this.#overdue.get(key)?.retry
+    parked?.cancel()
+    this.#overdue.delete(key)
+    this.#cancelStuckCheck?.()
+    this.#isStuck = false
+    return parked?.lease ?? null
+  }
+
+  #returnWaiting(): void {
+    while (this.#waiting.count > 0) this.#waiting.shift()!.releaseUnstarted()
+  }
+
+  #reportStuck(): void {
+    const { group, concurrency, rejectWhenStuck } = this.#config
+    const message =
+      'Cannot start more jobs: every handler has exceeded handlerTimeoutMs and still runs. Restart the worker, and make the handler honour its signal'
+    this.#isStuck = true
+    this.#returnWaiting()
+    this.#cluster.ports.logger.warn(message, { event: 'client.worker_stuck', group, concurrency })
+    if (rejectWhenStuck) this.#onStuck(new ClientError('CLIENT_TIMED_OUT', message))
   }
 
   /** Returns an error if a deserializer throws. The record is retried, since another worker may be able to read it. */
@@ -208,6 +311,10 @@ export class HandlerPool<K, V> {
         }),
       )
   }
+}
+
+function jobKey({ partition, firstOffset }: Lease): string {
+  return `${partitionKey(partition)} ${firstOffset}`
 }
 
 function describe({ topic, partition, offset }: QueueRecord<unknown, unknown>): string {

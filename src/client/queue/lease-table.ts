@@ -31,6 +31,7 @@ export interface AcknowledgementBatch {
   lastOffset: number
   readonly acknowledgeTypes: readonly number[]
   readonly reason?: string
+  readonly isUnstarted?: boolean
 }
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
@@ -181,16 +182,18 @@ export class LeaseTable {
 export function acknowledgementBatches(due: Acknowledgements | undefined): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = []
   for (const { lease, type } of due?.entries ?? []) {
-    const { firstOffset, lastOffset, reason } = lease
+    const { firstOffset, lastOffset, reason, isUnstarted } = lease
     const last = batches.at(-1)
     const isSame = last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] && (last.reason ?? '') === reason
-    if (isSame && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+    if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
+      last.lastOffset = lastOffset
     else
       batches.push({
         firstOffset,
         lastOffset,
         acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]],
         ...(reason === '' ? {} : { reason }),
+        ...(isUnstarted ? { isUnstarted } : {}),
       })
   }
   return batches

@@ -32,6 +32,8 @@ export class Lease {
   verdict: Verdict | null = null
   /** Why it is released or rejected; empty if that is not the record's fault. */
   reason = ''
+  /** It is released because this worker cannot start it, which does not count as a delivery. */
+  isUnstarted = false
   isSettled = false
   /** The broker rejected a request that held this lease among others, so the next request carries it alone. */
   isSuspect = false
@@ -71,6 +73,12 @@ export class Lease {
     this.verdict = verdict
     this.reason = reason
     this.onFinished?.()
+  }
+
+  /** Has no effect unless the lease is held. With a reason, the delivery counts if the queue has a dead-letter topic. */
+  releaseUnstarted(reason = ''): void {
+    if (this.isHeld) this.isUnstarted = true
+    this.finish('release', reason)
   }
 
   /** Aborts the handler's signal. */

@@ -1,6 +1,6 @@
 /** The options, records and callbacks of a work queue, and their defaults. */
 import type { RecordBytes } from '../consumed-bytes.ts'
-import { checkOptions, checkTopics, functionOf, oneOf, show } from '../check-options.ts'
+import { checkOptions, checkTopics, flag, functionOf, oneOf, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
@@ -48,7 +48,7 @@ export interface QueueOptions<K = RecordBytes | null, V = RecordBytes | null> {
 export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null> {
   /** Handlers that run at the same time. Default 8. */
   readonly concurrency?: number | undefined
-  /** Records to acquire beyond `concurrency`. It speeds up short handlers, but other workers cannot take them. Default 0. */
+  /** Records to acquire beyond `concurrency`. It speeds up short handlers, but other workers cannot take them. Default 0, unless the queue has `adaptivePrefetch`. */
   readonly prefetch?: number | undefined
   /** Aborting it drains the worker: `run` resolves when the acquired records are handled and acknowledged. */
   readonly signal?: AbortSignal | undefined
@@ -56,6 +56,10 @@ export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly drainTimeoutMs?: number | undefined
   /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
   readonly handlerTimeoutMs?: number | undefined
+  /** Whether `run` rejects with `CLIENT_TIMED_OUT` when handlers that ignore their timeout fill the worker. Default false: it warns. */
+  readonly rejectWhenStuck?: boolean | undefined
+  /** How long the broker keeps the locks after the connection ends, in ms. A crashed worker's records wait as long. Default 5,000. */
+  readonly reconnectGraceMs?: number | undefined
   /** Called when a handler throws or times out. Default: log a warning. */
   readonly onError?: ((error: Error, record: QueueRecord<K, V>) => void) | undefined
   /** Called once for each call of the handler, when the outcome is known. */
@@ -73,9 +77,11 @@ export interface QueueConfig<K, V> {
 export interface RunConfig<K, V> extends Pick<QueueRunOptions<K, V>, 'onError' | 'onSettled'> {
   readonly handler: QueueHandler<K, V>
   readonly concurrency: number
-  readonly prefetch: number
+  readonly prefetch: number | null
   readonly drainTimeoutMs: number
   readonly handlerTimeoutMs: number | null
+  readonly rejectWhenStuck: boolean
+  readonly reconnectGraceMs: number
 }
 
 const QUEUE_OPTIONS = {
@@ -92,6 +98,8 @@ const RUN_OPTIONS = {
   signal: true,
   drainTimeoutMs: true,
   handlerTimeoutMs: true,
+  rejectWhenStuck: true,
+  reconnectGraceMs: true,
   onError: true,
   onSettled: true,
 } as const satisfies Record<keyof QueueRunOptions, true>
@@ -125,7 +133,7 @@ export function runConfig<K, V>(
 ): RunConfig<K, V> {
   checkFunction('handler', handler)
   checkOptions('the options of run', options, RUN_OPTIONS)
-  const { onError, onSettled, handlerTimeoutMs } = options
+  const { onError, onSettled, handlerTimeoutMs, prefetch = null } = options
   if (onError !== undefined) checkFunction('onError', onError)
   if (onSettled !== undefined) checkFunction('onSettled', onSettled)
   return {
@@ -133,8 +141,10 @@ export function runConfig<K, V>(
     onError,
     onSettled,
     concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1, RECORDS_MAX),
-    prefetch: wholeNumber('prefetch', options.prefetch ?? 0, 0, RECORDS_MAX),
+    prefetch: prefetch === null ? null : wholeNumber('prefetch', prefetch, 0, RECORDS_MAX),
     drainTimeoutMs: wholeNumber('drainTimeoutMs', options.drainTimeoutMs ?? 30_000, 0),
+    rejectWhenStuck: flag('rejectWhenStuck', options.rejectWhenStuck ?? false),
+    reconnectGraceMs: wholeNumber('reconnectGraceMs', options.reconnectGraceMs ?? 5000, 0, 0x7fff_ffff),
     handlerTimeoutMs:
       handlerTimeoutMs === undefined ? null : wholeNumber('handlerTimeoutMs', handlerTimeoutMs, 1),
   }

@@ -24,6 +24,7 @@ import type { QueueConfig, RunConfig } from './queue-options.ts'
 import { ShareMembership } from './share-membership.ts'
 import { ShareSession } from './share-session.ts'
 import type { SessionHost } from './share-session.ts'
+import { EarlyJobs } from './early-jobs.ts'
 
 /** How long a drain that has timed out waits for the broker to confirm the last acknowledgements, in ms. */
 const LAST_ACKNOWLEDGEMENT_MS = 3_000
@@ -36,6 +37,7 @@ export class QueueWorker<K, V> {
   readonly #pool: HandlerPool<K, V>
   readonly #host: SessionHost
   readonly #leases: LeaseTable
+  readonly #earlyJobs: EarlyJobs
   readonly #expiryAlarm: Alarm
   /** By broker ID. */
   readonly #sessions = new Map<number, ShareSession>()
@@ -79,10 +81,19 @@ export class QueueWorker<K, V> {
       this.#assignment = assignment
       this.#route()
     })
-    this.#pool = new HandlerPool(cluster, config, () => {
-      this.#wakeSessions()
-      this.#onPoolChange?.()
-    })
+    this.#pool = new HandlerPool(
+      cluster,
+      config,
+      () => {
+        this.#wakeSessions()
+        this.#onPoolChange?.()
+      },
+      (error) => {
+        this.#fail(error)
+        this.#leases.drop(this.#pool.abandon(error))
+      },
+    )
+    this.#earlyJobs = new EarlyJobs(cluster.ports, config.group)
     const { memberId } = this.#membership
     const demand = (): number => this.#pool.demand
     const slots = new FetchSlots(clock, {
@@ -95,10 +106,12 @@ export class QueueWorker<K, V> {
       cluster,
       group: config.group,
       memberId,
+      reconnectMs: config.reconnectGraceMs,
       purpose: `fetches ${memberId}`,
       codecs: new CodecSet({ canWrite: false }),
       leases: this.#leases,
       slots,
+      ahead: this.#pool.ahead,
       demand,
       hasOneBroker: () => this.#brokerCount === 1,
       onFetched: (partition, leases, times) => {
@@ -188,6 +201,7 @@ export class QueueWorker<K, V> {
     for (const lease of leases) lease.onFinished = this.#wakeSessions
     this.#leases.add(partition, leases, times)
     this.#expiryAlarm.set(times.expiresAtMs)
+    for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record)
     this.#pool.add(leases)
     // The assignment changed while the fetch was in flight.
     if (![...this.#sessions.values()].some((session) => session.leads(partition))) this.#route()

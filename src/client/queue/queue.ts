@@ -15,7 +15,7 @@ import { QueueWorker } from './queue-worker.ts'
 
 /**
  * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own. Delivery is
- * at least once and in no particular order. Create one with `client.queue()`.
+ * at least once, and in no particular order unless the queue has `orderByKey`. Create one with `client.queue()`.
  */
 export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster

@@ -30,10 +30,12 @@ export interface SessionHost {
   readonly cluster: Cluster
   readonly group: string
   readonly memberId: string
+  readonly reconnectMs: number
   readonly purpose: Purpose
   readonly codecs: CodecSet
   readonly leases: LeaseTable
   readonly slots: FetchSlots
+  readonly ahead: { isEnabled: boolean }
   /** How many records the worker can take now. */
   demand(): number
   /** Whether the worker fetches from just one broker. */
@@ -115,6 +117,7 @@ export class ShareSession {
   #expectedAtMs = 0
   #isClosing = false
   #resume: (() => void) | null = null
+  #unwatchLink: (() => void) | null = null
 
   constructor(host: SessionHost, nodeId: number) {
     this.#host = host
@@ -170,10 +173,17 @@ export class ShareSession {
       }
     }
     this.#wakeAlarm.clear()
+    this.#unwatchLink?.()
   }
 
   /** Sends the next request. Returns null, with the alarm set, if there is none. */
   #send(nowMs: number): Promise<void> | null {
+    // With all handlers busy, no request would notice in time that the locks need a new session.
+    if (this.#connection?.channel.isClosed === true) {
+      this.#connection = null
+      this.#leases.doubt(this.#led)
+      return Promise.resolve()
+    }
     const connection = this.#connection
     const isFetching = !this.#isClosing && this.#assigned.size > 0
     const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
@@ -235,6 +245,8 @@ export class ShareSession {
       throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
     }
     const connection = await link.unthrottled('Cannot send ShareFetch')
+    this.#unwatchLink?.()
+    this.#unwatchLink = link.watch(this.wake)
     this.#connection = connection
     this.#epoch = OPENING
     this.#registered = new Map()
@@ -261,6 +273,7 @@ export class ShareSession {
         shareSessionEpoch: this.#nextEpoch(),
         brokerId: this.#nodeId,
         workerState: isAlone ? WORKER_STATES.alone : WORKER_STATES.busy,
+        reconnectMs: this.#host.reconnectMs,
         maxWaitMs,
         minBytes: 1,
         maxBytes: FETCH_BYTES_MAX,
@@ -300,9 +313,11 @@ export class ShareSession {
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
+    this.#host.ahead.isEnabled = has(BACKLOG_BITS.mayPrefetch)
     slots.noteSuspects(this, {
       isWaiting: has(BACKLOG_BITS.suspectWaits),
       wasAcquired: has(BACKLOG_BITS.suspectSent),
+      hasOthers: has(BACKLOG_BITS.ready),
     })
     if (this.#hasProbes) this.#expectedAtMs = has(BACKLOG_BITS.ready) ? 0 : Infinity
     else this.#expectedAtMs = this.#isProductive ? 0 : sentMs + POLL_MS

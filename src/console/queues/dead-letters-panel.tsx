@@ -18,6 +18,7 @@ import { Name } from '../ui/text.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
 import { useMay } from '../session/permissions.ts'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
+import { codeOf } from '../errors.ts'
 
 const LISTED_MAX = 100
 /** Each listing opens a consumer and reads records. */
@@ -70,12 +71,8 @@ export function DeadLettersPanel({
     },
   })
   const mayChoose = useMay(discardNeeds(groupId, topic)) && !isReadOnly
-  if (topic === '')
-    return (
-      <Panel title="Dead letters">
-        <Empty title="No dead-letter topic">The queue has none, or you may not describe its settings.</Empty>
-      </Panel>
-    )
+  const absence = explainAbsence(settings.deadLetterTopic, query.error)
+  if (absence !== null) return <Panel title="Dead letters">{absence}</Panel>
   const chosen = query.data?.filter((letter) => chosenIds.includes(idOf(letter))) ?? []
   const toggle = (id: string): void =>
     setChosenIds(chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(idOf), id])
@@ -126,6 +123,26 @@ export function DeadLettersPanel({
       </Loaded>
       {drawer}
     </Panel>
+  )
+}
+
+/** @param topic - Undefined if the user may not describe the queue's settings. */
+function explainAbsence(topic: string | undefined, error: unknown): ReactNode {
+  if (topic === undefined)
+    return (
+      <Empty title="You may not see the dead-letter topic">That needs DESCRIBE_CONFIGS on the group.</Empty>
+    )
+  if (topic === '')
+    return (
+      <Empty title="No dead-letter topic">
+        Jobs that keep failing are dropped. Add one with <code>millrace queue create</code>.
+      </Empty>
+    )
+  if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') return null
+  return (
+    <Empty title="The dead-letter topic does not exist">
+      Failed jobs stay in the queue until you create {visible(topic)}.
+    </Empty>
   )
 }
 

@@ -1,4 +1,4 @@
-/** One queue: its depth over time, dead letters, partitions and workers. */
+/** One queue: its depth over time, jobs, dead letters, partitions and workers. */
 import { useQuery } from '@tanstack/react-query'
 import { Redo2, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
@@ -16,9 +16,11 @@ import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { Stat, StateBadge } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
-import { findDeadLetterFailures } from '../../health/queue-findings.ts'
+import { countLostJobs, findDeadLetterFailures, findQueueNotes } from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
+import { JobsPanel } from './jobs-panel.tsx'
+import { NotesAlert } from '../cluster/findings-alert.tsx'
 
 interface QueueView {
   readonly queue: QueueDescription
@@ -33,6 +35,9 @@ const COLUMNS: readonly Column<QueuePartition>[] = [
   numberColumn('In flight', ({ inFlight }) => inFlight),
   numberColumn('Delayed', ({ delayed }) => delayed),
   numberColumn('Dead-lettered', ({ deadLettered }) => deadLettered),
+  numberColumn('Dropped', ({ dropped }) => dropped ?? null),
+  numberColumn('Expired', ({ expired }) => expired ?? null),
+  numberColumn('Cancelled', ({ cancelled }) => cancelled ?? null),
 ]
 
 export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode {
@@ -94,12 +99,17 @@ function Details({ queue, depths }: QueueView): ReactNode {
         <Stat label="Dead letters" detail="Not redriven or discarded">
           {formatCount(queue.deadLetters)}
         </Stat>
+        <Stat label="Lost" detail="Dropped or expired">
+          {formatCount(countLostJobs(queue))}
+        </Stat>
         <Stat label="Workers" detail={`Coordinator: broker ${queue.coordinator}`}>
           {queue.members.length}
         </Stat>
       </div>
       {problem !== null && <ErrorAlert error={new Error(problem)} />}
+      <NotesAlert notes={findQueueNotes([queue], Date.now())} />
       <TimeChart title="Depth over time" samples={depths} />
+      <JobsPanel key={queue.groupId} groupId={queue.groupId} />
       <DeadLettersPanel queue={queue} />
       <Panel title="Partitions">
         <DataTable

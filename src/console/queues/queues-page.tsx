@@ -8,7 +8,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
 import { StateBadge, Status } from '../ui/text.tsx'
-import { findDeadLetterFailures } from '../../health/queue-findings.ts'
+import { countLostJobs, findDeadLetterFailures } from '../../health/queue-findings.ts'
 
 const COLUMNS: readonly Column<QueueDescription>[] = [
   nameColumn('Queue', ({ groupId }) => groupId, 'queues'),
@@ -28,6 +28,7 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
   numberColumn('In flight', ({ inFlight }) => inFlight),
   numberColumn('Delayed', ({ delayed }) => delayed),
   numberColumn('Dead letters', ({ deadLetters }) => deadLetters),
+  numberColumn('Lost', countLostJobs),
 ]
 
 export function QueuesPage(): ReactNode {
@@ -49,7 +50,7 @@ export function QueuesPage(): ReactNode {
                   <Empty title="No queue matches the filter" />
                 ) : (
                   <Empty title="No queues yet">
-                    A queue is a share group. It appears when its first worker joins.
+                    Create one with <code>millrace queue create NAME</code>.
                   </Empty>
                 )
               }

@@ -31,8 +31,10 @@ export const deliveryShape = {
 
 export type QueueDelivery = Readonly<Infer<{ readonly shape: typeof deliveryShape }>>
 
-/** The states of a range: available, delayed, rejected and exhausted. */
-const COPIED_STATES: readonly number[] = [0, 2, 3, 4]
+/** The state of cancelled records that the leader has yet to pass. They may lie beyond `nextOffset`. Needs `millrace.version` 5. */
+export const CANCELLED_STATE = 7
+/** The states of a range: available, delayed, rejected, exhausted and cancelled. */
+const COPIED_STATES: readonly number[] = [0, 2, 3, 4, CANCELLED_STATE]
 const DELIVERY_COUNT_MAX = 32_000
 
 /** @returns Why no share partition can have this state, or null. */
@@ -45,11 +47,11 @@ export function findDeliveryProblem({
   const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
   const isAscending = (list: typeof ranges | typeof spans): boolean =>
     list.every(
-      ({ startOffset, endOffset, dueMs }, index) =>
+      ({ startOffset, endOffset, dueMs, ...rest }, index) =>
         [startOffset, endOffset, dueMs].every(isCount) &&
         startOffset >= (list[index - 1]?.endOffset ?? 0) &&
         startOffset < endOffset &&
-        endOffset <= nextOffset,
+        (endOffset <= nextOffset || ('state' in rest && rest.state === CANCELLED_STATE)),
     )
   if (!isCount(nextOffset) || !isCount(deadLetteredCount)) return 'an offset or a count is invalid'
   if (!isAscending(ranges) || !isAscending(spans)) return 'its ranges overlap or exceed the next offset'

@@ -21,6 +21,7 @@ export const acknowledgementBatches = array(
     lastOffset: int64(),
     acknowledgeTypes: array(int8()),
     reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: why the records are released or rejected
+    isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours: released unseen, which is no delivery
   }),
 )
 

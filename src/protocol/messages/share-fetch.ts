@@ -30,8 +30,11 @@ export const SHARE_ACQUIRE_MODES = { batchOptimized: 0, recordLimit: 1 } as cons
  */
 export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
 
-/** Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect. */
-export const BACKLOG_BITS = { ready: 1, suspectWaits: 2, suspectSent: 4 } as const
+/**
+ * Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect;
+ * the group has `share.adaptive.prefetch.enable`.
+ */
+export const BACKLOG_BITS = { ready: 1, suspectWaits: 2, suspectSent: 4, mayPrefetch: 8 } as const
 
 export const ShareFetchRequest = message(
   'ShareFetchRequest',
@@ -57,6 +60,8 @@ export const ShareFetchRequest = message(
     brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: the session's broker, for forwarding
     // Ours. If it is set and `maxRecords` is 0, the request waits until records are ready and acquires none.
     workerState: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
+    // Ours, when a session opens: how long the member's locks outlast its connection.
+    reconnectMs: int32({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: 0 }),
   },
 )
 export type ShareFetchRequest = Infer<typeof ShareFetchRequest>

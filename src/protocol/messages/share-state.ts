@@ -24,6 +24,20 @@ export const recordRanges = array(
 /** Needs `millrace.version` 3. */
 export const delaySpans = array(delaySpan, { tag: 0 })
 
+/** See src/services/groups/state/delivery/job-counts.ts. */
+export const jobCountsShape = {
+  droppedCount: int64(),
+  expiredCount: int64(),
+  cancelledCount: int64(),
+  lastLossMs: int64(),
+}
+
+export const keyOrderShape = {
+  blockedCount: int64(), // records that wait for another of their key
+  hotKeyOffset: int64(), // the first record of the longest line
+  hotKeyCount: int64(), // its length; 0 unless blocked records nearly fill the partition's window
+}
+
 const sharePartition = {
   groupId: string(),
   topicId: uuid(),
@@ -52,6 +66,8 @@ export const OpenShareStateResponse = message(
     deadLetteredCount: int64({ fallback: 0 }),
     ranges: recordRanges,
     spans: delaySpans,
+    counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
+    deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
   },
 )
 
@@ -66,6 +82,8 @@ export const WriteShareStateRequest = message(
     deadLetterError: string({ nullable: '0+' }),
     ranges: recordRanges, // what changed
     spans: delaySpans,
+    counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
+    keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 1 }),
   },
 )
 

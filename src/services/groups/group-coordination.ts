@@ -123,14 +123,14 @@ export class GroupCoordination {
       groups,
       loadingCount: this.#coordinators.loadingCount,
       offsets: this.#committed(),
-      shares: this.#shared(),
+      shares: this.sharePlaces(),
     }
   }
 
   /** The partitions for which a group here has a lag, in the order in which metrics report them. */
   *positions(): IterableIterator<CommittedPlace | SharePlace> {
     yield* this.#committed()
-    yield* this.#shared()
+    yield* this.sharePlaces()
   }
 
   /** Ends all shards: whoever waits is told to look for the coordinator again. */
@@ -138,7 +138,7 @@ export class GroupCoordination {
     this.#coordinators.close()
   }
 
-  *#shared(): IterableIterator<SharePlace> {
+  *sharePlaces(): IterableIterator<SharePlace> {
     const { topicsById } = this.#image()
     for (const shard of this.#coordinators.shards()) {
       for (const group of shard.shareGroups.all()) {

@@ -7,6 +7,8 @@ import type { RecordsApi } from './share/share-links.ts'
 import { listOffsetsApi } from '../../broker/handlers/records/list-offsets.ts'
 import { offsetForLeaderEpochApi } from '../../broker/handlers/records/offset-for-leader-epoch.ts'
 import { produceApi } from '../../broker/handlers/records/produce.ts'
+import type { GroupServices } from './parts.ts'
+import { handleDescribeShareGroupOffsets } from './share-group-requests.ts'
 
 const handlers: { readonly [A in RecordsApi]: Handler<A> } = {
   Produce: produceApi.handle,
@@ -21,9 +23,23 @@ export async function handleAsBroker<A extends RecordsApi>(
   request: RequestOf<A>,
   apiVersion: number = apis[api].versions.last,
 ): Promise<ResponseInputOf<A>> {
+  const response = await handlers[api](services, request, brokerContext(apiVersion))
+  if (response === null) throw new Error(`Cannot handle ${api} for a share group: it must require a response`)
+  return response
+}
+
+export async function describeOffsetsAsBroker(
+  services: GroupServices,
+  request: RequestOf<'DescribeShareGroupOffsets'>,
+): Promise<ResponseInputOf<'DescribeShareGroupOffsets'>> {
+  const context = brokerContext(apis.DescribeShareGroupOffsets.versions.last)
+  return (await handleDescribeShareGroupOffsets(services, request, context))!
+}
+
+function brokerContext(apiVersion: number): RequestContext {
   const ignore = (): void => undefined
   const connection = { isEnding: false, close: ignore, mute: ignore, watchEnd: ignore, unwatchEnd: ignore }
-  const context: RequestContext = {
+  return {
     apiVersion,
     clientId: null,
     principal: ANONYMOUS,
@@ -38,7 +54,4 @@ export async function handleAsBroker<A extends RecordsApi>(
     connection,
     channel: connection,
   }
-  const response = await handlers[api](services, request, context)
-  if (response === null) throw new Error(`Cannot handle ${api} for a share group: it must require a response`)
-  return response
 }

@@ -2,10 +2,11 @@
 import { GROUP_KEY_TYPE } from '../../broker/coordinator/coordinator-kind.ts'
 import { GroupCoordination } from './group-coordination.ts'
 import { groupFamilies, isReported } from './group-metrics.ts'
+import { findOrderedTopics } from './ordered-queues.ts'
 import { offsetsTopicSpec } from './offsets-topic.ts'
 import { coordinatorApis } from './coordinator-apis.ts'
 import { GROUP_DENIED } from '../../broker/handlers/rule.ts'
-import { handleAsBroker } from './handle-as-broker.ts'
+import { describeOffsetsAsBroker, handleAsBroker } from './handle-as-broker.ts'
 import { shareApis } from './share-apis.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
@@ -14,11 +15,12 @@ import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
 import { groupStateKinds } from './parts.ts'
 import type { GroupParts } from './parts.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
+import { QueueHolds } from './queue-holds.ts'
 
 const apis = { ...coordinatorApis, ...shareApis }
 
 export const groupService: ServiceDefinition<
-  GroupParts & Pick<ServicePorts, 'laggedPartitions'>,
+  GroupParts & Pick<ServicePorts, 'laggedPartitions' | 'findFixedTopics'>,
   RetentionParts,
   keyof typeof apis
 > = {
@@ -31,6 +33,8 @@ export const groupService: ServiceDefinition<
     },
     'dead-letters': {
       Produce: (services, request, from) => handleAsBroker(services, 'Produce', request, from.apiVersion),
+      // Not with the share state, where acknowledgements would wait behind it.
+      DescribeShareGroupOffsets: describeOffsetsAsBroker,
     },
   },
   topic: offsetsTopicSpec,
@@ -39,9 +43,17 @@ export const groupService: ServiceDefinition<
   create(env, node) {
     const groups = new GroupCoordination(env, node)
     const shares = new ShareCoordination(env, { ...node, groups })
+    const holds = new QueueHolds(node.peers)
+    node.retention.holds.add(holds)
     const groupKinds = groupStateKinds(node.config, groups, shares)
     return {
-      parts: { groups, shares, groupKinds, laggedPartitions: () => reportedPositions(groups) },
+      parts: {
+        groups,
+        shares,
+        groupKinds,
+        laggedPartitions: () => reportedPositions(groups),
+        findFixedTopics: (names) => findOrderedTopics(node.image(), shares, names),
+      },
       coordinator: {
         keyType: GROUP_KEY_TYPE,
         name: 'group',
@@ -54,6 +66,7 @@ export const groupService: ServiceDefinition<
       stateKinds: Object.values(groupKinds),
       metrics: (findEnd) => groupFamilies(groups.census(), findEnd),
       connect(services) {
+        holds.services = { ...services, groups, shares, groupKinds }
         shares.links.callLocally = (api, request) => handleAsBroker(services, api, request)
       },
       apply: (delta) => groups.apply(delta),

@@ -16,6 +16,7 @@ import { refuseGroupRequest } from './group-refusals.ts'
 import { answerOr } from './group-requests.ts'
 import { namedOnce } from '../../broker/handlers/named-once.ts'
 import type { GroupServices } from './parts.ts'
+import { releaseHolds } from './release-holds.ts'
 
 type FetchedGroup = ResponseOf<'OffsetFetch'>['groups'][number]
 
@@ -119,7 +120,12 @@ export async function handleDeleteGroups(
     const error = await ask<ErrorName>(
       services,
       groupId,
-      (shard) => shard.deleteGroup(groupId),
+      async (shard) => {
+        const isQueue = shard.shareGroups.find(groupId) !== null
+        const outcome = await shard.deleteGroup(groupId)
+        if (isQueue && outcome === 'NONE') await releaseHolds(services, groupId)
+        return outcome
+      },
       (refusal) => refusal,
     )
     return { groupId, errorCode: errorCode(error) }

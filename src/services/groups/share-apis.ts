@@ -25,6 +25,8 @@ import { BY_REQUEST, BY_STATE, CALL_BYTES } from '../../broker/handlers/api-limi
 import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'
 import { groupItems, heartbeatItems, heartbeatFailure } from './group-limits.ts'
+import { jobApis } from './job-apis.ts'
+import type { JobApi } from './job-apis.ts'
 
 export type ShareApi =
   | 'ShareGroupHeartbeat'
@@ -43,7 +45,8 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: ApiDeclarations<ShareApi, GroupServices> = {
+export const shareApis: ApiDeclarations<ShareApi | JobApi, GroupServices> = {
+  ...jobApis,
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,

@@ -57,7 +57,7 @@ export async function handleShareFetch(
   const session = enterSession(services, request, context)
   if ('error' in session) {
     // Clients retry at once.
-    if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, [], deadlineMs)
+    if (session.error === 'SHARE_SESSION_LIMIT_REACHED') await wait(services, context, '', [], deadlineMs)
     return shareFailureResponse(session)
   }
   const call = { services, context, session }
@@ -73,7 +73,12 @@ export async function handleShareFetch(
   const response = respond(call, targets, acknowledged, request.batchSize)
   return request.workerState === WORKER_STATES.unknown
     ? response
-    : { ...response, backlog: backlogOf(targets) }
+    : {
+        ...response,
+        backlog:
+          backlogOf(targets) |
+          (shares.configOf(session.groupId).adaptsPrefetch ? BACKLOG_BITS.mayPrefetch : 0),
+      }
 }
 
 function enterSession(
@@ -88,7 +93,12 @@ function enterSession(
   if (invalid !== null) return { error: 'INVALID_REQUEST', message: `Cannot fetch: ${invalid}` }
   const session =
     request.shareSessionEpoch === OPEN_EPOCH
-      ? sessions.open(member.groupId, member.memberId, context.isForwarded ? null : context.channel)
+      ? sessions.open(
+          member.groupId,
+          member.memberId,
+          context.isForwarded ? null : context.channel,
+          request.reconnectMs,
+        )
       : sessions.resume(member.groupId, member.memberId, request.shareSessionEpoch)
   if ('error' in session) return session
   for (const { topicId, partitions } of request.topics) {
@@ -109,7 +119,9 @@ function enterSession(
   }
   // The connection may have ended before the session could watch it.
   if (context.connection.isEnding && !context.isForwarded && request.shareSessionEpoch === OPEN_EPOCH)
-    sessions.end(session)
+    sessions.end(session, request.reconnectMs)
+  else if (request.shareSessionEpoch === OPEN_EPOCH)
+    for (const each of services.shares.partitionsOf(member.groupId)) each.reconnect(member.memberId)
   sessions.keepAlive(session, Math.max(0, request.maxWaitMs))
   return session
 }
@@ -165,6 +177,7 @@ async function fetchRecords(
     await wait(
       services,
       context,
+      session.memberId,
       targets,
       Math.min(deadlineMs, isLoading ? clock.monotonicMs() + LOAD_RETRY_MS : Infinity),
     )
@@ -311,7 +324,7 @@ function backlogOf(targets: readonly Target[]): number {
   return bits
 }
 
-function readFailure({ logger }: GroupServices, cause: unknown): ShareFailure {
+export function readFailure({ logger }: GroupServices, cause: unknown): ShareFailure {
   if (cause instanceof RecordError) return { error: 'CORRUPT_MESSAGE', message: cause.message }
   const error = storageErrorOf(logger, cause)
   // Retention overtook the read. The next attempt starts at the new log start offset.
@@ -337,6 +350,7 @@ function deliver(call: ShareCall, target: Target): void {
 async function wait(
   { clock }: GroupServices,
   { connection }: RequestContext,
+  memberId: string,
   targets: readonly Target[],
   deadlineMs: number,
 ): Promise<void> {
@@ -354,7 +368,7 @@ async function wait(
     }
     const cancel = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()), wake)
     connection.watchEnd(wake)
-    for (const { source } of targets) source?.watch(wake)
+    for (const { source } of targets) source?.watch(wake, memberId)
   })
 }
 

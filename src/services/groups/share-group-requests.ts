@@ -148,6 +148,7 @@ async function describeTopic(
 ): Promise<GroupOffsets['topics'][number]> {
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
+  const responding = await shares.logStarts.refresh(topicName, states)
   // The states are live, so they are read before the leaders are queried: an end offset is then never behind them.
   const described = states.map((state, index) => ({
     // The lag is the end offset minus this.
@@ -161,21 +162,19 @@ async function describeTopic(
       ...(includeDelivery ? { delivery: state.toDelivery() } : {}),
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.delayedCount,
+      ...state.counts,
+      ...state.head.keyOrder,
       deadLetterPendingCount: state.ranges.deadLetterCount,
       deadLetteredCount: state.head.deadLetteredCount,
       deadLetterError: state.head.deadLetterError,
     },
   }))
-  const started = described.filter(({ nextOffset }) => nextOffset !== NO_OFFSET)
-  const endOffsets = await shares.links.endOffsets(
-    topicName,
-    started.map(({ partition }) => partition.partitionIndex),
-  )
+  const endOffsets = await shares.links.logOffsets(topicName, responding, 'end')
   const partitions = described.map(({ partition, nextOffset, finishedCount }) => {
     const endOffset = endOffsets.get(partition.partitionIndex)
     return {
       ...partition,
-      lag: endOffset === undefined ? NO_OFFSET : Math.max(endOffset, nextOffset) - finishedCount,
+      lag: endOffset === undefined ? NO_OFFSET : Math.max(0, Math.max(endOffset, nextOffset) - finishedCount),
     }
   })
   return { topicName, topicId, partitions }

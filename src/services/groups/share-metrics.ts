@@ -42,7 +42,9 @@ export function shareFamilies(
       'Records that a share group has not finished: the depth of the queue.',
       ({ topic, partition, state }) => {
         const end = findPartition(topic, partition)?.highWatermark
-        return end === undefined ? null : Math.max(0, end - state.head.nextOffset) + state.unfinishedCount
+        return end === undefined
+          ? null
+          : Math.max(0, Math.max(0, end - state.head.nextOffset) + state.unfinishedCount)
       },
     ),
     family(
@@ -64,6 +66,26 @@ export function shareFamilies(
       'millrace_share_dead_letters_blocked',
       'Failed records that are kept because the dead-letter topic cannot be written.',
       ({ state }) => (state.head.deadLetterError === null ? 0 : state.ranges.deadLetterCount),
+    ),
+    family(
+      'millrace_share_dropped_records_total',
+      'Records that failed in a share group without a dead-letter topic.',
+      ({ state }) => state.head.counts.droppedCount,
+    ),
+    family(
+      'millrace_share_expired_records_total',
+      'Records that the log deleted before a share group had finished them.',
+      ({ state }) => state.counts.expiredCount,
+    ),
+    family(
+      'millrace_share_cancelled_records_total',
+      'Records that were cancelled.',
+      ({ state }) => state.head.counts.cancelledCount,
+    ),
+    family(
+      'millrace_share_key_blocked_records',
+      'Records that wait for an earlier record with the same key.',
+      ({ state }) => state.head.keyOrder.blockedCount,
     ),
   ]
 }

@@ -1,4 +1,4 @@
-/** Applies the witnesses' opinions to the retention and compaction of this broker's logs (docs/development/faults.md W1). */
+/** Applies the witnesses' opinions, and the services' holds, to the retention and compaction of this broker's logs (docs/development/faults.md W1). */
 import type { TopicOpinion } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { UNRESTRICTED } from '../../log/cleanup/cleanup-guard.ts'
@@ -12,16 +12,19 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeReports } from './node-reports.ts'
 import type { Witnesses } from './witnesses.ts'
+import type { Holds } from './holds.ts'
 
 export class LogGuard implements CleanupGuard<PartitionLog> {
   readonly #partitions: NodeParts['partitions']
   readonly #reports: NodeReports
   readonly #witnesses: Witnesses
+  readonly #holds: Holds
   /** The logs whose last retention check, or last compaction, lacked a confirmation. */
   readonly #unexpired = new WeakSet<PartitionLog>()
   readonly #uncompacted = new WeakSet<PartitionLog>()
 
-  constructor(partitions: NodeParts['partitions'], reports: NodeReports, witnesses: Witnesses) {
+  constructor(partitions: NodeParts['partitions'], reports: NodeReports, witnesses: Witnesses, holds: Holds) {
+    this.#holds = holds
     this.#partitions = partitions
     this.#reports = reports
     this.#witnesses = witnesses
@@ -32,6 +35,22 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
   }
 
   async retain(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
+    // Evicting a segment that the bucket has deletes no record.
+    if (log.config.keepsUncopied === true || !this.#holds.appliesTo(log.topic))
+      return this.#confirm(log, apply)
+    // The first pass only finds what has expired, so that no request is awaited on the log's maintenance queue.
+    let expiredEndOffset = 0
+    const applyBelow = (offset: number): Promise<number> =>
+      this.#confirm(log, (consent) =>
+        apply({ ...consent, hold: { offset, onExpired: (endOffset) => (expiredEndOffset = endOffset) } }),
+      )
+    const count = await applyBelow(log.logStartOffset)
+    const partition = this.#partitionOf(log)
+    const offset = partition === null ? 0 : await this.#holds.restrict(partition, expiredEndOffset)
+    return offset > log.logStartOffset ? count + (await applyBelow(offset)) : count
+  }
+
+  async #confirm(log: PartitionLog, apply: (consent?: RetentionConsent) => Promise<number>): Promise<number> {
     if (!this.#witnesses.areNeeded) return apply()
     const { deletesOldSegments, keepsUncopied } = log.config
     if (deletesOldSegments && keepsUncopied !== true && this.#partitionOf(log)?.isLeader === true)

@@ -62,8 +62,7 @@ export function heldBackNotes(
   partitions: string[],
   states: readonly string[],
 ): RetentionNote[] {
-  const more = partitions.length > NAMED_MAX ? [`${partitions.length - NAMED_MAX} more partitions`] : []
-  const names = [...partitions.slice(0, NAMED_MAX), ...more, ...states]
+  const names = [...abridge(partitions), ...states]
   if (names.length === 0) return []
   return [
     {
@@ -74,6 +73,11 @@ export function heldBackNotes(
       partitions,
     },
   ]
+}
+
+export function abridge(partitions: readonly string[]): string[] {
+  const more = partitions.length > NAMED_MAX ? [`${partitions.length - NAMED_MAX} more partitions`] : []
+  return [...partitions.slice(0, NAMED_MAX), ...more]
 }
 
 function namesOf({ brokers }: ClusterImage, nodes: readonly { readonly id: number }[]): string {

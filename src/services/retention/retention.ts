@@ -19,6 +19,7 @@ import { NodeReports } from './node-reports.ts'
 import { EXPIRY_SETTINGS, settingsOf } from './node-settings.ts'
 import { clockNotes, heldBackNotes, settingNotes } from './retention-notes.ts'
 import { Witnesses } from './witnesses.ts'
+import { Holds } from './holds.ts'
 
 /** Keeps `clock` up to date while nothing is deleted. */
 const REFRESH_MS = 30_000
@@ -27,6 +28,7 @@ const DESCRIBE_WAIT_MS = 200
 
 export class Retention implements RetentionPort {
   readonly clock: Clock
+  readonly holds: Holds
   readonly logGuard: LogGuard
   readonly #ownClock: Clock
   readonly #node: NodeParts
@@ -47,7 +49,8 @@ export class Retention implements RetentionPort {
     this.#reports = new NodeReports(clock, node)
     this.#witnesses = new Witnesses(node, this.#reports)
     this.#reports.onChanged = () => (this.#slowestClockOffsetMs = this.#witnesses.slowestClockOffsetMs())
-    this.logGuard = new LogGuard(node.partitions, this.#reports, this.#witnesses)
+    this.holds = new Holds(node.partitions)
+    this.logGuard = new LogGuard(node.partitions, this.#reports, this.#witnesses, this.holds)
     this.clock = {
       wallTimeMs: () => this.#stampMs(),
       monotonicMs: () => clock.monotonicMs(),
@@ -121,7 +124,7 @@ export class Retention implements RetentionPort {
   }
 
   async describe(): Promise<readonly RetentionNote[]> {
-    if (!this.#reports.isEnabled) return []
+    if (!this.#reports.isEnabled) return this.holds.describe()
     await new Promise<void>((resolve) => {
       const cancel = this.#ownClock.after(DESCRIBE_WAIT_MS, resolve)
       this.#reports.refresh().finally(cancel).then(resolve, this.#node.onDefect)
@@ -136,7 +139,12 @@ export class Retention implements RetentionPort {
       { id: config.nodeId, nowMs: this.#ownClock.wallTimeMs(), settings: this.#settings },
       ...others,
     ]
-    return [...clockNotes(image(), nodes), ...settingNotes(image(), nodes), ...this.#describeHeldBack()]
+    return [
+      ...clockNotes(image(), nodes),
+      ...settingNotes(image(), nodes),
+      ...this.#describeHeldBack(),
+      ...this.holds.describe(),
+    ]
   }
 
   #describeHeldBack(): RetentionNote[] {

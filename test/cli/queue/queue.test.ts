@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { RejectError } from '../../../src/index.ts'
 import { until } from '../../support/cluster-processes.ts'
 import { useBroker } from '../embedded.ts'
+import { findQueueNotes } from '../../../src/health/queue-findings.ts'
 
 const broker = useBroker()
 const { millrace } = broker
@@ -86,4 +87,57 @@ it('explains wrong arguments', async () => {
     'share.delivery.count.limit',
   )
   expect((await millrace('queue seek jobs')).err).toContain('exactly one target')
+})
+
+it('creates a queue, lists its jobs and cancels one', async () => {
+  expect((await millrace('queue create mail -p 1 --order-by-key --no-adaptive-prefetch')).out).toBe(
+    'Created queue mail: send jobs to topic mail; failed jobs go to mail-dead-letters\n',
+  )
+  expect((await millrace('queue create mail')).out).toContain('Updated queue mail')
+  const producer = broker.client.producer()
+  const notBefore = Date.parse('2999-01-01')
+  await producer.send({ topic: 'mail', key: 'a', value: 'now\u001b[2J' })
+  await producer.send({ topic: 'mail', value: 'later' }, { notBefore })
+  const later = { job: 'mail:0:1', state: 'delayed', dueMs: notBefore, value: 'later' }
+  expect(await json('queue jobs mail')).toMatchObject([
+    { job: 'mail:0:0', state: 'waiting', key: 'a' },
+    later,
+  ])
+  expect(await json('queue jobs mail --state delayed')).toMatchObject([later])
+  expect(await json('queue jobs mail --after mail:0:0')).toMatchObject([later])
+  expect((await millrace('queue jobs mail -o table')).out).not.toContain('\u001b')
+
+  expect((await millrace('queue cancel mail mail:0:1')).out).toBe('Cancelled job mail:0:1 of queue mail\n')
+  expect((await millrace('queue cancel mail mail:0:1')).err).toContain('it is finished')
+  expect((await millrace('queue cancel mail 1')).err).toContain('topic:partition:offset')
+  expect(await json('queue describe mail')).toMatchObject([
+    { depth: 1, cancelled: 1, dropped: 0, settings: { orderByKey: true, adaptivePrefetch: false } },
+  ])
+
+  let refusal
+  const queue = broker.client.queue({ group: 'mail', topics: ['mail'] })
+  await queue.run(async () => {
+    refusal = (await millrace('queue cancel mail mail:0:0')).err
+    void queue.close()
+  })
+  expect(refusal).toContain('running')
+})
+
+it('names a queue that dropped jobs in health, with a remedy that works', async () => {
+  const topic = await broker.createTopic([{ value: 'one' }])
+  await millrace('queue configure lossy --from beginning')
+  await reject('lossy', topic, 1)
+  expect(await millrace('queue describe lossy -o plain')).toMatchObject({
+    out: `lossy\t${topic}\t0\t1\t0\t0\t0\t0\n`,
+    err: expect.stringContaining('Queue lossy has lost jobs: 1 dropped, 0 expired'),
+  })
+  expect((await millrace('queue describe lossy -o table')).out).toContain('DROPPED')
+  const { notes } = await json('cluster health')
+  const { advice } = notes.find(({ message }) => message.includes('lossy has dropped 1 job'))
+  await millrace(/`millrace (.*?)`/.exec(advice)[1])
+  const queues = await json('queue describe lossy')
+  expect(queues).toMatchObject([
+    { depth: 0, dropped: 1, settings: { deadLetterTopic: 'lossy-dead-letters' } },
+  ])
+  expect(findQueueNotes(queues, queues[0].partitions[0].lastLossMs + 3 * 86_400_000)).toEqual([])
 })

@@ -16,7 +16,9 @@ import { assignmentOf, subscriptionWith } from '../support/classic-words.ts'
 import { TestShard, client, joinRequest, nameOf } from '../support/test-shard.ts'
 
 const seed = seedFromEnv('migration')
-const RUNS = 12
+const RUNS = 36
+/** In each direction. A run has about one, so every seed reaches this. */
+const MIGRATIONS_MIN = 12
 const STEPS = 60
 const STEP_MS_MAX = 2_500
 const MEMBERS_MAX = 5
@@ -409,6 +411,6 @@ describe('a group that goes between the protocols', () => {
   )
 
   it('has gone both ways with members online', () => {
-    expect(Math.min(ups, downs)).toBeGreaterThan(RUNS)
+    expect(Math.min(ups, downs)).toBeGreaterThan(MIGRATIONS_MIN)
   })
 })

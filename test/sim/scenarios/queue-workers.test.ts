@@ -357,3 +357,155 @@ describe('dead letters', () => {
     expect(redriven).toEqual(['job 1', 'job 4', 'job 0', 'job 3', 'job 5'])
   })
 })
+
+describe('a worker', () => {
+  const ONE = { brokers: 1, partitions: 1 }
+  const logged = (world, event) => world.said.filter(({ fields }) => fields.event === event)
+
+  it.each([
+    [undefined, 8],
+    [0, 16],
+  ])(
+    'with reconnectGraceMs %s starts eight jobs %i times through resets',
+    async (reconnectGraceMs, expected) => {
+      const { world, send, work } = await start(ONE)
+      let count = 0
+      await send(numbered(8))
+      for (const name of ['first', 'second']) {
+        work(name, () => (count++, NEVER), { reconnectGraceMs })
+        await world.clock.advance(1000)
+      }
+      for (let round = 0; round < 5; round++) {
+        world.reset(['first'], ['b1'])
+        await world.clock.advance(6000)
+      }
+      expect(count).toBe(expected)
+    },
+  )
+
+  it('starts no retry beside a hung handler, and leaves the job its attempts', async () => {
+    const { world, send, work } = await start(ONE)
+    const runs = []
+    await send(['hangs'])
+    work('first', ({ value }) => (runs.push(value), value === 'hangs' && NEVER), {
+      handlerTimeoutMs: 500,
+      concurrency: 2,
+    })
+    await world.clock.advance(40_000)
+    await send(['fine'])
+    await world.clock.advance(1000)
+    work('second', ({ deliveryCount }) => runs.push(deliveryCount))
+    await world.clock.advance(8000)
+    expect(runs).toEqual(['hangs', 'fine', 2])
+  })
+
+  it.each([
+    ['dead', { depth: 0, deadLettered: 1 }],
+    [null, { depth: 1, dropped: 0 }],
+  ])(
+    'gives up a job that hangs every worker only to a dead-letter topic: %s',
+    async (deadLetterTopic, counts) => {
+      const { world, send, work, describeQueue } = await start({ ...ONE, deadLetterTopic })
+      let count = 0
+      await send(['hangs'])
+      for (const name of ['first', 'second']) work(name, () => (count++, NEVER), { handlerTimeoutMs: 500 })
+      await world.clock.advance(120_000)
+      expect(await describeQueue()).toMatchObject(counts)
+      expect(count).toBe(2)
+      expect(logged(world, 'client.handler_hung')).toHaveLength(2)
+    },
+  )
+
+  it.each([false, true])(
+    'warns when hung handlers fill it; rejectWhenStuck is %s',
+    async (rejectWhenStuck) => {
+      const { world, send, work } = await start(ONE)
+      const events = []
+      await send(numbered(3))
+      const options = { handlerTimeoutMs: 500, concurrency: 2, prefetch: 1, rejectWhenStuck }
+      work('first', () => NEVER, options).running.catch(({ code }) => events.push(code))
+      await world.clock.advance(3000)
+      expect(logged(world, 'client.worker_stuck')).toHaveLength(1)
+      expect(events).toEqual(rejectWhenStuck ? ['CLIENT_TIMED_OUT'] : [])
+      const counts = []
+      work('second', ({ deliveryCount }) => counts.push(deliveryCount))
+      await world.clock.advance(3000)
+      expect(counts).toEqual([2, 2, 1])
+    },
+  )
+
+  it.each([1, 3])('alternates suspects with other jobs, on %i brokers', async (brokers) => {
+    const { world, send, work } = await start({ brokers, deliveryLimit: 2 })
+    await send(numbered(6, 'long'))
+    work('first', () => NEVER, { reconnectGraceMs: 0 })
+    await world.clock.advance(3000)
+    world.machine('first').kill()
+    const done = []
+    work('second', async ({ value }) => {
+      if (value.startsWith('long')) await world.machine('second').clock.sleep(10_000)
+      done.push(value)
+    })
+    await world.clock.advance(2000)
+    await send(numbered(50))
+    await world.clock.advance(12_000)
+    expect(done).toHaveLength(51)
+    await world.clock.advance(55_000)
+    expect(done).toHaveLength(56)
+  })
+
+  it.each([
+    [true, 40],
+    [false, 8],
+  ])(
+    'with adaptivePrefetch %s takes %i jobs after quick ones, and returns slow ones',
+    async (adaptivePrefetch, count) => {
+      const { world, send, work, admin } = await start({ ...ONE, adaptivePrefetch })
+      work('first', ({ value }) => value.startsWith('slow') && NEVER)
+      await send(numbered(300))
+      await world.clock.advance(3000)
+      await send(numbered(40, 'slow'))
+      await world.clock.advance(30)
+      expect(await world.run(admin.describeQueues(['q']))).toMatchObject([{ inFlight: count }])
+      const counts = []
+      work('second', ({ deliveryCount }) => counts.push(deliveryCount))
+      await world.clock.advance(2000)
+      expect(counts).toEqual(Array(32).fill(1))
+    },
+  )
+
+  it('warns once for each reason why a due time had no effect', async () => {
+    const { world, client, work } = await start(ONE)
+    work('first', () => undefined)
+    for (const [time, count] of [
+      ['100000000000', 0],
+      ['1.5', 1],
+      ['2030-01-01', 1],
+      ['9'.repeat(14), 2],
+      ['1900000000', 3],
+    ] as const) {
+      await world.run(
+        client.producer().send({ topic: 'jobs', value: '', headers: { 'millrace-not-before': time } }),
+      )
+      await world.clock.advance(2000)
+      expect(logged(world, 'client.delay_ignored')).toHaveLength(count)
+    }
+  })
+
+  it.each(['none', 'gzip'] as const)(
+    'downloads bulk jobs with mixed delays about once, with compression %s',
+    async (compression) => {
+      const { world, client } = await start({ ...ONE, delays: true })
+      const nowMs = Math.floor(world.clock.now())
+      const jobs = numbered(600).map((_, at) => ({
+        topic: 'jobs',
+        value: String(Math.sin(at)).padEnd(100),
+        headers: { 'millrace-not-before': String(nowMs + ((at * 7919) % 5000)) },
+      }))
+      await world.run(client.producer({ compression }).sendAll(jobs))
+      void client.queue({ group: 'q', topics: ['jobs'] }).run(() => undefined)
+      await world.clock.advance(7000)
+      expect(client.stats().consumer.records).toBe(600)
+      expect(client.stats().consumer.bytes).toBeLessThan(3 * 600 * 100)
+    },
+  )
+})

@@ -112,6 +112,11 @@ export async function produce(cluster, records, { index = 0, sealOptions = {} } 
   if (errorCode !== 0) throw new Error(`Cannot produce: ${nameOf(errorCode)}`)
 }
 
+export async function trim(cluster, offset) {
+  const topics = [{ name: TOPIC, partitions: [{ partitionIndex: 0, offset }] }]
+  await cluster.call(await leaderOf(cluster, TOPIC), 'DeleteRecords', 2, { topics, timeoutMs: 5000 })
+}
+
 export function recordsIn(bytes, codecs = new CodecSet()) {
   return [...splitBatches(bytes)].flatMap((batch) =>
     Array.from(decodeRecords(batch, codecs), ({ offset, key, value, headers }) => ({

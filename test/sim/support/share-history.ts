@@ -1,4 +1,4 @@
-/** What the members of a share group saw, and the invariants Q1 to Q6 of docs/development/share-design.md over it. Times are the simulator's. */
+/** What the members of a share group saw, and the invariants Q1 to Q9 of docs/development/share-design.md over it. Times are the simulator's. */
 
 export interface Delivery {
   readonly partition: number
@@ -21,6 +21,7 @@ export interface Delivery {
 export interface StoredRecord {
   readonly partition: number
   readonly offset: number
+  readonly key: string | null
   readonly value: string
   readonly notBeforeMs: number
 }
@@ -32,6 +33,12 @@ export interface ShareHistory {
   /** A broker that shuts down closes its sessions, which ends their locks before the members know. */
   readonly shutdowns: readonly (readonly [startMs: number, endMs: number])[]
   readonly deliveryCountLimit: number
+  /** It was trimmed, or the group has no dead-letter topic. Then the counts must show its loss. */
+  readonly mayBeLost: (record: StoredRecord) => boolean
+  /** By partition, at the end. */
+  readonly counts: readonly Record<'droppedCount' | 'expiredCount' | 'cancelledCount', number>[]
+  /** Every attempt; `confirmedMs` is Infinity unless it succeeded. */
+  readonly cancellations: readonly { partition: number; offset: number; confirmedMs: number }[]
 }
 
 export function findViolations(history: ShareHistory): string[] {
@@ -46,17 +53,72 @@ export function findViolations(history: ShareHistory): string[] {
       value,
     ]),
   )
-  return history.records.flatMap((record) => {
+  const jobs = history.records.map((record) => {
     const name = `${record.partition}@${record.offset}`
-    return [...check(history, record, byRecord.get(name) ?? [], copies.get(name))].map(
-      ([invariant, text]) => `${invariant}: record ${name} ${text}`,
-    )
+    return { ...record, name, deliveries: byRecord.get(name) ?? [], copy: copies.get(name) }
   })
+  const violations = jobs.flatMap((job) =>
+    [...check(history, job, job.deliveries, job.copy), ...checkOrder(history, job, jobs)].map(
+      ([invariant, text]) => `${invariant}: record ${job.name} ${text}`,
+    ),
+  )
+  return [...violations, ...checkCounts(history, jobs)]
+}
+
+/** An unconfirmed acceptance or cancellation may or may not have taken effect, so the counts have two bounds. */
+function* checkCounts({ counts, cancellations }: ShareHistory, jobs) {
+  for (const [index, { droppedCount, expiredCount, cancelledCount }] of counts.entries()) {
+    const uncopied = jobs.filter(({ partition, copy }) => partition === index && copy === undefined)
+    const without = (flag) =>
+      uncopied.filter(({ deliveries }) => !deliveries.some((each) => each[flag])).length
+    const [min, count, max] = [
+      without('mayBeAccepted'),
+      droppedCount + expiredCount + cancelledCount,
+      without('wasAcceptedInTime'),
+    ]
+    if (count < min || count > max)
+      yield `Q8: partition ${index} counts ${count} records, and lost ${min} to ${max}`
+    const attempts = cancellations.filter(({ partition }) => partition === index)
+    const confirmedCount = attempts.filter(({ confirmedMs }) => confirmedMs < Infinity).length
+    if (cancelledCount < confirmedCount || cancelledCount > attempts.length)
+      yield `Q8: partition ${index} counts ${cancelledCount} cancellations, and confirmed ${confirmedCount}`
+  }
+}
+
+function* checkOrder({ shutdowns }: ShareHistory, job, jobs) {
+  for (const other of job.key === null ? [] : jobs) {
+    if (other.key !== job.key || other.partition !== job.partition || other === job) continue
+    const isFirst = job.offset < other.offset && job.notBeforeMs < 0
+    for (const a of job.deliveries) {
+      const isExcused = shutdowns.some(([from, to]) => from < a.lockedUntilMs && a.requestedMs < to)
+      for (const b of other.deliveries) {
+        const hadStarted = job.deliveries.some(({ receivedMs }) => receivedMs < b.requestedMs)
+        if ((isFirst || hadStarted) && b.receivedMs < a.requestedMs)
+          yield ['Q7', `was overtaken by ${other.name}`]
+        if (
+          !isExcused &&
+          a.receivedMs <= b.receivedMs &&
+          b.receivedMs < Math.min(a.lockedUntilMs, b.lockedUntilMs)
+        )
+          yield ['Q7', `ran beside ${other.name}`]
+      }
+    }
+  }
 }
 
 function* check(history: ShareHistory, record: StoredRecord, deliveries: Delivery[], copy?: string) {
-  if (copy !== record.value && !deliveries.some((each) => each.mayBeAccepted))
+  const cancellations = history.cancellations.filter(
+    ({ partition, offset }) => partition === record.partition && offset === record.offset,
+  )
+  const mayBeLost = cancellations.length > 0 || history.mayBeLost(record)
+  if (copy !== record.value && !mayBeLost && !deliveries.some((each) => each.mayBeAccepted))
     yield ['Q1', 'was neither accepted nor dead-lettered']
+  if (
+    cancellations.some(({ confirmedMs }) =>
+      deliveries.some((each) => confirmedMs < (each.wasAcceptedInTime ? Infinity : each.requestedMs)),
+    )
+  )
+    yield ['Q9', 'ran although it was cancelled']
   for (const a of deliveries) {
     if (a.deliveryCount > history.deliveryCountLimit) yield ['Q4', 'exceeded the delivery count limit']
     if (a.receivedMs < record.notBeforeMs) yield ['Q5', 'was delivered before its time']

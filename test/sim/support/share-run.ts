@@ -20,6 +20,7 @@ import {
   RENEW,
   startShareCluster,
   TOPIC,
+  trim,
   wallMs,
 } from './raw-share.ts'
 import { findViolations } from './share-history.ts'
@@ -35,11 +36,13 @@ const BOUNDS = { timeoutMs: 500, messageBytesMax: 2 ** 27, sendHighWaterBytes: 2
 /** Errors after which an acknowledgement has certainly had no effect. */
 const REJECTED = /^(INVALID_|SHARE_SESSION)/
 
-/** @returns The violated invariants, and counts that show what the run exercised. */
-export async function runShareGroup(seed: number) {
+/** @returns The violated invariants, and counts that show what the run exercised. @param hasJobs - With keys in order, cancellations, a trim, and at times no dead-letter topic. */
+export async function runShareGroup(seed: number, hasJobs = false) {
   const random = new Prng(seed, 'share run')
+  const drops = hasJobs && seed % 2 === 0
   const configs = {
-    ...DEAD_LETTERS,
+    ...(drops ? {} : DEAD_LETTERS),
+    ...(hasJobs ? { 'share.key.order.enable': 'true' } : {}),
     'share.delivery.count.limit': String(DELIVERY_COUNT_LIMIT),
     'share.not.before.enable': 'true',
     'share.retry.backoff.ms': random.pick(['0', '100']),
@@ -48,35 +51,48 @@ export async function runShareGroup(seed: number) {
   const cluster = await startShareCluster({ brokers: 3, seed, partitions: PARTITIONS.length, configs })
   await cluster.createTopic(DEAD_TOPIC)
   await new RawMember(cluster, 'founder').heartbeat(0, [TOPIC])
-  const run = new Run(cluster, random)
+  const run = new Run(cluster, random, hasJobs)
   const tasks = Array.from({ length: WORKER_COUNT }, (_, index) =>
     run.work(`w${index}`, index % PARTITIONS.length),
   )
   await cluster.run(
-    Promise.all([run.injectFaults(), ...PARTITIONS.map((index) => run.produce(index))]),
+    Promise.all([
+      run.injectFaults(),
+      ...(hasJobs ? PARTITIONS.map((index) => run.cancel(index)) : []),
+      ...PARTITIONS.map((index) => run.produce(index)),
+    ]),
     DRAIN_MS,
   )
   await cluster.untilWhole()
-  const isDrained = await drain(cluster)
-  run.isOver = true
-  await cluster.run(Promise.all(tasks))
+  await cluster.pass(1000)
 
   const wallOffsetMs = wallMs(cluster) - cluster.simulation.nowMs
   const records = []
   for (const partition of PARTITIONS) {
-    for (const { offset, value, headers } of await readTopic(cluster, TOPIC, partition))
+    for (const { offset, key, value, headers } of await readTopic(cluster, TOPIC, partition))
       records.push({
         partition,
         offset,
+        key,
         value,
         notBeforeMs: Number(headers['millrace-not-before'] ?? 0) - wallOffsetMs - 1,
       })
   }
+  const trimOffset = hasJobs ? Math.floor(0.9 * records.filter(({ partition }) => partition === 0).length) : 0
+  if (hasJobs) await trim(cluster, trimOffset)
+  const isDrained = await drain(cluster)
+  run.isOver = true
+  await cluster.run(Promise.all(tasks))
+  const counts = []
+  for (const index of PARTITIONS) counts.push(await describeOffsets(cluster, index))
   const deadLetters = await readTopic(cluster, DEAD_TOPIC)
   const { deliveries, shutdowns } = run
   const violations = findViolations({
     deliveries,
     shutdowns,
+    counts,
+    cancellations: run.cancellations,
+    mayBeLost: ({ partition, offset }) => drops || (partition === 0 && offset < trimOffset),
     records,
     deadLetters,
     deliveryCountLimit: DELIVERY_COUNT_LIMIT,
@@ -87,7 +103,9 @@ export async function runShareGroup(seed: number) {
     if (fields.event === 'network.request_failed') violations.push(`A request failed: ${fields.error?.stack}`)
   for (const held of cluster.held) violations.push(`A stopped broker left ${JSON.stringify(held)}`)
   const redeliveryCount = deliveries.filter(({ deliveryCount }) => deliveryCount > 1).length
-  return { violations, recordCount: records.length, deadLetterCount: deadLetters.length, redeliveryCount }
+  const failedCount = deadLetters.length + counts[0].droppedCount + counts[1].droppedCount
+  const cancelled = hasJobs ? { cancelledCount: run.cancellations.length } : {}
+  return { violations, recordCount: records.length, failedCount, redeliveryCount, ...cancelled }
 }
 
 async function drain(cluster) {
@@ -103,13 +121,16 @@ async function drain(cluster) {
 class Run {
   deliveries: Delivery[] = []
   shutdowns = []
+  cancellations = []
+  hasJobs
   isOver = false
   cluster
   random
   topicId
   #faultsEndMs
 
-  constructor(cluster, random) {
+  constructor(cluster, random, hasJobs) {
+    this.hasJobs = hasJobs
     this.cluster = cluster
     this.random = random
     this.topicId = cluster.image.topicsByName.get(TOPIC).id
@@ -149,6 +170,7 @@ class Run {
       if (client === null) continue
       const records = Array.from({ length: 1 + random.below(8) }, () => ({
         value: `${random.chance(0.1) ? 'poison' : random.chance(0.02) ? 'fatal' : 'job'} ${count++}`,
+        key: this.hasJobs ? random.pick([null, ...'abcdefgh']) : null,
         headers: random.chance(0.1)
           ? { 'millrace-not-before': Math.floor(wallMs(cluster)) + random.below(3000) }
           : {},
@@ -160,6 +182,27 @@ class Run {
       if (response?.responses[0].partitionResponses[0].errorCode === 0) continue
       client.close()
       client = null
+    }
+  }
+
+  async cancel(partition) {
+    const queue = { groupId: GROUP, topicName: TOPIC, partition }
+    for (; this.nowMs < this.#faultsEndMs; await this.sleep(this.random.between(50, 400))) {
+      const client = await this.connect('operator', partition)
+      if (client === null) continue
+      const page = await this.orNull(
+        client.call('ListJobs', 0, { ...queue, fromOffset: 0, states: 15, limit: 100 }),
+      )
+      if (page?.jobs.length > 0) {
+        const { offset } = this.random.pick(page.jobs)
+        const response = await this.orNull(client.call('CancelJob', 0, { ...queue, offset }))
+        this.cancellations.push({
+          partition,
+          offset,
+          confirmedMs: response?.errorCode === 0 ? this.nowMs : Infinity,
+        })
+      }
+      client.close()
     }
   }
 

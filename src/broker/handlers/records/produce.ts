@@ -35,7 +35,7 @@ import { HANDLE_LOCALLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
 import { toLeader } from '../routes.ts'
 import { authorizeProduce } from './produce-rule.ts'
-import { CHECKS_KEY, CHECKS_TOKEN, NO_CONDITION } from '../../../records/append-conditions.ts'
+import { CHECKS_ID, CHECKS_KEY, CHECKS_TOKEN, NO_CONDITION } from '../../../records/append-conditions.ts'
 import {
   checksOf,
   confirmConflict,
@@ -180,7 +180,7 @@ function validateAndAppend(call: Call, write: Write): Promise<void> | null {
   const job = checkBatch(call, partition, write.data)
   if ('errorCode' in job) return refuseBatch(call, write, job)
   const records = validateRecords(call.services, partition.topic, job)
-  if (!(records instanceof Promise) && ((job.checks ?? 0) & (CHECKS_TOKEN | CHECKS_KEY)) === 0) {
+  if (!(records instanceof Promise) && ((job.checks ?? 0) & (CHECKS_TOKEN | CHECKS_KEY | CHECKS_ID)) === 0) {
     conclude(call, write, partition, job, records)
     return null
   }
@@ -193,7 +193,7 @@ function refuseBatch(call: Call, write: Write, response: PartitionResponse): nul
   return null
 }
 
-/** Waits for validation, for earlier keys and for the key store, as far as the batch needs them. */
+/** Waits for validation, for earlier IDs and keys, and for the key store, as far as the batch needs them. */
 function appendWhenReady(
   call: Call,
   write: Write,
@@ -228,7 +228,12 @@ function appendWhenReady(
     const reading = keys === null ? null : call.services.keyConditions.prepare(partition, keys)
     return reading === null ? checkToken(result) : reading.then(() => checkToken(result))
   }
-  return records instanceof Promise ? records.then(readKeys) : (readKeys(records) ?? null)
+  const readIds = (result: RecordsResult): Promise<void> | undefined => {
+    const hasIds = result.kind === 'valid' && result.conditions?.ids !== undefined
+    const reading = hasIds ? call.services.deduplication.prepare(partition) : null
+    return reading === null ? readKeys(result) : reading.then(() => readKeys(result))
+  }
+  return records instanceof Promise ? records.then(readIds) : (readIds(records) ?? null)
 }
 
 function validateRecords(
@@ -312,7 +317,7 @@ function conclude(
     return
   }
   const { partitionCount } = write.data
-  const failure = findFailure(call, partition, job, records, isLockKnown, partitionCount)
+  const failure = findFailure(call, partition, job, records, isLockKnown, write.data)
   if (failure !== null) {
     write.responses[write.index] = rejected(call, partition, failure)
     if (failure.isConflict !== true) call.pending.batchDone(growthBytes)
@@ -337,7 +342,7 @@ function findFailure(
   { header, checks }: RecordsJob,
   records: RecordsResult,
   isLockKnown: boolean,
-  partitionCount: number,
+  { partitionCount, requiredChecks }: PartitionData,
 ): ConditionFailure | null {
   if (records.kind === 'invalid') return null
   const config = services.partitions.topicConfig(partition.topic)
@@ -348,6 +353,10 @@ function findFailure(
     }
   const { conditions } = records
   if (conditions === undefined) return null
+  const { ids } = conditions
+  const isPlacedById = (requiredChecks & CHECKS_ID) !== 0
+  const idFailure = ids && services.deduplication.findFailure(partition, { header, ids, acks, isPlacedById })
+  if (idFailure) return idFailure
   const hasStaleCount = isCountStale(services.image(), partition, partitionCount)
   return findConditionFailure(services, partition, config, {
     header,
@@ -375,7 +384,9 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
     const message = `Cannot append the batch: ${limit}. Delete records, lower the retention or reuse producers`
     return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
   }
-  const { usesAppendTime } = job.rules
+  const ids = records.conditions?.ids
+  // The next leader finds the window of an ID by the timestamp, which therefore must not be the producer's.
+  const usesAppendTime = job.rules.usesAppendTime || ids !== undefined
   const { batch, header } = finishBatch(
     job.batch,
     job.header,
@@ -387,6 +398,8 @@ function append(call: Call, partition: Partition, job: RecordsJob, records: Reco
   const keys = records.conditions?.keys ?? null
   if (keys !== null && result.kind === 'appended')
     call.services.keyConditions.appended(partition, keys, result.baseOffset)
+  if (((job.checks ?? 0) & CHECKS_ID) !== 0 && result.kind === 'appended')
+    call.services.deduplication.appended(partition, ids, result.baseOffset, header.maxTimestamp)
   counters.producedBytes += job.batch.length
   limits.chargeAppend(call.context, partition, header.producerId)
   return {

@@ -5,31 +5,29 @@
  * Invariant: every locked offset lies in a batch of `chunks`. A client acknowledges a locked offset that it cannot find as a
  * gap, which would drop the record.
  *
- * Data plane: batches are sent as they are stored, or trimmed if few of their records are locked. Records are decoded
- * only to find not-before headers.
+ * Data plane: a batch is sent as it is stored if that is not much larger than its locked records. Otherwise only those are sent.
  */
-import { decodeUtf8 } from '../../../bytes/utf8.ts'
 import { throttleThreshold } from '../state/delivery/delivery-window.ts'
 import type { DeliveryWindow } from '../state/delivery/delivery-window.ts'
-import { kindOf, RecordState, sizeOf, SUSPECT } from '../state/delivery/record-ranges.ts'
+import { RecordState, sizeOf, SUSPECT } from '../state/delivery/record-ranges.ts'
 import type { OffsetSpan, RecordRange } from '../state/delivery/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
-import { NOT_BEFORE_HEADER } from '../../../metadata/config-share.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
-import type { RecordHeader } from '../../../records/batch-builder.ts'
 import {
   attributesAt,
   baseOffsetAt,
+  BATCH_HEADER_BYTES,
   isControl,
   isTransactional,
   lastOffsetAt,
   producerIdAt,
   recordCountAt,
 } from '../../../records/batch-header.ts'
-import { trimBatch } from '../../../records/batch-trim.ts'
 import type { CodecSet } from '../../../records/compression/codec-set.ts'
 import { splitBatches } from '../../../records/fetched-batches.ts'
-import { readRecords } from '../../../records/record-reader.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import type { BatchCache } from './batch-cache.ts'
+import type { IndexedBatch } from './indexed-batch.ts'
 
 export interface AcquireRequest {
   readonly memberId: string
@@ -43,8 +41,8 @@ export interface AcquireRequest {
   readonly takesSuspects: boolean
 }
 
-/** A Unix time in ms has at most this many digits as a safe integer. */
-const TIME_DIGITS_MAX = 15
+/** A stored batch is sent if it is at most this many times as large as its locked records. */
+const STORED_SIZE_FACTOR = 1.25
 
 export class Acquisition {
   readonly ranges: RecordRange[] = []
@@ -52,13 +50,15 @@ export class Acquisition {
   readonly #window: DeliveryWindow
   readonly #request: AcquireRequest
   readonly #config: ShareConfig
+  readonly #cache: BatchCache
   #recordCount = 0
   #bytes = 0
   /** Everything below it has been considered. */
   #offset = 0
   #isThrottled = false
 
-  constructor(window: DeliveryWindow, request: AcquireRequest, config: ShareConfig) {
+  constructor(window: DeliveryWindow, request: AcquireRequest, config: ShareConfig, cache: BatchCache) {
+    this.#cache = cache
     this.#window = window
     this.#request = request
     this.#config = config
@@ -74,18 +74,17 @@ export class Acquisition {
 
   /** Where to read on; null if nothing more can be taken. */
   get readOffset(): number | null {
-    if (this.#isComplete()) return null
-    if (this.#request.takesSuspects) return this.#window.ranges.findFirst(SUSPECT, this.#offset)
+    if (this.#isComplete() || this.#window.deliverable === null) return null
+    if (this.#request.takesSuspects) return this.#window.findSuspect(this.#offset)
     const offset = this.#window.findReadOffset(this.#offset)
     // A batch that was admitted only in part must not be taken twice.
     return offset !== null && offset >= this.#offset ? offset : null
   }
 
   /** @param readOffset - Where the slice was read from. @param nowMs - Wall clock. */
-  take(slice: LogSlice, readOffset: number, codecs: CodecSet, nowMs: number): void {
+  take(slice: LogSlice, readOffset: number, nowMs: number): void {
     const window = this.#window
-    // Suspects are delivered a few at a time, and cannot split much.
-    const endOffset = this.#request.takesSuspects ? Infinity : window.deliveryEndOffset
+    const endOffset = this.#endOffset()
     this.#offset = readOffset
     for (const batch of batchesOf(slice)) {
       if (this.#isComplete()) return
@@ -94,17 +93,44 @@ export class Acquisition {
       window.skip({ startOffset: this.#offset, endOffset: isDeliverable ? span.startOffset : span.endOffset })
       this.#offset = span.endOffset
       if (!isDeliverable) continue
-      if (span.endOffset > window.nextOffset && span.startOffset <= window.nextOffset) {
-        if (this.#config.honorsNotBefore) this.#admitWithDelays(batch, codecs, nowMs)
-        else if (window.freeWaitingCount > 0) {
-          // Otherwise a span would claim the records that have the header, and they would be delivered twice.
-          window.spans.endAt(window.nextOffset)
-          window.admit(span.endOffset)
-        }
-      }
-      this.#lock(batch, { ...span, endOffset: Math.min(span.endOffset, endOffset) })
+      let indexed: IndexedBatch | undefined
+      const index = (): IndexedBatch => (indexed ??= this.#cache.index(batch))
+      this.#admit(span, index, nowMs)
+      const locked = this.#lock(
+        { ...span, endOffset: Math.min(span.endOffset, endOffset) },
+        (_, count) => count,
+      )
+      if (locked.length > 0) this.#send(chunkOf(batch, locked, index))
       if (span.endOffset >= endOffset) return
     }
+  }
+
+  /** @returns False if the log must be read instead. */
+  takeCached(readOffset: number, nowMs: number): boolean {
+    const batch = this.#cache.find(readOffset)
+    if (batch === null || (!batch.isWhole && readOffset >= this.#window.nextOffset)) return false
+    let leftBytes = this.#request.bytesMax - this.#bytes - BATCH_HEADER_BYTES
+    if (batch.sizeAt(batch.indexOf(readOffset)) > leftBytes || batch.storedBytes > this.#request.bytesMax)
+      return false
+    if (batch.isWhole) this.#admit(batch, () => batch, nowMs)
+    const span = { startOffset: readOffset, endOffset: Math.min(batch.endOffset, this.#endOffset()) }
+    const locked = this.#lock(span, (startOffset, countMax) => {
+      let index = batch.indexOf(startOffset)
+      for (let count = 0; count < countMax; count++) {
+        const isHeld = batch.offsetAt(index) === startOffset + count
+        if (isHeld) leftBytes -= batch.sizeAt(index++)
+        if (leftBytes < 0 || (!isHeld && !batch.isWhole)) return count
+      }
+      return countMax
+    })
+    this.#offset = batch.endOffset
+    if (locked.length > 0) this.#send(batch.select(locked))
+    return true
+  }
+
+  /** Suspects are delivered a few at a time, and cannot split much. */
+  #endOffset(): number {
+    return this.#request.takesSuspects ? Infinity : this.#window.deliveryEndOffset
   }
 
   #isComplete(): boolean {
@@ -113,34 +139,64 @@ export class Acquisition {
     )
   }
 
-  #admitWithDelays(batch: Uint8Array, codecs: CodecSet, nowMs: number): void {
+  #admit(span: OffsetSpan, indexed: () => IndexedBatch, nowMs: number): void {
     const window = this.#window
-    for (const record = readRecords(batch, codecs); record.next();) {
-      if (window.freeWaitingCount === 0) return
-      const dueMs = notBeforeOf(record.headers)
-      if (dueMs > 0) window.offer({ offset: record.offset, dueMs }, nowMs)
+    const { order } = window
+    const { honorsNotBefore } = this.#config
+    const isFull = (): boolean => window.freeWaitingCount === 0
+    if (span.endOffset <= window.nextOffset || span.startOffset > window.nextOffset || isFull()) return
+    // Otherwise a span would claim the records that have the header, and they would be delivered twice.
+    if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
+    if (honorsNotBefore || order !== null) {
+      const batch = indexed()
+      for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
+        if (isFull()) return
+        const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
+        if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
+        if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
+        if (order === null) continue
+        window.admit(record.offset + 1)
+        if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)
+      }
     }
-    window.admit(lastOffsetAt(batch, 0) + 1)
+    if (order === null) window.admit(span.endOffset)
+    else window.skip({ startOffset: window.nextOffset, endOffset: span.endOffset })
   }
 
-  #lock(batch: Uint8Array, span: OffsetSpan): void {
+  /** @param fit - How many of some consecutive offsets can be sent. */
+  #lock(span: OffsetSpan, fit: (startOffset: number, count: number) => number): RecordRange[] {
     const { memberId, recordsMax, isLimitExact, takesSuspects } = this.#request
+    const window = this.#window
+    const { deliverable } = window
     const firstIndex = this.ranges.length
-    for (const range of this.#window.ranges.within(span)) {
-      if (kindOf(range) !== (takesSuspects ? SUSPECT : RecordState.AVAILABLE)) continue
+    for (let offset = span.startOffset; deliverable !== null;) {
+      const startOffset = deliverable.findFirst(
+        takesSuspects ? SUSPECT : RecordState.AVAILABLE,
+        offset,
+        span.endOffset,
+      )
+      if (startOffset === null) break
+      const whole = deliverable.at(startOffset)
+      const range = { ...whole, startOffset, endOffset: Math.min(whole.endOffset, span.endOffset) }
       const throttledCount = this.#throttledCount(range)
       this.#isThrottled = throttledCount !== Infinity
       if (this.#isThrottled && this.#recordCount > 0) break
-      const countMax = Math.min(throttledCount, isLimitExact ? recordsMax - this.#recordCount : Infinity)
-      for (const locked of this.#window.acquire(memberId, range, countMax)) {
+      const wantedCount = isLimitExact ? recordsMax - this.#recordCount : Infinity
+      const count = fit(
+        startOffset,
+        Math.min(sizeOf(range), throttledCount, wantedCount, window.freeLockCount),
+      )
+      for (const locked of window.acquire(memberId, range, count)) {
         this.ranges.push(locked)
         this.#recordCount += sizeOf(locked)
       }
-      if (this.#isThrottled) break
+      if (this.#isThrottled || count < sizeOf(range)) break
+      offset = range.endOffset
     }
-    const first = this.ranges[firstIndex]
-    if (first === undefined) return
-    const chunk = trimBatch(batch, first.startOffset, this.ranges.at(-1)!.endOffset)
+    return this.ranges.slice(firstIndex)
+  }
+
+  #send(chunk: Uint8Array): void {
     this.chunks.push(chunk)
     this.#bytes += chunk.length
   }
@@ -151,6 +207,18 @@ export class Acquisition {
     if (range.deliveryCount < throttleThreshold(deliveryCountLimit)) return Infinity
     if (range.deliveryCount >= deliveryCountLimit - 1) return 1
     return Math.max(1, Math.floor(sizeOf(range) / 2))
+  }
+}
+
+function chunkOf(stored: Uint8Array, locked: readonly OffsetSpan[], indexed: () => IndexedBatch): Uint8Array {
+  if (sizeOf(locked[0]!) > lastOffsetAt(stored, 0) - baseOffsetAt(stored, 0)) return stored
+  try {
+    const selection = indexed().select(locked)
+    return stored.length <= STORED_SIZE_FACTOR * selection.length ? stored : selection
+  } catch (error) {
+    // The client reports a corrupt batch, and may be able to read one that is too large for the broker.
+    if (error instanceof RecordError) return stored
+    throw error
   }
 }
 
@@ -177,12 +245,4 @@ export function hasRecordsToDeliver(batch: Uint8Array, { abortedTransactions = [
     (aborted) =>
       aborted.producerId === producerId && aborted.firstOffset <= offset && offset < aborted.lastOffset,
   )
-}
-
-/** The last such header counts. 0 if there is none or it is malformed. */
-export function notBeforeOf(headers: readonly RecordHeader[]): number {
-  const value = headers.findLast(({ key }) => key === NOT_BEFORE_HEADER)?.value ?? null
-  if (value === null || value.length > TIME_DIGITS_MAX) return 0
-  const text = decodeUtf8(value, 0, value.length)
-  return /^\d+$/.test(text) ? Number(text) : 0
 }

@@ -74,7 +74,8 @@ export class DeadLetters {
   #failureCount = 0
   #cancelRetry: Cancel | null = null
 
-  constructor(ports: DeadLetterPorts, owner: DeadLetterOwner, copiedCount: number) {
+  constructor(ports: DeadLetterPorts, owner: DeadLetterOwner, copiedCount: number, error: string | null) {
+    this.#error = owner.window.ranges.deadLetterCount > 0 ? error : null
     this.#ports = ports
     this.#owner = owner
     this.#copiedCount = copiedCount
@@ -98,8 +99,9 @@ export class DeadLetters {
       this.#consumers = [{ principal, clientHost, clientId }, ...this.#consumers].slice(0, CONSUMERS_MAX)
   }
 
-  /** Starts copying if there are failed records. */
+  /** Starts copying if there are failed records, and a consumer whose rights apply. */
   start(): void {
+    if (this.#consumers.length === 0) return
     if (this.#isBusy || this.#isClosed || this.#owner.window.ranges.deadLetterCount === 0) return
     this.#isBusy = true
     this.#run().catch(this.#ports.onDefect)
@@ -138,7 +140,7 @@ export class DeadLetters {
       const { deadLetterTopic: topic } = this.#owner.config()
       if (topic === '') {
         // The setting was removed, which means archiving without a copy.
-        for (const range of left) this.#owner.window.deadLettered(range)
+        for (const range of left) this.#owner.window.drop(range)
         this.#owner.onChange()
         return null
       }

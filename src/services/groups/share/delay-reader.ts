@@ -1,32 +1,34 @@
 /**
- * Reads the delay spans of one share partition when they are due, and hands their earliest records to the delivery window
- * (delay-spans.ts). One span is read at a time, in turn, so a span that cannot be read does not hold back the others.
+ * Reads the due times of the delay spans that lack them: after a change of leader, or beyond the budget (delay-spans.ts). One span is
+ * read at a time, in turn, so a span that cannot be read does not hold back the others.
  *
  * Invariant: the window changes only after a span was read to its end, in the turn of the last read.
  */
-import type { DelayedRecord, DelaySpan } from '../state/delivery/delay-spans.ts'
+import type { DelaySpan } from '../state/delivery/delay-spans.ts'
 import { isWaitingIn } from '../state/delivery/delay-spans.ts'
-import { PROMOTED_RECORDS_MAX } from '../state/delivery/delivery-window.ts'
+import { byDueTime } from '../state/delivery/due-times.ts'
+import type { DelayedRecord } from '../state/delivery/due-times.ts'
 import type { DeliveryWindow } from '../state/delivery/delivery-window.ts'
 import type { Cancel } from '../../../env/index.ts'
-import type { LogSlice } from '../../../log/partition-log.ts'
 import { RecordError } from '../../../records/record-error.ts'
-import { readRecords } from '../../../records/record-reader.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { storageErrorOf } from '../../../broker/storage-error.ts'
-import { batchesOf, hasRecordsToDeliver, loadCodecs, notBeforeOf } from './acquisition.ts'
+import type { IndexedBatch } from './indexed-batch.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 
-const READ_BYTES = 65_536
 /** The pause after a span that could not be read to its end, in ms. */
 const RETRY_MS = 1000
+
+/** Reads some whole batches with deliverable records. @returns Null if the offset cannot be read at the moment. */
+export type ReadBatches = (
+  offset: number,
+) => Promise<{ readonly batches: readonly IndexedBatch[]; readonly endOffset: number } | null>
 
 export interface DelayReaderOwner {
   readonly groupId: string
   readonly partition: Partition
   readonly window: DeliveryWindow
-  /** Null if the offset cannot be read at the moment. */
-  readonly read: (offset: number, bytesMax: number) => LogSlice | Promise<LogSlice> | null
+  readonly read: ReadBatches
   readonly onChange: () => void
 }
 
@@ -37,8 +39,6 @@ export class DelayReader {
   #lastStartOffset = -1
   /** A span is being read, or the pause after it runs. */
   #isBusy = false
-  /** The time that decoding the present span took. The pause after it is as long, which leaves half the CPU to other work. */
-  #decodingMs = 0
   #isClosed = false
   #cancelPause: Cancel | null = null
 
@@ -47,9 +47,10 @@ export class DelayReader {
     this.#owner = owner
   }
 
-  /** Starts reading if a span is due and the window can take its records. */
+  /** Starts reading if a span needs it. */
   start(): void {
-    const span = this.#isBusy || this.#isClosed ? null : this.#owner.window.findDueSpan(this.#lastStartOffset)
+    if (this.#isBusy || this.#isClosed) return
+    const span = this.#owner.window.spans.findUnread(this.#lastStartOffset, this.#ports.clock.wallTimeMs())
     if (span === null) return
     this.#isBusy = true
     this.#lastStartOffset = span.startOffset
@@ -64,8 +65,8 @@ export class DelayReader {
   async #run(span: DelaySpan): Promise<void> {
     const { clock, logger } = this.#ports
     const { groupId, partition, onChange } = this.#owner
-    this.#decodingMs = 0
-    const isRead = await this.#promote(span).catch((error: unknown) => {
+    const startMs = clock.monotonicMs()
+    const isRead = await this.#read(span).catch((error: unknown) => {
       if (!(error instanceof RecordError)) storageErrorOf(logger, error)
       else
         logger.warn('Cannot read delayed records; retrying', {
@@ -79,46 +80,48 @@ export class DelayReader {
     })
     if (this.#isClosed) return
     if (isRead) onChange()
-    this.#cancelPause = clock.after(isRead ? this.#decodingMs : RETRY_MS, () => {
-      this.#isBusy = false
-      this.start()
-    })
+    // A pause as long as the reading leaves half the CPU to other work.
+    this.#cancelPause = clock.after(
+      isRead ? Math.min(RETRY_MS, clock.monotonicMs() - startMs) : RETRY_MS,
+      () => {
+        this.#isBusy = false
+        this.start()
+      },
+    )
   }
 
   /** New records may join the span during the reads, so its end is taken again after each. */
-  async #promote(span: DelaySpan): Promise<boolean> {
-    const { clock, codecs } = this.#ports
+  async #read(span: DelaySpan): Promise<boolean> {
     const { partition, window, read } = this.#owner
     const endOffset = (): number => Math.min(span.endOffset, window.nextOffset)
+    const countMax = window.spans.loadCountMax
+    const { cancelledCount } = window.counts
+    const isShortened = span.startOffset < partition.startOffset
     let earliest: DelayedRecord[] = []
     let waitingCount = 0
     let offset = Math.max(span.startOffset, partition.startOffset)
     while (offset < endOffset()) {
-      const slice = this.#isClosed ? null : await read(offset, READ_BYTES)
-      if (slice === null || slice.endOffset <= offset) return false
-      await loadCodecs(codecs, slice)
-      const startMs = clock.monotonicMs()
+      const slice = await read(offset)
+      if (slice === null) return false
       const untilOffset = Math.min(slice.endOffset, endOffset())
-      for (const batch of batchesOf(slice)) {
-        if (!hasRecordsToDeliver(batch, slice)) continue
-        const record = readRecords(batch, codecs)
-        while (record.next() && record.offset < untilOffset) {
-          if (record.offset < offset) continue
-          const delayed = { offset: record.offset, dueMs: notBeforeOf(record.headers) }
+      for (const batch of slice.batches) {
+        for (let index = batch.indexOf(offset), end = batch.indexOf(untilOffset); index < end; index++) {
+          const delayed = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
           if (!isWaitingIn(span, delayed)) continue
-          waitingCount++
-          if (earliest.push(delayed) > 2 * PROMOTED_RECORDS_MAX) earliest = earliestOf(earliest)
+          if (!window.isCancelled(delayed.offset)) waitingCount++
+          if (earliest.push(delayed) > 2 * countMax)
+            earliest = earliest.sort(byDueTime).slice(0, countMax + 1)
         }
       }
       offset = untilOffset
-      this.#decodingMs += clock.monotonicMs() - startMs
     }
-    if (!this.#isClosed) window.promote(span, earliestOf(earliest), waitingCount)
+    if (this.#isClosed) return false
+    // A record may have been cancelled after it was counted.
+    if (window.counts.cancelledCount !== cancelledCount)
+      waitingCount = Math.min(waitingCount, span.recordCount)
+    if (isShortened) window.countLoss('expiredCount', span.recordCount - waitingCount)
+    earliest.sort(byDueTime)
+    window.spans.load(span, earliest.slice(0, countMax), earliest[countMax] ?? null, waitingCount)
     return true
   }
-}
-
-/** One more than the window takes, so that it knows when the rest is due. */
-function earliestOf(records: DelayedRecord[]): DelayedRecord[] {
-  return records.sort((a, b) => a.dueMs - b.dueMs || a.offset - b.offset).slice(0, PROMOTED_RECORDS_MAX + 1)
 }

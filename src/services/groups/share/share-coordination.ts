@@ -23,6 +23,11 @@ import { isTransient, ShareLinks } from './share-links.ts'
 import type { LinkParts } from './share-links.ts'
 import { SharePartition, visibleEndOffset } from './share-partition.ts'
 import { ShareSessions } from './share-sessions.ts'
+import { DUE_TIMES_BYTES_MAX } from '../state/delivery/due-times.ts'
+import { NO_COUNTS } from '../state/delivery/job-counts.ts'
+import { CACHED_BATCH_BYTES_MAX } from './batch-cache.ts'
+import type { BatchCache } from './batch-cache.ts'
+import { LogStarts } from './log-starts.ts'
 
 /** A truncation is noticed if a worker returns within this many leader epochs that have records. */
 const EPOCHS_MAX = 1000
@@ -32,12 +37,17 @@ export interface ShareCoordinationParts extends LinkParts {
   readonly onDefect: (error: Error) => void
 }
 
-/** COORDINATOR_NOT_AVAILABLE means that a retry may succeed. */
-export type Loaded = SharePartition | ShareFailure
+/** COORDINATOR_NOT_AVAILABLE means that a retry may succeed. `cause` is the coordinator's error. */
+export type Loaded = SharePartition | (ShareFailure & { readonly cause?: ErrorName })
 
 export class ShareCoordination {
   readonly links: ShareLinks
   readonly sessions: ShareSessions
+  readonly logStarts: LogStarts
+  readonly #budgets = {
+    batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
+    times: { freeBytes: DUE_TIMES_BYTES_MAX },
+  }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
   /** By group id. A promise is a load in progress. */
@@ -52,15 +62,20 @@ export class ShareCoordination {
     const { authorizer, image, onDefect } = parts
     this.#parts = parts
     this.links = new ShareLinks(parts)
+    this.logStarts = new LogStarts({
+      clock,
+      onDefect,
+      links: this.links,
+      places: () => parts.groups.sharePlaces(),
+    })
     const codecs = new CodecSet({ canWrite: false })
     this.#ports = { clock, logger, random, authorizer, image, onDefect, links: this.links, codecs }
     this.sessions = new ShareSessions({
       clock,
       sessionsMax: parts.config.shareSessionsMax,
       lockDurationMs: (groupId) => this.configOf(groupId).lockDurationMs,
-      releaseLocks: (groupId, memberId) => {
-        for (const each of this.#loaded.get(groupId)?.values() ?? [])
-          if (each instanceof SharePartition) each.releaseAll(memberId)
+      releaseLocks: (groupId, memberId, reconnectMs) => {
+        for (const each of this.partitionsOf(groupId)) each.releaseAll(memberId, reconnectMs)
       },
     })
   }
@@ -85,7 +100,7 @@ export class ShareCoordination {
   }
 
   /** Synchronous if it is loaded. @param partition - Led by this broker. */
-  load(groupId: string, partition: Partition, consumer: Requester): Loaded | Promise<Loaded> {
+  load(groupId: string, partition: Partition, consumer: Requester | null): Loaded | Promise<Loaded> {
     const known = this.#loaded.get(groupId)?.get(partition)
     if (known instanceof Promise) return known
     if (known?.isOpen === true) {
@@ -110,20 +125,23 @@ export class ShareCoordination {
 
   /** The estimated memory of the group's delivery state on this broker. */
   stateBytes(groupId: string): number {
-    let bytes = 0
-    for (const each of this.#loaded.get(groupId)?.values() ?? [])
-      if (each instanceof SharePartition) bytes += each.stateBytes
-    return bytes
+    return this.partitionsOf(groupId).reduce((sum, { stateBytes }) => sum + stateBytes, 0)
+  }
+
+  /** The group's share partitions that are loaded. */
+  partitionsOf(groupId: string): SharePartition[] {
+    return [...(this.#loaded.get(groupId)?.values() ?? [])].filter((each) => each instanceof SharePartition)
   }
 
   close(): void {
     this.#isClosed = true
     this.sessions.close()
+    this.logStarts.close()
     for (const partitions of [...this.#loaded.values()])
       for (const each of [...partitions.values()]) if (each instanceof SharePartition) each.close()
   }
 
-  async #open(groupId: string, partition: Partition, consumer: Requester): Promise<Loaded> {
+  async #open(groupId: string, partition: Partition, consumer: Requester | null): Promise<Loaded> {
     const { topicId, index, leaderEpoch } = partition
     const ownerId = this.#ports.random.uuid()
     const epochs = partition.log.epochEntries().slice(-EPOCHS_MAX)
@@ -157,6 +175,9 @@ export class ShareCoordination {
       spans,
       deadLetteredCount,
       consumer,
+      deadLetterError: stored.deadLetterError ?? null,
+      counts: stored.counts ?? NO_COUNTS,
+      budgets: this.#budgets,
       onClosed: () => {
         if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)
       },
@@ -192,11 +213,11 @@ export class ShareCoordination {
   }
 }
 
-function loadFailure(error: ErrorName): ShareFailure {
+function loadFailure(error: ErrorName): Loaded {
   if (isTransient(error)) return { error: 'COORDINATOR_NOT_AVAILABLE', message: null }
   if (error === 'FENCED_LEADER_EPOCH') return { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
   const cause =
     error === 'GROUP_ID_NOT_FOUND' ? 'no share group with this ID has subscribed to the topic' : error
   // Kafka's error. Its Java client retries this one, and throws on most others.
-  return { error: 'UNKNOWN_SERVER_ERROR', message: `Cannot load the share partition: ${cause}` }
+  return { error: 'UNKNOWN_SERVER_ERROR', message: `Cannot load the share partition: ${cause}`, cause: error }
 }

@@ -28,7 +28,7 @@ const PRODUCE_TIMEOUT_MS = 5000
 /** Added to the time that the other broker may take. */
 const NETWORK_MS = 1000
 const ACKS_ALL = -1
-const LATEST = -1
+const TIMESTAMPS = { start: -2, end: -1 } as const
 const CHANNELS = {
   Produce: 'dead-letters',
   ListOffsets: 'offsets',
@@ -102,6 +102,22 @@ export class ShareLinks {
     return shard.shareStates.write(request).then(() => ({ errorCode: errorCode('NONE') }), failureOf)
   }
 
+  /** The topics that a share group reads. @returns Null if its coordinator cannot tell. */
+  async topicIdsOf(groupId: string): Promise<string[] | null> {
+    const { config, groups, peers } = this.#parts
+    const brokerId = groups.findCoordinator(groupId)
+    if (brokerId === null || brokerId === config.nodeId || peers === null) {
+      const shard = groups.findShard(groupId)
+      return typeof shard === 'string' ? null : [...(shard.shareGroups.find(groupId)?.topics.keys() ?? [])]
+    }
+    const request = { groups: [{ groupId, topics: null }] }
+    const call = peers
+      .channel(brokerId, 'dead-letters')
+      .call('DescribeShareGroupOffsets', request, { timeoutMs: 2 * PRODUCE_TIMEOUT_MS })
+    const group = (await orElse<Awaited<typeof call> | null>(call, null))?.groups[0]
+    return group?.errorCode === 0 ? group.topics.map(({ topicId }) => topicId) : null
+  }
+
   /** Appends a batch with acks=all. The caller has checked that this is authorized. */
   async produce(name: string, index: number, records: Uint8Array): Promise<ErrorName> {
     const topic = this.#parts.image().topicsByName.get(name)
@@ -124,8 +140,12 @@ export class ShareLinks {
     return code === undefined ? 'REQUEST_TIMED_OUT' : errorByCode(code).name
   }
 
-  /** The high watermarks of a topic's partitions, without those whose leader does not report one. */
-  async endOffsets(name: string, indexes: readonly number[]): Promise<Map<number, number>> {
+  /** The log start offsets or high watermarks of a topic's partitions, without those whose leader does not report one. */
+  async logOffsets(
+    name: string,
+    indexes: readonly number[],
+    bound: keyof typeof TIMESTAMPS,
+  ): Promise<Map<number, number>> {
     const topic = this.#parts.image().topicsByName.get(name)
     const byLeader = new Map<number, Set<number>>()
     for (const index of indexes) {
@@ -137,7 +157,7 @@ export class ShareLinks {
       const partitions = Array.from(led, (partitionIndex) => ({
         partitionIndex,
         currentLeaderEpoch: -1,
-        timestamp: LATEST,
+        timestamp: TIMESTAMPS[bound],
         partitionCount: 0,
       }))
       const request = { replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }], timeoutMs: 0 }

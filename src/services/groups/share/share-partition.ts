@@ -7,9 +7,9 @@
  */
 import { Alarm } from '../../../base/alarm.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../state/delivery/acknowledgements.ts'
-import type { DelaySpan } from '../state/delivery/delay-spans.ts'
-import { DeliveryWindow } from '../state/delivery/delivery-window.ts'
-import { RANGE_BYTES, RecordState, SUSPECT } from '../state/delivery/record-ranges.ts'
+import type { DelaySpan, SpanPorts } from '../state/delivery/delay-spans.ts'
+import { CANCELLED_RECORDS_MAX, DeliveryWindow } from '../state/delivery/delivery-window.ts'
+import { findSpan, RANGE_BYTES, RecordState } from '../state/delivery/record-ranges.ts'
 import type { RecordRange } from '../state/delivery/record-ranges.ts'
 import type { LogSlice } from '../../../log/partition-log.ts'
 import type { ShareConfig } from '../../../metadata/config-share.ts'
@@ -17,13 +17,24 @@ import { isVersionFinalized, VersionLevel } from '../../../metadata/features.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import type { Requester } from '../../../broker/authorization/authorizer.ts'
-import { Acquisition, loadCodecs } from './acquisition.ts'
+import { storageErrorOf } from '../../../broker/storage-error.ts'
+import { baseOffsetAt } from '../../../records/batch-header.ts'
+import { RecordError } from '../../../records/record-error.ts'
+import { Acquisition, batchesOf, hasRecordsToDeliver, loadCodecs } from './acquisition.ts'
 import type { AcquireRequest } from './acquisition.ts'
 import { DeadLetters } from './dead-letters.ts'
 import type { DeadLetterPorts } from './dead-letters.ts'
 import { DelayReader } from './delay-reader.ts'
 import { StateWriter } from './state-writer.ts'
 import type { StateChanges } from './state-writer.ts'
+import type { JobCounts } from '../state/delivery/job-counts.ts'
+import { NOTHING_BLOCKED } from '../state/delivery/key-order.ts'
+import { BatchCache } from './batch-cache.ts'
+import type { BatchBudget } from './batch-cache.ts'
+import type { ReadBatches } from './delay-reader.ts'
+import type { IndexedBatch } from './indexed-batch.ts'
+import { listJobs } from './job-list.ts'
+import type { JobPage, JobQuery } from './job-list.ts'
 
 /** How often an idle share partition checks that it still owns the state, and how long it stays in memory unused. In ms. */
 const CHECK_INTERVAL_MS = 30_000
@@ -33,11 +44,15 @@ const TIMER_STEP_MS = 10
 const READS_MAX = 64
 /** The same while it has found nothing. */
 const EMPTY_READS_MAX = 8
+const RETURNERS_MAX = 16
 const READ_BYTES_MIN = 4096
 /** The size of the first read, before the size of the records is known. */
 const FIRST_READ_BYTES = 1_048_576
 /** Allows for records that are larger than the last ones. */
 const READ_MARGIN = 1.25
+/** The size of a read for keys, due times or a listing, and the memory after which its further batches are left unread. */
+const SCAN_BYTES = 65_536
+const SCAN_MEMORY_BYTES = 1_048_576
 
 export interface SharePartitionOptions {
   readonly groupId: string
@@ -49,8 +64,11 @@ export interface SharePartitionOptions {
   readonly ranges: readonly RecordRange[]
   readonly spans: readonly DelaySpan[]
   readonly deadLetteredCount: number
-  /** The consumer for which it is opened. */
-  readonly consumer: Requester
+  /** The consumer for which it is opened; null for an admin request. */
+  readonly consumer: Requester | null
+  readonly deadLetterError: string | null
+  readonly counts: JobCounts
+  readonly budgets: { readonly batches: BatchBudget; readonly times: SpanPorts['budget'] }
   readonly onClosed: () => void
 }
 
@@ -62,7 +80,13 @@ export class SharePartition {
   readonly #deadLetters: DeadLetters
   readonly #delayReader: DelayReader
   readonly #alarm: Alarm
-  readonly #watchers = new Set<() => void>()
+  readonly #cache: BatchCache
+  /** Decides which batches the cache may hold. */
+  #isolationLevel = ''
+  /** Waiting fetches, with their member IDs. */
+  readonly #watchers = new Map<() => void, string>()
+  /** Members that returned records unstarted, oldest first. They are woken last, or they could take those back every time. */
+  #returners: string[] = []
   readonly #logChanged = (): void => (this.#isLed() ? this.#wake() : this.close())
   /** Acquisitions run one at a time; concurrent ones would all read the same batches. */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
@@ -78,14 +102,18 @@ export class SharePartition {
     const { groupId, partition, config } = options
     const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
     const window = new DeliveryWindow(
-      { clock, config, allowsSpans },
+      { clock, config, allowsSpans, timesBudget: options.budgets.times },
       options.nextOffset,
       options.ranges,
       options.spans,
+      options.counts,
     )
     this.#ports = ports
     this.#options = options
     this.#window = window
+    this.#cache = new BatchCache(options.budgets.batches, ports.codecs, (offset, dueMs) =>
+      window.isUnfinished(offset, dueMs),
+    )
     this.#writer = new StateWriter(
       {
         clock,
@@ -101,12 +129,11 @@ export class SharePartition {
       this.#wake()
     }
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
-    this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount)
-    this.#deadLetters.noteConsumer(options.consumer)
+    this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount, options.deadLetterError)
+    this.use(options.consumer)
     this.#delayReader = new DelayReader(ports, {
       ...owner,
-      read: (offset, bytesMax) =>
-        this.isOpen && offset < this.#visibleEndOffset() ? this.#read(offset, bytesMax, true) : null,
+      read: this.#readBatches,
       onChange: () => this.#changed(),
     })
     this.#alarm = new Alarm(clock, () => this.#tick())
@@ -134,13 +161,17 @@ export class SharePartition {
 
   /** Whether a suspect is ready for a member that holds nothing else. */
   get hasSuspect(): boolean {
-    const offset = this.#window.ranges.findFirst(SUSPECT, 0)
+    const offset = this.#window.findSuspect(0)
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
   }
 
   /** An estimate for the delivery state. */
   get stateBytes(): number {
-    return this.#window.ranges.memoryBytes + this.#window.spans.all.length * RANGE_BYTES
+    return (
+      this.#window.ranges.memoryBytes +
+      this.#window.spans.all.length * RANGE_BYTES +
+      (this.#window.order?.memoryBytes ?? 0)
+    )
   }
 
   /** In any state. */
@@ -153,9 +184,11 @@ export class SharePartition {
   }
 
   /** Called for each request that uses the partition. */
-  use(consumer: Requester): void {
+  use(consumer: Requester | null): void {
     this.#wasUsed = true
+    if (consumer === null) return
     this.#deadLetters.noteConsumer(consumer)
+    this.#deadLetters.start()
   }
 
   /** Whether about `bytes` can be delivered; otherwise how many. @throws {LogError | FileError} */
@@ -193,6 +226,8 @@ export class SharePartition {
   /** Takes effect at once; the caller must `commit` before it reports success. */
   acknowledge(memberId: string, batches: readonly AcknowledgementBatch[]): ShareFailure | null {
     if (this.#window.expire()) this.#changed()
+    if (batches.some(({ isUnstarted }) => isUnstarted === true))
+      this.#returners = [...this.#returners.filter((id) => id !== memberId), memberId].slice(-RETURNERS_MAX)
     const hadRecords = this.mayHaveRecords
     const failure = this.#window.acknowledge(memberId, batches)
     if (this.mayHaveRecords !== hadRecords) this.#wake()
@@ -200,9 +235,52 @@ export class SharePartition {
     return failure
   }
 
-  releaseAll(memberId: string): void {
-    this.#window.releaseAll(memberId)
+  /** @param reconnectMs - How long the member has to renew the locks from a new session. */
+  releaseAll(memberId: string, reconnectMs: number): void {
+    if (reconnectMs > 0) this.#window.disconnect(memberId, reconnectMs)
+    else this.#window.releaseAll(memberId)
     if (this.#window.hasChanges) this.#changed()
+    else this.#followUp()
+    this.#skipMarkers().catch(this.#ports.onDefect)
+  }
+
+  reconnect(memberId: string): void {
+    this.#window.reconnect(memberId)
+  }
+
+  /** @returns Null if the log cannot be read at the moment. @throws {LogError | FileError | RecordError} */
+  listJobs(query: JobQuery): Promise<JobPage | null> {
+    const source = { window: this.#window, read: this.#readBatches, endOffset: this.#visibleEndOffset() }
+    return listJobs(source, {
+      ...query,
+      fromOffset: Math.max(query.fromOffset, this.#options.partition.startOffset),
+    })
+  }
+
+  /** Succeeds once the change is committed. @throws {LogError | FileError | RecordError} */
+  async cancelJob(offset: number): Promise<ShareFailure> {
+    const failure = (error: ErrorName, cause: string): ShareFailure => ({
+      error,
+      message: `Cannot cancel the job at offset ${offset}: ${cause}`,
+    })
+    const isInLog = offset >= this.#options.partition.startOffset && offset < this.#visibleEndOffset()
+    const slice = isInLog ? await this.#readBatches(offset) : { batches: [] }
+    if (slice === null) return failure('NOT_LEADER_OR_FOLLOWER', 'the leader is changing')
+    const batch = slice.batches.find((each) => each.has(offset))
+    const state = batch && this.#window.findJob(offset, batch.dueAt(batch.indexOf(offset)))?.state
+    if (state === undefined) return failure('OFFSET_OUT_OF_RANGE', 'it is finished or does not exist')
+    if (state === RecordState.ACQUIRED) return failure('INVALID_RECORD_STATE', 'it is running')
+    // Its copy may be in flight.
+    if (state === RecordState.REJECTED || state === RecordState.EXHAUSTED)
+      return failure('INVALID_RECORD_STATE', 'it has failed, and is being dead-lettered')
+    if (!this.#window.cancelJob(offset))
+      return failure(
+        'POLICY_VIOLATION',
+        `the partition has ${CANCELLED_RECORDS_MAX} cancelled jobs that are not yet due or that no worker has reached. Try again when some are`,
+      )
+    this.#changed()
+    const error = await this.commit()
+    return error === 'NONE' ? { error, message: null } : failure(error, 'the change may or may not be stored')
   }
 
   /** Stores all changes so far. @returns NONE, or an error if the outcome is unknown. */
@@ -210,8 +288,8 @@ export class SharePartition {
     return this.#writer.commit()
   }
 
-  watch(watcher: () => void): void {
-    this.#watchers.add(watcher)
+  watch(watcher: () => void, memberId: string): void {
+    this.#watchers.set(watcher, memberId)
   }
 
   unwatch(watcher: () => void): void {
@@ -226,16 +304,24 @@ export class SharePartition {
     this.#writer.close()
     this.#deadLetters.close()
     this.#delayReader.close()
+    this.#cache.close()
+    this.#window.spans.close()
     this.#options.onClosed()
     this.#wake()
   }
 
   async #acquire(request: AcquireRequest): Promise<Acquisition> {
-    const acquisition = new Acquisition(this.#window, request, this.#options.config())
+    const acquisition = new Acquisition(this.#window, request, this.#options.config(), this.#cache)
+    // Taken before delays end, so that a new record cannot be due while an older one with the same time still waits.
+    const nowMs = this.#ports.clock.wallTimeMs()
+    this.#window.fetchRecordsMax = request.recordsMax
+    if (this.#window.expire()) this.#wake()
     try {
+      if (this.#window.deliverable === null) await this.#readKeys()
       let readCount = 0
       const readsMax = (): number => (acquisition.recordCount === 0 ? EMPTY_READS_MAX : READS_MAX)
-      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount))) readCount++
+      while (readCount < readsMax() && (await this.#readInto(acquisition, request, readCount, nowMs)))
+        readCount++
       // All of it was skipped or delayed, and there is more.
       if (readCount === EMPTY_READS_MAX && acquisition.recordCount === 0) this.#wake()
     } catch (error) {
@@ -249,11 +335,16 @@ export class SharePartition {
   }
 
   /** @returns False if there is nothing more to read. */
-  async #readInto(acquisition: Acquisition, request: AcquireRequest, readCount: number): Promise<boolean> {
-    const { clock, codecs } = this.#ports
+  async #readInto(
+    acquisition: Acquisition,
+    request: AcquireRequest,
+    readCount: number,
+    nowMs: number,
+  ): Promise<boolean> {
     if (!this.isOpen) return false
-    this.#window.skipBelow(this.#options.partition.startOffset)
-    const offset = acquisition.readOffset
+    this.#forgetDeleted()
+    let offset = acquisition.readOffset
+    while (offset !== null && acquisition.takeCached(offset, nowMs)) offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
     const recordCount = Math.min(request.recordsMax - acquisition.recordCount, this.#window.freeLockCount)
     const expectedBytes =
@@ -272,11 +363,83 @@ export class SharePartition {
       Math.min(wantedBytes, leftBytes),
       isFirst || wantedBytes < leftBytes,
     )
-    if (this.#options.config().honorsNotBefore) await loadCodecs(codecs, slice)
-    if (slice.bytes === 0 || (slice.bytes > leftBytes && !isFirst) || !this.#isLed()) return false
+    await loadCodecs(this.#ports.codecs, slice)
+    if (slice.bytes === 0 || (slice.bytes > leftBytes && !isFirst) || !this.#isLed() || this.#isClosed)
+      return false
     this.#bytesPerRecord = slice.bytes / (slice.endOffset - slice.startOffset)
-    acquisition.take(slice, offset, codecs, clock.wallTimeMs())
+    acquisition.take(slice, offset, nowMs)
     return true
+  }
+
+  /** The transaction marker behind a worker's last job would count as a job, hold the log, and be reported as lost. */
+  async #skipMarkers(): Promise<void> {
+    const startOffset = this.#window.nextOffset
+    if (
+      !this.isOpen ||
+      startOffset < this.#options.partition.startOffset ||
+      startOffset >= this.#visibleEndOffset()
+    )
+      return
+    try {
+      const slice = await this.#read(startOffset, READ_BYTES_MIN, false)
+      const next = [...batchesOf(slice)].find((batch) => hasRecordsToDeliver(batch, slice))
+      const endOffset = next === undefined ? slice.endOffset : baseOffsetAt(next, 0)
+      if (slice.bytes === 0 || endOffset <= startOffset || this.#isClosed || !this.#isLed()) return
+      this.#window.skip({ startOffset, endOffset })
+      this.#changed()
+    } catch (error) {
+      // The next fetch reads the same offset, and reports the error.
+      if (!(error instanceof RecordError)) storageErrorOf(this.#ports.logger, error)
+    }
+  }
+
+  #forgetDeleted(): void {
+    const { partition, config } = this.#options
+    const { isolationLevel } = config()
+    this.#window.skipBelow(partition.startOffset)
+    this.#cache.dropBelow(isolationLevel === this.#isolationLevel ? this.#window.startOffset : Infinity)
+    this.#isolationLevel = isolationLevel
+  }
+
+  /** Reads the keys that the order lacks. A record that the log no longer has gets none. */
+  async #readKeys(): Promise<void> {
+    this.#forgetDeleted()
+    let slice: Awaited<ReturnType<ReadBatches>> = null
+    let [readOffset, readCount] = [0, 0]
+    while (readCount <= READS_MAX) {
+      const { order } = this.#window
+      const offset = order?.unkeyedOffset ?? null
+      if (order === null || offset === null) return
+      const isRead = slice !== null && readOffset <= offset && offset < slice.endOffset
+      const batch = isRead ? findSpan(slice!.batches, offset) : this.#cache.find(offset)
+      if (batch?.has(offset) === true) order.learn(offset, batch.recordAt(batch.indexOf(offset)).key)
+      else if (isRead || offset < this.#options.partition.startOffset) order.learn(offset, null)
+      else {
+        readCount++
+        slice = await this.#readBatches((readOffset = offset), READ_BYTES_MIN)
+        if (slice === null) return
+      }
+    }
+    this.#wake()
+  }
+
+  readonly #readBatches = async (offset: number, bytesMax = SCAN_BYTES): ReturnType<ReadBatches> => {
+    if (!this.isOpen || offset >= this.#visibleEndOffset()) return null
+    const cached = this.#cache.find(offset)
+    if (cached?.isWhole === true) return { batches: [cached], endOffset: cached.endOffset }
+    const slice = await this.#read(offset, bytesMax, true)
+    await loadCodecs(this.#ports.codecs, slice)
+    if (slice.endOffset <= offset || !this.#isLed()) return null
+    const batches: IndexedBatch[] = []
+    let memoryBytes = 0
+    for (const stored of batchesOf(slice)) {
+      if (!hasRecordsToDeliver(stored, slice)) continue
+      const batch = this.#cache.index(stored)
+      batches.push(batch)
+      memoryBytes += batch.memoryBytes
+      if (memoryBytes >= SCAN_MEMORY_BYTES) return { batches, endOffset: batch.endOffset }
+    }
+    return { batches, endOffset: slice.endOffset }
   }
 
   #read(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {
@@ -306,6 +469,8 @@ export class SharePartition {
       nextOffset: this.#window.nextOffset,
       deadLetteredCount: this.#deadLetters.copiedCount,
       deadLetterError: this.#deadLetters.error,
+      counts: this.#window.counts,
+      keyOrder: this.#window.order?.report ?? NOTHING_BLOCKED,
       ...changes,
     })
   }
@@ -324,8 +489,8 @@ export class SharePartition {
   }
 
   #tick(): void {
-    this.#window.spans.dropBelow(this.#options.partition.startOffset, this.#window.nextOffset)
-    if (this.#window.expire()) this.#changed()
+    this.#forgetDeleted()
+    if (this.#window.expire() || this.#window.hasChanges) this.#changed()
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs >= this.#nextCheckMs) {
       this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
@@ -348,6 +513,11 @@ export class SharePartition {
   /** Starts the background work that the window needs now. */
   #followUp(): void {
     if (this.#isClosed) return
+    // The next round of due records shares the write of the locks that ended the last.
+    if (this.#window.expire()) {
+      void this.commit()
+      this.#wake()
+    }
     const dueMs = this.#ports.clock.monotonicMs() + Math.max(TIMER_STEP_MS, this.#window.dueInMs)
     this.#alarm.set(Math.min(this.#nextCheckMs, Math.ceil(dueMs / TIMER_STEP_MS) * TIMER_STEP_MS))
     this.#deadLetters.start()
@@ -356,7 +526,10 @@ export class SharePartition {
 
   #wake(): void {
     this.#wakeCount++
-    for (const watcher of [...this.#watchers]) watcher()
+    const watchers = [...this.#watchers].sort(
+      ([, a], [, b]) => this.#returners.indexOf(a) - this.#returners.indexOf(b),
+    )
+    for (const [watcher] of watchers) watcher()
   }
 }
 

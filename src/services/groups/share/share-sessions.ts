@@ -1,7 +1,8 @@
 /**
  * The share sessions of this broker (KIP-932): for each member, the partitions that it fetches and the epoch of its next request.
  *
- * A session ends when the member closes it or its connection ends; the member's locks are then released. The connection of a
+ * A session ends when the member closes it or its connection ends; the member's locks are then released, after the time to reconnect
+ * if the member asked for one. The connection of a
  * forwarded session is on another broker, so such a session ends after a time without requests.
  */
 import { DeadlineQueue } from '../../../coordinator/deadline-queue.ts'
@@ -55,7 +56,7 @@ export interface SessionPorts {
   readonly clock: Clock
   readonly sessionsMax: number
   readonly lockDurationMs: (groupId: string) => number
-  readonly releaseLocks: (groupId: string, memberId: string) => void
+  readonly releaseLocks: (groupId: string, memberId: string, reconnectMs: number) => void
 }
 
 export function partitionKey(topicId: string, index: number): string {
@@ -84,7 +85,12 @@ export class ShareSessions {
   }
 
   /** Replaces the member's session, if it has one; its locks remain. */
-  open(groupId: string, memberId: string, connection: SessionConnection | null): ShareSession | ShareFailure {
+  open(
+    groupId: string,
+    memberId: string,
+    connection: SessionConnection | null,
+    reconnectMs: number,
+  ): ShareSession | ShareFailure {
     const key = shareSessionKey({ groupId, memberId })
     this.#remove(key)
     if (this.#sessions.size >= this.#ports.sessionsMax) {
@@ -92,7 +98,7 @@ export class ShareSessions {
       return { error: 'SHARE_SESSION_LIMIT_REACHED', message }
     }
     const onEnd = (): void => {
-      if (!this.#keepsLocks) this.end(entry)
+      if (!this.#keepsLocks) this.end(entry, reconnectMs)
     }
     const entry: Entry = {
       groupId,
@@ -132,10 +138,10 @@ export class ShareSessions {
     this.#idle.set(key, waitMs + this.#ports.lockDurationMs(session.groupId) + FORWARDED_IDLE_MS)
   }
 
-  end(session: ShareSession): void {
+  end(session: ShareSession, reconnectMs = 0): void {
     if (!session.isOpen) return
     this.#remove(shareSessionKey(session))
-    this.#ports.releaseLocks(session.groupId, session.memberId)
+    this.#ports.releaseLocks(session.groupId, session.memberId, reconnectMs)
   }
 
   /** The broker is about to close its connections. Their members are still working, and will acknowledge at the next leader. */

@@ -27,6 +27,13 @@ const OWN_FIELDS = [
   'deadLetterPendingCount',
   'deadLetteredCount',
   'deadLetterError',
+  'droppedCount',
+  'expiredCount',
+  'cancelledCount',
+  'lastLossMs',
+  'blockedCount',
+  'hotKeyOffset',
+  'hotKeyCount',
 ]
 
 const heartbeat = (s, label, group, fields) =>

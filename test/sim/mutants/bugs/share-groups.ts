@@ -7,6 +7,9 @@ const COPIES = 'test/sim/scenarios/share-copies.test.ts'
 const randomRuns = {
   test: { file: 'test/sim/scenarios/share-faults.slow.test.ts', name: 'keeps its invariants' },
 }
+const orderedRuns = { test: { ...randomRuns.test, name: 'accounts for every job' } }
+const ORDER = 'src/services/groups/state/delivery/key-order.ts'
+const JOBS = 'test/sim/scenarios/share-jobs.test.ts'
 
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
@@ -179,8 +182,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-span-cut-not-moved',
     file: 'src/services/groups/state/delivery/delay-spans.ts',
-    find: '{ ...moved, recordCount, dueMs: first.dueMs }',
-    replace: '{ recordCount, dueMs: first.dueMs }',
+    find: '{ cutMs: record.dueMs, cutOffset: record.offset + 1 }',
+    replace: '{}',
     what: 'a delay span hands over the same records again',
     breaks: ['Q3'],
     scenarios: [],
@@ -189,8 +192,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-spans-not-loaded',
     file: WINDOW,
-    find: 'new DelaySpans(spans)',
-    replace: 'new DelaySpans([])',
+    find: 'new DelaySpans(spans,',
+    replace: 'new DelaySpans([],',
     what: 'a new leader forgets the records that wait in delay spans',
     breaks: ['Q1'],
     scenarios: [],
@@ -227,5 +230,65 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     breaks: ['Q5'],
     scenarios: [],
     catcher: { test: { file: FAILOVER, name: 'Q5: read_committed' } },
+  },
+  {
+    id: 'share-retry-frees-key',
+    file: ORDER,
+    find: 'range.state === ACQUIRED || isBackoff(range)',
+    replace: 'range.state === ACQUIRED',
+    what: 'a job overtakes one of its key that waits for a retry',
+    breaks: ['Q7'],
+    scenarios: [],
+    catcher: { test: { file: JOBS, name: 'Q7: holds a key' } },
+  },
+  {
+    id: 'share-keys-forgotten-at-failover',
+    file: WINDOW,
+    find: 'new KeyOrder(this.#ranges.all)',
+    replace: 'new KeyOrder(this.#ranges.all.filter(({ state }) => state === AVAILABLE))',
+    what: 'a new leader does not read the keys of running jobs',
+    breaks: ['Q7'],
+    scenarios: [],
+    catcher: orderedRuns,
+  },
+  {
+    id: 'share-due-job-takes-head',
+    file: ORDER,
+    find: 'rankOf(a.range) - rankOf(b.range) || a.offset - b.offset',
+    replace: 'a.offset - b.offset',
+    what: 'a job that becomes due runs beside a newer one of its key',
+    breaks: ['Q7'],
+    scenarios: [],
+    catcher: { test: { file: JOBS, name: 'Q7: puts a job' } },
+  },
+  {
+    id: 'share-drop-not-counted',
+    file: WINDOW,
+    find: 'this.drop(range)',
+    replace: 'this.#finish(range)',
+    what: 'a failed job without a dead-letter topic is not counted',
+    breaks: ['Q8'],
+    scenarios: [],
+    catcher: orderedRuns,
+  },
+  {
+    id: 'share-expired-span-not-counted',
+    file: WINDOW,
+    find: "this.countLoss('expiredCount', this.spans.dropBelow(logStartOffset, this.#nextOffset))",
+    replace: 'this.spans.dropBelow(logStartOffset, this.#nextOffset)',
+    what: 'delayed jobs that retention deletes are not counted',
+    breaks: ['Q8'],
+    scenarios: [],
+    catcher: { test: { file: JOBS, name: 'Q8: counts each' } },
+  },
+  {
+    id: 'share-cancelled-job-admitted',
+    file: WINDOW,
+    find: 'const cancelled = this.#cancelledIn(range)',
+    replace: 'const cancelled = []',
+    what: 'a job that was cancelled before a worker reached it runs',
+    breaks: ['Q9'],
+    scenarios: [],
+    catcher: { test: { file: JOBS, name: 'Q9: stay cancelled' } },
   },
 ]

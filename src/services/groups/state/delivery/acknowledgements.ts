@@ -8,11 +8,13 @@ export interface AcknowledgementBatch {
   readonly lastOffset: number
   readonly acknowledgeTypes: readonly number[]
   readonly reason?: string
+  readonly isUnstarted?: boolean
 }
 
 export interface Acknowledgement extends OffsetSpan {
   readonly type: number
   readonly reason: string
+  readonly isUnstarted: boolean
 }
 
 export interface ShareFailure {
@@ -50,15 +52,16 @@ export function findBatchFailure(
 
 /** Splits a valid batch into runs of one type, without the offsets below `fromOffset`. */
 export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowledgement[] {
-  const { firstOffset, lastOffset, acknowledgeTypes: types } = batch
+  const { firstOffset, lastOffset, acknowledgeTypes: types, isUnstarted = false } = batch
   const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
   let startOffset = Math.max(firstOffset, fromOffset)
-  if (types.length === 1) return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason }]
+  if (types.length === 1)
+    return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason, isUnstarted }]
   const runs: Acknowledgement[] = []
   for (let offset = startOffset; offset <= lastOffset; offset++) {
     const type = types[offset - firstOffset]!
     if (type === types[offset - firstOffset + 1]) continue
-    runs.push({ startOffset, endOffset: offset + 1, type, reason })
+    runs.push({ startOffset, endOffset: offset + 1, type, reason, isUnstarted })
     startOffset = offset + 1
   }
   return runs

@@ -12,25 +12,34 @@
  * - Only an available record is acquired, and only the holder of an unexpired lock acknowledges it.
  * - With a dead-letter topic, a failed record is finished only by `deadLettered`.
  * - A record whose delivery is lost, by lock expiry or the end of a session, is a suspect before its last delivery.
+ * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
 import type { Clock } from '../../../../env/index.ts'
 import type { ShareConfig } from '../../../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../../protocol/messages/share-acknowledge.ts'
 import { cannotAcknowledge, runsOf } from './acknowledgements.ts'
 import type { Acknowledgement, AcknowledgementBatch, ShareFailure } from './acknowledgements.ts'
-import { DelaySpans } from './delay-spans.ts'
-import type { DelayedRecord, DelaySpan } from './delay-spans.ts'
+import { DelaySpans, isWaitingIn } from './delay-spans.ts'
+import type { DelaySpan, SpanPorts } from './delay-spans.ts'
 import {
+  findSpan,
   isBackoff,
+  kindOf,
   plainRange,
   RecordRanges,
   RecordState,
   sizeOf,
+  spanOf,
+  SUSPECT,
   withStorableReasons,
 } from './record-ranges.ts'
 import type { OffsetSpan, RecordRange } from './record-ranges.ts'
+import type { DelayedRecord } from './due-times.ts'
+import { NO_COUNTS } from './job-counts.ts'
+import type { JobCounts } from './job-counts.ts'
+import { KeyOrder } from './key-order.ts'
 
-const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED } = RecordState
+const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
 /**
  * No new record is admitted while this many are delayed outside spans or await dead-lettering; a range in backoff counts as one.
@@ -42,10 +51,14 @@ const EXACT_BACKOFFS_MAX = 1000
 const BACKOFF_STEPS = 16
 /** With this many delayed records in ranges, further ones wait in delay spans. */
 const TRACKED_DELAYS_MAX = 2000
-/** Records that are not due yet and are taken from all spans together, so that a span is not read again for each record. */
-const LOOKAHEAD_RECORDS = 4000
-/** Records that one reading of a span hands over. No span is read while half as many are available. */
-export const PROMOTED_RECORDS_MAX = 4096
+/** Due records leave the spans in rounds of one fetch, within these bounds. A round is delivered before the next, so the earliest go first. */
+const ROUND_RECORDS = { min: 256, max: 4096 }
+/** While there are spans, not-before times end at multiples of this, in ms, so that records share fetches and writes. */
+const SPAN_STEP_MS = 750
+/** Cancelled records that are still marked. It bounds a snapshot. */
+export const CANCELLED_RECORDS_MAX = 5000
+/** The pause of a record that a worker returned unstarted, in ms. Without it, the same request would take it again. */
+const UNSTARTED_BACKOFF_MS = 1000
 /** Failure reasons are kept for this many records that await dead-lettering. */
 const REASONS_MAX = 2048
 /** How soon a step of the wall clock is noticed while records wait for it, in ms. */
@@ -62,6 +75,8 @@ export interface WindowPorts {
   readonly config: () => ShareConfig
   /** Whether delay spans may be stored. Default false. */
   readonly allowsSpans?: () => boolean
+  /** Default: no limit. */
+  readonly timesBudget?: SpanPorts['budget']
 }
 
 export class DeliveryWindow {
@@ -75,6 +90,16 @@ export class DeliveryWindow {
   #lockDueMs = Infinity
   /** Wall clock; no not-before time is earlier. */
   #delayDueMs = Infinity
+  readonly #counts: JobCounts
+  #order: KeyOrder | null = null
+  /** The offsets that last left the spans and may not have been delivered. */
+  #round: number[] = []
+  /** Whether `expire` left due records in the spans. */
+  #hasOverdue = false
+  /** When the locks of disconnected members end, on the monotonic clock. */
+  readonly #disconnected = new Map<string, number>()
+  /** How many records the last fetch asked for. */
+  fetchRecordsMax = 0
 
   /** Stored locks get a whole lock duration from now, so they outlast what the previous leader promised on its own clock. */
   constructor(
@@ -82,9 +107,21 @@ export class DeliveryWindow {
     nextOffset: number,
     stored: readonly RecordRange[],
     spans: readonly DelaySpan[] = [],
+    counts: JobCounts = NO_COUNTS,
   ) {
     this.#ports = ports
-    this.spans = new DelaySpans(spans)
+    this.spans = new DelaySpans(spans, {
+      budget: ports.timesBudget ?? { freeBytes: Infinity },
+      isCancelled: (offset) => this.isCancelled(offset),
+      onRemoved: ({ startOffset, endOffset }) => {
+        for (const range of this.#cancelledIn({
+          startOffset,
+          endOffset: Math.min(endOffset, this.#nextOffset),
+        }))
+          this.#finish(range)
+      },
+    })
+    this.#counts = { ...counts }
     this.#nextOffset = nextOffset
     const dueMs = this.#lockExpiryMs()
     for (const range of stored)
@@ -99,13 +136,31 @@ export class DeliveryWindow {
   /** The first unfinished offset: Kafka's share-partition start offset. */
   get startOffset(): number {
     return Math.min(
-      this.#ranges.all[0]?.startOffset ?? this.#nextOffset,
+      this.#nextOffset,
+      this.#ranges.all[0]?.startOffset ?? Infinity,
       this.spans.all[0]?.startOffset ?? Infinity,
     )
   }
 
   get ranges(): Omit<RecordRanges, 'set'> {
     return this.#ranges
+  }
+
+  get counts(): JobCounts {
+    return { ...this.#counts }
+  }
+
+  /** Null unless the group orders by key. Reading it applies a change of that setting. */
+  get order(): KeyOrder | null {
+    this.#order = this.#ports.config().ordersByKey ? (this.#order ?? new KeyOrder(this.#ranges.all)) : null
+    return this.#order
+  }
+
+  /** Holds the available records that their keys allow to be delivered; null until the missing keys are read. */
+  get deliverable(): Omit<RecordRanges, 'set'> | null {
+    const { order } = this
+    if (order === null) return this.#ranges
+    return order.unkeyedOffset === null ? order.heads : null
   }
 
   get hasChanges(): boolean {
@@ -119,16 +174,17 @@ export class DeliveryWindow {
 
   /** How many more records may wait. */
   get freeWaitingCount(): number {
-    if (this.spans.isFull) return 0
-    return Math.max(0, WAITING_RECORDS_MAX - this.#waitingCount())
+    // With order, a new record must not overtake those that are already due.
+    if (this.spans.isFull || (this.#order !== null && this.#hasOverdue)) return 0
+    return Math.max(0, this.#freeCount())
   }
 
   /**
    * No record from this offset on may be delivered now. Verdicts can split a range into one per record, so with many ranges only
-   * the oldest records are delivered.
+   * the oldest records are delivered. Order has its own bound, and the oldest records may all be blocked.
    */
   get deliveryEndOffset(): number {
-    if (this.#ranges.all.length < WAITING_RECORDS_MAX) return Infinity
+    if (this.#ranges.all.length < WAITING_RECORDS_MAX || this.#order !== null) return Infinity
     let leftCount = WAITING_RECORDS_MAX
     for (const range of this.#ranges.all) {
       if (range.state !== AVAILABLE && range.state !== ACQUIRED && !isBackoff(range)) continue
@@ -138,34 +194,86 @@ export class DeliveryWindow {
     return Infinity
   }
 
-  /** The time until `expire` or `findDueSpan` may have work; Infinity if they have none. */
+  /** The time until `expire` may have work; Infinity if it has none. */
   get dueInMs(): number {
     const { clock } = this.#ports
     const lockMs = this.#lockDueMs - clock.monotonicMs()
     const wallDueMs = Math.min(this.#delayDueMs, this.#canPromote() ? this.spans.dueMs : Infinity)
-    return wallDueMs === Infinity ? lockMs : Math.min(lockMs, wallDueMs - clock.wallTimeMs(), WALL_CHECK_MS)
+    const stepMs = this.#delayStepMs()
+    return wallDueMs === Infinity
+      ? lockMs
+      : Math.min(lockMs, Math.ceil(wallDueMs / stepMs) * stepMs - clock.wallTimeMs(), WALL_CHECK_MS)
   }
 
   /** Where to read the log for deliverable records from `fromOffset` on; null if there can be none. */
   findReadOffset(fromOffset: number): number | null {
     if (this.freeLockCount === 0) return null
-    const available = this.#ranges.findFirst(AVAILABLE, fromOffset)
+    const { deliverable } = this
+    if (deliverable === null) return this.#order!.unkeyedOffset
+    const available = deliverable.findFirst(AVAILABLE, fromOffset)
     const offset = available ?? (this.freeWaitingCount > 0 ? this.#nextOffset : null)
     return offset !== null && offset < this.deliveryEndOffset ? offset : null
+  }
+
+  findSuspect(fromOffset: number): number | null {
+    return this.#ranges.suspectCount === 0 ? null : (this.deliverable?.findFirst(SUSPECT, fromOffset) ?? null)
+  }
+
+  isCancelled(offset: number): boolean {
+    return this.#ranges.count(CANCELLED) > 0 && findSpan(this.#ranges.all, offset)?.state === CANCELLED
+  }
+
+  /** For a record of the log. @param dueMs - Its not-before time, or 0. */
+  isUnfinished(offset: number, dueMs: number): boolean {
+    const range = findSpan(this.#ranges.all, offset)
+    if (range !== null) return range.state !== CANCELLED
+    const span = findSpan(this.spans.all, offset)
+    return offset >= this.#nextOffset || (span !== null && isWaitingIn(span, { offset, dueMs }))
+  }
+
+  /** The state of such a record, with a delay on the wall clock; null if it is finished. */
+  findJob(offset: number, dueMs: number): RecordRange | null {
+    if (!this.isUnfinished(offset, dueMs)) return null
+    const range = findSpan(this.#ranges.all, offset)
+    if (range !== null) return this.#stored(range)
+    const { clock, config } = this.#ports
+    const isDelayed = dueMs > clock.wallTimeMs() && (offset < this.#nextOffset || config().honorsNotBefore)
+    return isDelayed
+      ? { ...plainRange(spanOf(offset), DELAYED), dueMs }
+      : plainRange(spanOf(offset), AVAILABLE)
+  }
+
+  /** Finishes an unfinished record that is not locked. @returns False if it needs a mark, and there are too many. */
+  cancelJob(offset: number): boolean {
+    const needsMark = findSpan(this.#ranges.all, offset) === null
+    if (needsMark && this.#ranges.count(CANCELLED) >= CANCELLED_RECORDS_MAX) return false
+    this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
+    if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
+    this.#counts.cancelledCount++
+    // Without a worker nothing is admitted, and a cancelled record would hold back the start offset.
+    if (offset === this.#nextOffset) this.admit(this.#ranges.at(offset).endOffset)
+    return true
   }
 
   /** Admits the records from `nextOffset` up to `endOffset`. @param notBeforeMs - Wall clock; 0 for no delay. */
   admit(endOffset: number, notBeforeMs = 0): void {
     if (endOffset <= this.#nextOffset) return
     const range = plainRange({ startOffset: this.#nextOffset, endOffset }, AVAILABLE)
+    const cancelled = this.#cancelledIn(range)
     this.#nextOffset = endOffset
     this.#set(notBeforeMs > 0 ? { ...range, state: DELAYED, dueMs: notBeforeMs } : range)
+    for (const mark of cancelled) {
+      this.#finish(mark)
+      // A later reading of the span would take the record for a waiting one.
+      const span = findSpan(this.spans.all, mark.startOffset)
+      if (span !== null) this.#set({ ...mark, endOffset: Math.min(mark.endOffset, span.endOffset) })
+    }
   }
 
   /** Must see each new record that has a not-before time. It admits a delayed one, with those before it. */
   offer(record: DelayedRecord, nowMs: number): void {
     const { offset, dueMs } = record
-    if (offset < this.#nextOffset) return
+    if (offset < this.#nextOffset || this.isCancelled(offset)) return
     const mayStartSpan =
       this.#ranges.count(DELAYED) >= TRACKED_DELAYS_MAX && this.#ports.allowsSpans?.() === true
     const isInSpan = this.spans.offer(record, nowMs, mayStartSpan)
@@ -175,42 +283,18 @@ export class DeliveryWindow {
     else this.admit(offset + 1, dueMs)
   }
 
-  /** The next span after `startOffset`, in a circle, that has due records which the window can take. */
-  findDueSpan(startOffset: number): DelaySpan | null {
-    if (this.spans.all.length === 0 || !this.#canPromote()) return null
-    const nowMs = this.#ports.clock.wallTimeMs()
-    const due = this.spans.dueMs > nowMs ? [] : this.spans.all.filter(({ dueMs }) => dueMs <= nowMs)
-    return due.find((span) => span.startOffset > startOffset) ?? due[0] ?? null
-  }
-
-  /**
-   * Takes over the first records of a span that was just read.
-   *
-   * @param earliest - Its first waiting records by time, then offset: all, or more than `PROMOTED_RECORDS_MAX`.
-   */
-  promote(span: DelaySpan, earliest: readonly DelayedRecord[], waitingCount: number): void {
-    if (span.recordCount === 0) return
-    const nowMs = Math.floor(this.#ports.clock.wallTimeMs())
-    // New records still join an open span, so its cut must not lie in the future.
-    const isOpen = span.endOffset > this.#nextOffset
-    const freeCount = TRACKED_DELAYS_MAX + LOOKAHEAD_RECORDS - this.#ranges.count(DELAYED)
-    const aheadCount = Math.max(0, Math.min(freeCount, Math.ceil(LOOKAHEAD_RECORDS / this.spans.all.length)))
-    const dueCount = earliest.findLastIndex(({ dueMs }) => dueMs <= nowMs) + 1
-    const taken = earliest.slice(0, Math.min(PROMOTED_RECORDS_MAX, dueCount + (isOpen ? 0 : aheadCount)))
-    for (const { offset, dueMs } of taken) {
-      const range = plainRange({ startOffset: offset, endOffset: offset + 1 }, AVAILABLE)
-      this.#set(dueMs <= nowMs ? range : { ...range, state: DELAYED, dueMs })
-    }
-    const first = earliest[taken.length]
-    const cut =
-      first === undefined || (isOpen && first.dueMs > nowMs) ? { dueMs: nowMs + 1, offset: 0 } : first
-    this.spans.advance(span, cut, first, waitingCount - taken.length)
-  }
-
   /** Finishes the records that the log has deleted. */
   skipBelow(logStartOffset: number): void {
+    if (logStartOffset <= this.startOffset) return
+    this.countLoss('expiredCount', this.#ranges.countExpired(logStartOffset, this.#nextOffset))
     this.skip({ startOffset: 0, endOffset: logStartOffset })
-    this.spans.dropBelow(logStartOffset, this.#nextOffset)
+    this.countLoss('expiredCount', this.spans.dropBelow(logStartOffset, this.#nextOffset))
+  }
+
+  countLoss(kind: 'droppedCount' | 'expiredCount', count: number): void {
+    if (count <= 0) return
+    this.#counts[kind] += count
+    this.#counts.lastLossMs = Math.floor(this.#ports.clock.wallTimeMs())
   }
 
   /** Finishes offsets that hold nothing to deliver: gaps, markers, aborted or deleted records. Locks and dead letters stay. */
@@ -224,6 +308,7 @@ export class DeliveryWindow {
 
   /** Forgets the offsets from `endOffset` on, because the log ends there and will reuse them. */
   truncate(endOffset: number): void {
+    for (const mark of this.#cancelledIn({ startOffset: endOffset, endOffset: Infinity })) this.#finish(mark)
     if (endOffset >= this.#nextOffset) return
     this.spans.endAt(endOffset)
     this.#finish({ startOffset: endOffset, endOffset: this.#nextOffset })
@@ -296,11 +381,45 @@ export class DeliveryWindow {
       this.#lose(range, 0, SESSION_ENDED)
   }
 
-  /** Ends the locks and delays that are due. @returns Whether any was. */
+  /** Ends the member's locks after `reconnectMs`, unless it renews them. It cannot renew those whose response it never got. */
+  disconnect(memberId: string, reconnectMs: number): void {
+    // The handler may still run, and must not overlap with the next record of its key.
+    if (this.order !== null) return
+    const dueMs = this.#ports.clock.monotonicMs() + reconnectMs
+    for (const range of this.#ranges.all.filter((each) => each.memberId === memberId && each.dueMs > dueMs)) {
+      this.#place({ ...range, dueMs })
+      this.#disconnected.set(memberId, dueMs)
+    }
+  }
+
+  /** In a group without renewals, the new session itself keeps the locks. */
+  reconnect(memberId: string): void {
+    if (!this.#ports.config().allowsRenewal && this.#disconnected.delete(memberId))
+      this.confirm(this.#ranges.all.filter((range) => range.memberId === memberId))
+  }
+
+  /** Ends the locks and delays that are due. @returns Whether that changed what can be delivered. */
   expire(): boolean {
-    if (this.dueInMs > 0) return false
-    const nowMs = this.#ports.clock.monotonicMs()
-    const wallMs = this.#ports.clock.wallTimeMs()
+    const { clock } = this.#ports
+    const [nowMs, stepMs, hadOverdue] = [clock.monotonicMs(), this.#delayStepMs(), this.#hasOverdue]
+    const wallMs = Math.floor(clock.wallTimeMs() / stepMs) * stepMs
+    const hasEnded =
+      (this.#lockDueMs <= nowMs || this.#delayDueMs <= wallMs) && this.#endRanges(nowMs, wallMs)
+    const hasPromoted = this.spans.dueMs <= wallMs && this.#canPromote() && this.#promote(wallMs)
+    this.#hasOverdue = this.spans.dueMs <= wallMs
+    return hasEnded || hasPromoted || (hadOverdue && !this.#hasOverdue)
+  }
+
+  #promote(wallMs: number): boolean {
+    const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
+    const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
+    for (const [offset, isCancelled] of taken)
+      this.#set(plainRange(spanOf(offset), isCancelled ? FINISHED : AVAILABLE))
+    this.#round = taken.map(([offset]) => offset)
+    return taken.length > 0
+  }
+
+  #endRanges(nowMs: number, wallMs: number): boolean {
     const due: RecordRange[] = []
     this.#lockDueMs = this.#delayDueMs = Infinity
     for (const range of this.#ranges.all) {
@@ -309,14 +428,24 @@ export class DeliveryWindow {
       else this.#noteDue(range)
     }
     for (const range of due) {
-      if (range.state === ACQUIRED) this.#lose(range, this.#backoffMs(range), LOCK_EXPIRED)
+      if (range.dueMs <= (this.#disconnected.get(range.memberId) ?? -Infinity))
+        this.#lose(range, 0, SESSION_ENDED)
+      else if (range.state === ACQUIRED) this.#lose(range, this.#backoffMs(range), LOCK_EXPIRED)
       else this.#set(availableAgain(range))
     }
+    for (const [memberId, dueMs] of this.#disconnected)
+      if (dueMs <= nowMs) this.#disconnected.delete(memberId)
     return due.length > 0
   }
 
   /** Finishes failed records whose copies are committed in the dead-letter topic. */
   deadLettered(span: OffsetSpan): void {
+    this.#finish(span)
+  }
+
+  /** Finishes failed records without a copy. */
+  drop(span: OffsetSpan): void {
+    for (const range of this.#ranges.within(span)) this.countLoss('droppedCount', sizeOf(range))
     this.#finish(span)
   }
 
@@ -361,11 +490,20 @@ export class DeliveryWindow {
     return null
   }
 
-  #apply(range: RecordRange, { type, reason }: Acknowledgement): void {
+  #apply(range: RecordRange, { type, reason, isUnstarted }: Acknowledgement): void {
+    // A reason blames the record. That may lead to a dead letter, but a record is never dropped for deliveries that did not start.
+    const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
+    else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
     else if (type === ACKNOWLEDGE_TYPES.release) this.#release(range, this.#backoffMs(range), reason)
     else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED, reason)
     else this.#finish(range)
+  }
+
+  #takeBack(range: RecordRange): void {
+    const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1 }
+    if (available.deliveryCount === 0) this.#set(available)
+    else this.#backOff(available, UNSTARTED_BACKOFF_MS)
   }
 
   /** The worker gave no verdict. Any of the records that it held may have crashed or blocked it. */
@@ -393,14 +531,30 @@ export class DeliveryWindow {
 
   #fail(range: RecordRange, state: number, reason: string): void {
     const failed = plainRange(range, state, range.deliveryCount)
-    if (this.#ports.config().deadLetterTopic === '') this.#finish(range)
+    if (this.#ports.config().deadLetterTopic === '') this.drop(range)
     else this.#set(this.#ranges.deadLetterCount < REASONS_MAX ? { ...failed, reason } : failed)
   }
 
   #canPromote(): boolean {
-    return (
-      this.#ranges.count(AVAILABLE) < PROMOTED_RECORDS_MAX / 2 && this.#waitingCount() < WAITING_RECORDS_MAX
-    )
+    for (; this.#round.length > 0; this.#round.pop()) {
+      const range = findSpan((this.deliverable ?? this.#ranges).all, this.#round.at(-1)!)
+      if (range !== null && kindOf(range) === AVAILABLE && range.deliveryCount === 0) return false
+    }
+    return this.#freeCount() > 0
+  }
+
+  #freeCount(): number {
+    return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), this.#order?.freeCount ?? Infinity)
+  }
+
+  #delayStepMs(): number {
+    return this.spans.all.length > 0 && this.#order === null ? SPAN_STEP_MS : 1
+  }
+
+  #cancelledIn(span: OffsetSpan): RecordRange[] {
+    return this.#ranges.count(CANCELLED) === 0
+      ? []
+      : this.#ranges.within(span).filter(({ state }) => state === CANCELLED)
   }
 
   /** A leader of the previous release has no `deliveryEndOffset`, so every record counts until the upgrade is finished. */
@@ -454,6 +608,7 @@ export class DeliveryWindow {
   /** Without marking a change: the expiry of a lock is not stored. */
   #place(range: RecordRange): void {
     this.#ranges.set(range)
+    this.#order?.update(range)
     this.#noteDue(range)
   }
 

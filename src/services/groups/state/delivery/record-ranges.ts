@@ -6,6 +6,7 @@
  *
  * Data plane: a change costs a binary search and one splice.
  */
+import { CANCELLED_STATE } from '../../../../protocol/messages/queue-delivery.ts'
 
 /** The numbers are stored. */
 export const RecordState = {
@@ -19,6 +20,8 @@ export const RecordState = {
   EXHAUSTED: 4,
   /** Accepted or archived. */
   FINISHED: 5,
+  /** Finished too, but it lies in a delay span or beyond the admitted offsets, where it would otherwise count as waiting. */
+  CANCELLED: CANCELLED_STATE,
 } as const
 
 /** What `count` and `findFirst` call an available record that is a suspect. Their `AVAILABLE` excludes it. */
@@ -75,6 +78,10 @@ export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange
   })
 }
 
+export function spanOf(offset: number): OffsetSpan {
+  return { startOffset: offset, endOffset: offset + 1 }
+}
+
 export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
   return endOffset - startOffset
 }
@@ -82,7 +89,7 @@ export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
 export class RecordRanges {
   #ranges: RecordRange[] = []
   /** Records by `kindOf`. */
-  #counts = [0, 0, 0, 0, 0, 0, 0]
+  #counts = [0, 0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
   #mergedBackoffCount = 0
   #reasonsLength = 0
@@ -92,8 +99,9 @@ export class RecordRanges {
     return this.#ranges
   }
 
+  /** Without the cancelled ones. */
   get recordCount(): number {
-    return this.#counts.reduce((sum, count) => sum + count, 0)
+    return this.#counts.reduce((sum, count) => sum + count, 0) - this.count(RecordState.CANCELLED)
   }
 
   get deadLetterCount(): number {
@@ -133,7 +141,7 @@ export class RecordRanges {
   within({ startOffset, endOffset }: OffsetSpan): RecordRange[] {
     const found: RecordRange[] = []
     if (endOffset <= startOffset) return found
-    for (let index = this.#indexAfter(startOffset); index < this.#ranges.length; index++) {
+    for (let index = indexAfter(this.#ranges, startOffset); index < this.#ranges.length; index++) {
       const range = this.#ranges[index]!
       if (range.startOffset >= endOffset) break
       found.push({
@@ -145,16 +153,30 @@ export class RecordRanges {
     return found
   }
 
+  countWithin(state: number, span: OffsetSpan): number {
+    return this.within(span).reduce((sum, range) => sum + (range.state === state ? sizeOf(range) : 0), 0)
+  }
+
+  /** The waiting records below the start of the log, and the offsets there that were never admitted. */
+  countExpired(logStartOffset: number, nextOffset: number): number {
+    const deleted = { startOffset: 0, endOffset: logStartOffset }
+    const unread = { startOffset: nextOffset, endOffset: Math.max(nextOffset, logStartOffset) }
+    const waitingCount =
+      this.countWithin(RecordState.AVAILABLE, deleted) + this.countWithin(RecordState.DELAYED, deleted)
+    return waitingCount + sizeOf(unread) - this.countWithin(RecordState.CANCELLED, unread)
+  }
+
   /** The whole range that holds an unfinished offset. */
   at(offset: number): RecordRange {
-    return this.#ranges[this.#indexAfter(offset)]!
+    return this.#ranges[indexAfter(this.#ranges, offset)]!
   }
 
   /** The first offset from `fromOffset` on that is in the state, or null. */
-  findFirst(state: number, fromOffset: number): number | null {
-    if (this.count(state) === 0) return null
-    for (let index = this.#indexAfter(fromOffset); index < this.#ranges.length; index++) {
+  findFirst(state: number, fromOffset: number, endOffset = Infinity): number | null {
+    if (this.count(state) === 0 || fromOffset >= endOffset) return null
+    for (let index = indexAfter(this.#ranges, fromOffset); index < this.#ranges.length; index++) {
       const range = this.#ranges[index]!
+      if (range.startOffset >= endOffset) break
       if (kindOf(range) === state) return Math.max(fromOffset, range.startOffset)
     }
     return null
@@ -164,7 +186,7 @@ export class RecordRanges {
   set(range: RecordRange): void {
     const ranges = this.#ranges
     // Neighbours that only touch the range are included, so that they can be merged with it.
-    const first = this.#indexAfter(range.startOffset - 1)
+    const first = indexAfter(this.#ranges, range.startOffset - 1)
     let end = first
     while (end < ranges.length && ranges[end]!.startOffset <= range.endOffset) end++
     const pieces: RecordRange[] = []
@@ -183,18 +205,23 @@ export class RecordRanges {
     if (isBackoff(range)) this.#mergedBackoffCount += count - Math.sign(count)
     this.#reasonsLength += Math.sign(count) * range.reason.length
   }
+}
 
-  /** The index of the first range that ends after `offset`. */
-  #indexAfter(offset: number): number {
-    let low = 0
-    let high = this.#ranges.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#ranges[middle]!.endOffset > offset) high = middle
-      else low = middle + 1
-    }
-    return low
+/** The index of the first of the ascending spans that ends after `offset`. */
+export function indexAfter(spans: readonly OffsetSpan[], offset: number): number {
+  let low = 0
+  let high = spans.length
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (spans[middle]!.endOffset > offset) high = middle
+    else low = middle + 1
   }
+  return low
+}
+
+export function findSpan<T extends OffsetSpan>(spans: readonly T[], offset: number): T | null {
+  const span = spans[indexAfter(spans, offset)]
+  return span !== undefined && span.startOffset <= offset ? span : null
 }
 
 export function kindOf({ state, isSuspect }: RecordRange): number {

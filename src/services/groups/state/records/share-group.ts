@@ -1,11 +1,16 @@
 /**
  * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
  * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
- * but delay spans; those need level 3.
+ * but delay spans; those need level 3. Cancelled ranges need level 5, and older brokers skip the counts.
  *
  * @see docs/development/share-design.md
  */
-import { delaySpans, recordRanges } from '../../../../protocol/messages/share-state.ts'
+import {
+  delaySpans,
+  jobCountsShape,
+  keyOrderShape,
+  recordRanges,
+} from '../../../../protocol/messages/share-state.ts'
 import { OWN_TAG_FIRST } from '../../../../protocol/schema/check.ts'
 import {
   array,
@@ -63,4 +68,6 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   ranges: recordRanges,
   spans: delaySpans,
   resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // of a state without an owner: the leader epoch in which it was set
+  counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
+  keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
 })

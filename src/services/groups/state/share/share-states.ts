@@ -10,8 +10,8 @@
  * Methods reject with `CoordinatorFailure`, whose error applies to the whole group.
  */
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
-import type { TopicImage } from '../../../../metadata/cluster-image.ts'
-import { isVersionFinalized, VersionLevel } from '../../../../metadata/features.ts'
+import type { ClusterImage, TopicImage } from '../../../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../../../metadata/features.ts'
 import { findDeliveryProblem } from '../../../../protocol/messages/queue-delivery.ts'
 import type { RequestOf, ResponseInputOf } from '../../../../protocol/apis.ts'
 import { errorCode } from '../../../../protocol/errors.ts'
@@ -25,6 +25,9 @@ import type { ShareRecord } from './share-group.ts'
 import type { ShareGroups } from './share-groups.ts'
 import { NO_EPOCH, NO_OFFSET } from './stored-state.ts'
 import type { StoredState } from './stored-state.ts'
+import { isHeldBy } from './held-topics.ts'
+import { largerCounts } from '../delivery/job-counts.ts'
+import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
 
 type OffsetsQuery = RequestOf<'DescribeShareGroupOffsets'>['groups'][number]
 type AlterResult = ResponseInputOf<'AlterShareGroupOffsets'>['responses'][number]['partitions'][number]
@@ -49,10 +52,13 @@ export class ShareStates {
     const { groupId, topicId, partition, ownerId, leaderEpoch } = request
     const group = this.#groups.get(groupId)
     if (!group.topics.has(topicId)) throw stateFailure('GROUP_ID_NOT_FOUND')
-    const stored = group.stateOf(topicId, partition)
+    // An admin request can reach an added partition before a heartbeat has, and must not make it start at its end.
+    const isAdded = partition >= group.topics.get(topicId)!.partitionCount
+    const topic = isAdded ? this.#context.image().topicsById.get(topicId) : undefined
+    const stored = (topic && group.statesIn(topic)[partition]) ?? group.stateOf(topicId, partition)
     const state = stored.truncated(validEndOf(stored, request))
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
-    const { nextOffset, deadLetteredCount } = state.head
+    const { nextOffset, deadLetteredCount, deadLetterError, counts } = state.head
     const ranges = [...state.ranges.all]
     const { spans } = state
     await this.#context.write([
@@ -66,7 +72,15 @@ export class ShareStates {
         spans: [],
       }),
     ])
-    return { errorCode: errorCode('NONE'), nextOffset, deadLetteredCount, ranges, spans }
+    return {
+      errorCode: errorCode('NONE'),
+      nextOffset,
+      deadLetteredCount,
+      deadLetterError,
+      counts,
+      ranges,
+      spans,
+    }
   }
 
   /** A write without changes appends nothing; it confirms that the sender is still the owner. */
@@ -80,9 +94,12 @@ export class ShareStates {
     const isChange =
       update.ranges.length + update.spans.length > 0 ||
       update.nextOffset !== head.nextOffset ||
+      update.keyOrder.blockedCount !== head.keyOrder.blockedCount ||
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
-    await this.#context.write(isNew ? [state.update({ ...head, ...update })] : [])
+    await this.#context.write(
+      isNew ? [state.update({ ...head, ...update, counts: largerCounts(head.counts, update.counts) })] : [],
+    )
   }
 
   /** As in Kafka, an unknown group, topic or partition has no start offset and is no error. */
@@ -94,13 +111,17 @@ export class ShareStates {
       return group
         .subscribedTopics({ topicsById, topicsByName })
         .map((topic) => ({ topicName: topic.name, topicId: topic.id, states: group.statesIn(topic) }))
-    const requested =
-      topics ??
-      [...group.topics.keys()].flatMap((topicId) => {
-        const topicName = topicsById.get(topicId)?.name
-        return topicName === undefined ? [] : [{ topicName, partitions: group.partitionsOf(topicId) }]
+    if (topics === null)
+      return [...group.topics.keys()].flatMap((topicId) => {
+        const topic = topicsById.get(topicId)
+        if (topic === undefined) return []
+        // Kafka shows an added partition only after a heartbeat, which would hide jobs that the topic keeps for the queue.
+        const states = isHeldBy(this.#context.image(), topic.name, groupId)
+          ? group.statesIn(topic)
+          : group.partitionsOf(topicId).map((partition) => group.stateOf(topicId, partition))
+        return { topicName: topic.name, topicId, states }
       })
-    return requested.map(({ topicName, partitions }) => {
+    return topics.map(({ topicName, partitions }) => {
       const topicId = topicsByName.get(topicName)?.id ?? ZERO_UUID
       return { topicName, topicId, states: partitions.map((partition) => group.stateOf(topicId, partition)) }
     })
@@ -140,7 +161,9 @@ export class ShareStates {
         if (!Number.isSafeInteger(startOffset) || startOffset < NO_OFFSET) return result('INVALID_REQUEST')
         const state = group.stateOf(topic.id, partitionIndex)
         const hasDelivery = allowsDelivery && delivery.nextOffset !== NO_OFFSET
-        const problem = hasDelivery ? findDeliveryProblem(delivery) : null
+        const problem = hasDelivery
+          ? (findDeliveryProblem(delivery) ?? findLevelProblem(this.#context.image(), delivery))
+          : null
         if (problem !== null) return result('INVALID_REQUEST', `Cannot store the delivery state: ${problem}`)
         resets.push(
           hasDelivery ? state.replace(delivery, leaderEpoch) : state.reset(startOffset, leaderEpoch),
@@ -188,6 +211,13 @@ function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenSh
   return epochs.find(({ epoch }) => epoch > state.logEpoch)?.startOffset ?? Infinity
 }
 
+function findLevelProblem(image: ClusterImage, { ranges }: QueueDelivery): string | null {
+  const isStorable =
+    isVersionFinalized(image, VersionLevel.JOB_TOPICS) ||
+    ranges.every(({ state }) => state !== RecordState.CANCELLED)
+  return isStorable ? null : `it has cancelled jobs, and ${upgradeRequired(image, VersionLevel.JOB_TOPICS)}`
+}
+
 function checkEmpty(group: ShareGroup): ShareGroup {
   if (group.members.size === 0) return group
   throw new CoordinatorFailure(
@@ -201,6 +231,7 @@ function stateFailure(error: ErrorName): CoordinatorFailure {
 }
 
 function isWellFormed({ startOffset, endOffset, state }: RecordRange): boolean {
-  const isKnownState = state >= RecordState.AVAILABLE && state <= RecordState.FINISHED
+  const isKnownState =
+    (state >= RecordState.AVAILABLE && state <= RecordState.FINISHED) || state === RecordState.CANCELLED
   return isKnownState && startOffset >= 0 && startOffset < endOffset && Number.isSafeInteger(endOffset)
 }

@@ -11,6 +11,9 @@ import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
 import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
+import { NO_COUNTS } from '../delivery/job-counts.ts'
+import type { JobCounts } from '../delivery/job-counts.ts'
+import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
 
 type StateRecord = CoordinatorRecordOf<'ShareState'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
@@ -35,7 +38,11 @@ export class StoredState {
     deadLetteredCount: 0,
     deadLetterError: null,
     resetEpoch: NO_EPOCH,
+    counts: NO_COUNTS,
+    keyOrder: NOTHING_BLOCKED,
   }
+  /** What the leader last reported, and since when on the wall clock. It is not stored, and only affects the counts. */
+  #logStart: { readonly offset: number; readonly sinceMs: number } | null = null
   #ranges = new RecordRanges()
   /** By start offset. */
   #spans = new Map<number, DelaySpan>()
@@ -58,7 +65,11 @@ export class StoredState {
   }
 
   get startOffset(): number {
-    return Math.min(this.#ranges.all[0]?.startOffset ?? this.#head.nextOffset, ...this.#spans.keys())
+    return Math.min(
+      this.#head.nextOffset,
+      this.#ranges.all[0]?.startOffset ?? Infinity,
+      ...this.#spans.keys(),
+    )
   }
 
   get spans(): DelaySpan[] {
@@ -66,12 +77,31 @@ export class StoredState {
   }
 
   get delayedCount(): number {
-    return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans()
+    const deleted = { startOffset: 0, endOffset: this.#logStart?.offset ?? 0 }
+    const deletedCount = this.#ranges.countWithin(RecordState.DELAYED, deleted) + this.#countDeletedInSpans()
+    return this.#ranges.count(RecordState.DELAYED) + this.#countInSpans() - deletedCount
   }
 
-  /** Records below the next offset that are not finished. */
+  /** Unfinished records below the next offset, minus the cancelled and deleted ones from there on. */
   get unfinishedCount(): number {
-    return this.#ranges.recordCount + this.#countInSpans()
+    const unread = { startOffset: this.#head.nextOffset, endOffset: Infinity }
+    const goneCount = this.#ranges.countWithin(RecordState.CANCELLED, unread) + this.#countDeleted()
+    return this.#ranges.recordCount + this.#countInSpans() - goneCount
+  }
+
+  /** With the expired records that no leader has counted yet. */
+  get counts(): JobCounts {
+    const [{ counts }, count] = [this.#head, this.#countDeleted()]
+    if (count === 0) return counts
+    return {
+      ...counts,
+      expiredCount: counts.expiredCount + count,
+      lastLossMs: Math.max(counts.lastLossMs, this.#logStart!.sinceMs),
+    }
+  }
+
+  noteLogStart(offset: number, nowMs: number): void {
+    if (offset !== this.#logStart?.offset) this.#logStart = { offset, sinceMs: nowMs }
   }
 
   /** The leader epoch of the log that the offsets refer to; `NO_EPOCH` if it is unknown. */
@@ -87,11 +117,12 @@ export class StoredState {
 
   /** The state without the offsets from `endOffset` on. This object does not change. */
   truncated(endOffset: number): StoredState {
-    if (endOffset >= this.#head.nextOffset) return this
+    if (endOffset >= Math.max(this.#head.nextOffset, this.#ranges.all.at(-1)?.endOffset ?? NO_OFFSET))
+      return this
     const clamp = (offset: number): number => Math.min(offset, endOffset)
     const copy = new StoredState(this.key)
     const [ranges, spans] = [moveBounds(this.#ranges.all, clamp), moveSpans(this.spans, clamp)]
-    copy.replay(SNAPSHOT_SLOT, { ...this.#head, nextOffset: endOffset, ranges, spans })
+    copy.replay(SNAPSHOT_SLOT, { ...this.#head, nextOffset: clamp(this.#head.nextOffset), ranges, spans })
     // An update would apply to the state before the truncation, so the next record must be a snapshot.
     copy.#lastSlot = UPDATES_MAX
     return copy
@@ -121,6 +152,8 @@ export class StoredState {
     return this.#record(SNAPSHOT_SLOT, {
       ...this.reset(delivery.nextOffset, resetEpoch).value!,
       ...delivery,
+      // A mirror replaces the state again and again, and its source has finished the records that are gone.
+      counts: this.#head.counts,
       ranges,
     })
   }
@@ -147,12 +180,35 @@ export class StoredState {
   /** The record that restarts delivery at an offset and fences the owner. */
   reset(nextOffset: number, resetEpoch = NO_EPOCH): StateRecord {
     const head = { ...this.#head, ownerId: ZERO_UUID, nextOffset, deadLetterError: null, resetEpoch }
-    return this.#record(SNAPSHOT_SLOT, { ...head, ranges: [], spans: [] })
+    return this.#record(SNAPSHOT_SLOT, {
+      ...head,
+      counts: this.counts,
+      keyOrder: NOTHING_BLOCKED,
+      ranges: [],
+      spans: [],
+    })
   }
 
   /** Must be written in one batch: a snapshot without its updates would bring finished records back. */
   tombstones(): StateRecord[] {
     return Array.from({ length: this.#highestSlot + 1 }, (_, slot) => this.#record(slot, null))
+  }
+
+  #countDeleted(): number {
+    const { nextOffset } = this.#head
+    if (this.#logStart === null || nextOffset === NO_OFFSET) return 0
+    return this.#ranges.countExpired(this.#logStart.offset, nextOffset) + this.#countDeletedInSpans()
+  }
+
+  /** A lower bound for a span that is deleted in part. */
+  #countDeletedInSpans(): number {
+    return this.spans.reduce((sum, { endOffset, recordCount }) => {
+      const keptCount = Math.max(
+        0,
+        Math.min(endOffset, this.#head.nextOffset) - (this.#logStart?.offset ?? 0),
+      )
+      return sum + Math.max(0, recordCount - keptCount)
+    }, 0)
   }
 
   #countInSpans(): number {

@@ -1,6 +1,6 @@
 /** Repeats a harmless request at the leader of one partition, through leader changes. */
-import type { AdminRequests } from '../admin/admin-requests.ts'
-import type { AdminOptions } from '../admin/admin-types.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import type { AdminOptions } from './admin-types.ts'
 import type { ClientError } from '../client-error.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
 import { callLeaders, orThrow } from '../cluster/leader-calls.ts'

@@ -1,0 +1,22 @@
+/** What Produce calls for a topic with `deduplication.window.ms`. */
+import type { BatchHeader } from '../../records/batch-header.ts'
+import type { BatchIds } from '../../records/record-ids.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { ConditionFailure } from './conditional-append.ts'
+
+export interface IdentifiedBatch {
+  readonly header: BatchHeader
+  readonly ids: BatchIds
+  readonly acks: number
+  /** The producer knows that equal IDs must reach the same partition. */
+  readonly isPlacedById: boolean
+}
+
+export interface DeduplicationPort {
+  /** Waits briefly for a new leader to read the IDs in its log. @returns Null if there is nothing to wait for. */
+  prepare(partition: Partition): Promise<void> | null
+  /** Call in the turn of the append, before it. */
+  findFailure(partition: Partition, batch: IdentifiedBatch): ConditionFailure | null
+  /** Call in the turn of the append of each batch, with or without IDs. */
+  appended(partition: Partition, ids: BatchIds | undefined, baseOffset: number, timestamp: number): void
+}

@@ -1,0 +1,265 @@
+/** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
+import { checkList, checkOptions, show } from '../check-options.ts'
+import { ClientError, throwFailures } from '../client-error.ts'
+import { wholeNumber } from '../client-options.ts'
+import { groupConfigsOf, settingsOf } from '../queue-settings.ts'
+import type { QueueSettings } from '../queue-settings.ts'
+import { failuresOf } from './admin-answers.ts'
+import { alterConfigs, describeConfigs } from './admin-configs.ts'
+import { describeFeatures } from './admin-features.ts'
+import { describeShareGroup, forEachGroup } from './admin-groups.ts'
+import type { CreatedQueue, NewQueue } from './admin-queue-types.ts'
+import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions } from './admin-queues.ts'
+import { listOffsets } from './admin-records.ts'
+import type { AdminRequests } from './admin-requests.ts'
+import { createTopics, describeTopics } from './admin-topics.ts'
+import type { AdminOptions, ConfigResource } from './admin-types.ts'
+import { pause } from '../backoff.ts'
+
+/** Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
+const DEFAULTS = {
+  from: 'beginning',
+  isolation: 'read_committed',
+  delays: true,
+  adaptivePrefetch: true,
+  deliveryLimit: 10,
+  retryBackoffMs: 1000,
+} as const
+/** The broker would blame a group config for a dead-letter topic that is named after the queue. */
+const TOPIC_NAME = /^[\w.-]{0,249}$/
+const WINDOW = 'deduplication.window.ms'
+const RETAINING_GROUPS = 'retention.share.groups'
+const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
+const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
+/** The codes of IncrementalAlterConfigs for a topic, and for adding to a list. */
+const TOPIC_RESOURCE = 2
+const APPEND = 2
+const FEATURE_LEVEL = 5
+const NO_OFFSET = -1
+/** A broker can take a moment to learn of a new topic. */
+const LOOKUPS_MAX = 50
+const LOOKUP_PAUSE_MS = 100
+
+type Configs = Readonly<Record<string, string | number | boolean | null>>
+
+interface Call {
+  readonly requests: AdminRequests
+  readonly options: AdminOptions
+  readonly attempted: string
+  readonly groupId: string
+  readonly topic: string
+}
+
+export async function createQueue(
+  requests: AdminRequests,
+  groupId: string,
+  queue: NewQueue,
+  options: AdminOptions,
+): Promise<CreatedQueue> {
+  checkList('Cannot create a queue', [groupId], 'emails')
+  checkOptions('the options of createQueue', options, ADMIN_OPTIONS)
+  const attempted = `Cannot create queue '${groupId}'`
+  const invalid = (cause: string): ClientError =>
+    new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: ${cause}`)
+  if (Object(queue) !== queue) throw invalid(`its settings are ${show(queue)}, expected an object`)
+  if (groupId.includes(',') || groupId.trim() !== groupId)
+    throw invalid('its name has a comma, or a space at an end')
+  const {
+    topic = groupId,
+    partitions,
+    replicationFactor,
+    deduplicationWindowMs,
+    topicConfigs,
+    ...settings
+  } = queue
+  const call = { requests, options, attempted, groupId, topic }
+  for (const [name, count] of Object.entries({ partitions, replicationFactor }))
+    if (count !== undefined) wholeNumber(name, count, 1)
+  const given = groupConfigsOf(settings)
+  const givenToTopic = { ...topicConfigs }
+  if (deduplicationWindowMs !== undefined)
+    givenToTopic[WINDOW] = wholeNumber('deduplicationWindowMs', deduplicationWindowMs, 0)
+
+  const isNew = !(await exists(call))
+  const group = { type: 'group', name: groupId } as const
+  const own = await ownConfigs(call, group)
+  const target = {
+    ...groupConfigsOf({ ...DEFAULTS, deadLetterTopic: `${groupId}-dead-letters` }),
+    ...own,
+    ...given,
+  }
+  const { from, deadLetterTopic = '' } = settingsOf(
+    Object.entries(target).map(([name, value]) => ({ name, value })),
+  )
+  const misnamed = [topic, deadLetterTopic].find((name) => typeof name !== 'string' || !TOPIC_NAME.test(name))
+  if (misnamed !== undefined)
+    throw invalid(
+      `${show(misnamed)} cannot name a topic. Use up to 249 letters, digits, '.', '_' and '-', or name its topic and dead-letter topic yourself`,
+    )
+  if (deadLetterTopic === topic) throw invalid('its dead-letter topic is its own topic')
+  await change(
+    { ...call, options: { ...options, validateOnly: true } as AdminOptions },
+    group,
+    own,
+    target,
+  ).catch(async (error: unknown) => {
+    // Older brokers and Kafka only report a config that they do not know.
+    const features = hasCode(error, 'INVALID_CONFIG') ? await describeFeatures(requests, options) : null
+    if (
+      features?.some(
+        ({ name, finalizedLevel }) => name === 'millrace.version' && finalizedLevel >= FEATURE_LEVEL,
+      ) !== false
+    )
+      throw error
+    throw new ClientError(
+      'INVALID_CONFIG',
+      `${attempted}: it needs feature level ${FEATURE_LEVEL}. Upgrade every node to Millrace 0.4.0, then run millrace cluster upgrade`,
+      { cause: error },
+    )
+  })
+
+  const creation = { ...options, ifNotExists: true }
+  const configs = {
+    ...TOPIC_DEFAULTS,
+    'cleanup.policy': 'delete',
+    [RETAINING_GROUPS]: groupId,
+    ...givenToTopic,
+  }
+  const created = await createTopics(
+    requests,
+    [{ name: topic, partitions, replicationFactor, configs }],
+    creation,
+  )
+  if (created.length === 0) await onceKnown(call, () => adoptTopic(call, givenToTopic))
+  if (deadLetterTopic !== '')
+    await createTopics(
+      requests,
+      [{ name: deadLetterTopic, partitions: 1, replicationFactor, configs: DEAD_LETTER_CONFIGS }],
+      creation,
+    )
+  await change(call, group, own, target)
+  await onceKnown(call, () => storePositions(call, from))
+  return { groupId, topic, deadLetterTopic, isNew }
+}
+
+async function exists({ requests, attempted, groupId, options }: Call): Promise<boolean> {
+  try {
+    await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
+      describeShareGroup(requests, coordinator, options),
+    )
+    return true
+  } catch (error) {
+    if (!hasCode(error, 'GROUP_ID_NOT_FOUND') || error.message.includes('not a share group')) throw error
+    return false
+  }
+}
+
+async function ownConfigs(
+  { requests, options }: Call,
+  resource: ConfigResource,
+): Promise<Record<string, string | null>> {
+  const [described] = await describeConfigs(requests, [resource], options)
+  const own = described!.configs.filter(({ source }) => source === resource.type)
+  return Object.fromEntries(own.map(({ name, value }) => [name, value]))
+}
+
+async function change(
+  { requests, options }: Call,
+  resource: ConfigResource,
+  own: Configs,
+  target: Configs,
+): Promise<void> {
+  const changed = Object.entries(target).filter(
+    ([name, value]) => String(own[name] ?? null) !== String(value),
+  )
+  if (changed.length > 0)
+    await alterConfigs(requests, [{ ...resource, set: Object.fromEntries(changed) }], options)
+}
+
+async function adoptTopic(call: Call, given: Configs): Promise<void> {
+  const { requests, options, attempted, groupId, topic } = call
+  const resource = { type: 'topic', name: topic } as const
+  const own = await ownConfigs(call, resource)
+  await change(call, resource, own, { ...TOPIC_DEFAULTS, ...own, ...given })
+  if (RETAINING_GROUPS in given || own[RETAINING_GROUPS]?.split(',').includes(groupId) === true) return
+  // The controller appends, so two queues that adopt a topic at once both get into the list.
+  const configs = [{ name: RETAINING_GROUPS, configOperation: APPEND, value: groupId }]
+  const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configs }]
+  const { responses } = await requests.change('IncrementalAlterConfigs', attempted, options, () => ({
+    resources,
+    validateOnly: false,
+  }))
+  throwFailures(
+    attempted,
+    failuresOf(responses, () => [topic, attempted, { topic }]),
+  )
+}
+
+/** Gives each partition without a position one, so that the queue is listed with its depth. */
+async function storePositions(
+  { requests, options, attempted, groupId, topic }: Call,
+  from: QueueSettings['from'] = 'end',
+): Promise<void> {
+  const [described] = await describeTopics(requests, [topic], options)
+  const [stored] = await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
+    describePartitions(requests, coordinator, options),
+  )
+  const started = new Set(
+    stored!
+      .filter((each) => each.topic === topic && each.startOffset !== null)
+      .map(({ partition }) => partition),
+  )
+  const missing = described!.partitions.filter(({ partition }) => !started.has(partition))
+  if (missing.length === 0) return
+  const at = from === 'end' ? 'latest' : 'earliest'
+  const offsets = await listOffsets(
+    requests,
+    missing.map(({ partition }) => ({ topic, partition, at })),
+    options,
+  )
+  const partitions = offsets.map(({ partition, offset }) => ({
+    partitionIndex: partition,
+    // A duration counts from the first fetch.
+    startOffset: from.startsWith('by_duration:') ? NO_OFFSET : (offset ?? NO_OFFSET),
+  }))
+  try {
+    const { responses } = await changeEmptyGroup(
+      requests,
+      groupId,
+      attempted,
+      options,
+      (coordinator, timeoutMs) =>
+        coordinator.request(
+          'AlterShareGroupOffsets',
+          () => ({ groupId, topics: [{ topicName: topic, partitions }] }),
+          { timeoutMs, signal: options.signal },
+        ),
+    )
+    throwFailures(
+      attempted,
+      failuresOf(
+        responses.flatMap((each) => each.partitions),
+        () => [topic, attempted, { topic }],
+      ),
+    )
+  } catch (error) {
+    // Its workers store the positions.
+    if (!hasCode(error, 'NON_EMPTY_GROUP')) throw error
+  }
+}
+
+async function onceKnown({ requests, attempted, options }: Call, step: () => Promise<void>): Promise<void> {
+  for (let count = 1; ; count++) {
+    try {
+      await step()
+      return
+    } catch (error) {
+      if (count === LOOKUPS_MAX || !hasCode(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
+    }
+    await pause(requests.cluster.ports.clock, LOOKUP_PAUSE_MS, attempted, options.signal)
+  }
+}
+
+function hasCode(error: unknown, code: ClientError['code']): error is ClientError {
+  return error instanceof ClientError && error.code === code
+}

@@ -1,0 +1,43 @@
+/** Warns of jobs whose not-before header had no effect. Data plane. */
+import { NOT_BEFORE_HEADER, notBeforeOf, TIME_MS_MIN } from '../../records/not-before.ts'
+import type { ClientPorts } from '../client-options.ts'
+import type { QueueRecord } from './queue-options.ts'
+
+/** Allows for a worker's clock that is behind the broker's, in ms. */
+const CLOCK_MARGIN_MS = 1000
+/** The pause between warnings of one cause, in ms. */
+const REPEAT_MS = 60_000
+
+const MALFORMED = `its ${NOT_BEFORE_HEADER} header is not a whole number of ms since 1970. Send it with the notBefore option`
+const TOO_SMALL = `its ${NOT_BEFORE_HEADER} header is a duration or counts seconds, expected ms since 1970`
+const EARLY =
+  "it arrived before its due time. Turn on the queue's delays setting; if that is on, compare the clocks of worker and broker"
+
+export class EarlyJobs {
+  readonly #ports: ClientPorts
+  readonly #group: string
+  /** By cause, on the monotonic clock. */
+  readonly #quietUntilMs = new Map<string, number>()
+
+  constructor(ports: ClientPorts, group: string) {
+    this.#ports = ports
+    this.#group = group
+  }
+
+  check({ headers, topic, partition, offset }: QueueRecord): void {
+    const { clock, logger } = this.#ports
+    const dueMs = notBeforeOf(headers)
+    if (dueMs === 0) return
+    const cause = dueMs === null ? MALFORMED : dueMs < TIME_MS_MIN ? TOO_SMALL : EARLY
+    if (cause === EARLY && dueMs! <= clock.wallTimeMs() + CLOCK_MARGIN_MS) return
+    if (clock.monotonicMs() < (this.#quietUntilMs.get(cause) ?? -Infinity)) return
+    this.#quietUntilMs.set(cause, clock.monotonicMs() + REPEAT_MS)
+    logger.warn(`Cannot delay a job: ${cause}`, {
+      event: 'client.delay_ignored',
+      group: this.#group,
+      topic,
+      partition,
+      offset,
+    })
+  }
+}

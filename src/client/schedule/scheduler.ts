@@ -1,0 +1,267 @@
+/**
+ * Sends one job for each tick of a cron expression. Every instance reads the time of the last sent tick from the key store, sends the
+ * next one with an ID, and stores its time. The topic drops the duplicates. An election would save those sends, but no tick could be
+ * sent while a dead leader's lease lasts.
+ *
+ * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time only grows.
+ */
+import type { Admin } from '../admin/admin.ts'
+import { pause, settledBy } from '../backoff.ts'
+import { checkOptions, oneOf, show } from '../check-options.ts'
+import { ClientError, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { Keys } from '../keys/keys.ts'
+import { Producer } from '../producer/producer.ts'
+import { producerConfig } from '../producer/producer-options.ts'
+import { recordFault } from '../producer/record-checks.ts'
+import { RecordEncoder } from '../producer/record-encoder.ts'
+import { utf8Size } from '../../bytes/utf8.ts'
+import { CronTicks } from './cron-ticks.ts'
+import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
+
+const OPTIONS = { cron: true, timeZone: true, missed: true, onError: true } as const satisfies Record<
+  keyof ScheduleOptions,
+  true
+>
+const KEY_PREFIX = 'millrace/schedules/'
+/** Marks the time of creation. No broker has confirmed it, so an instance that began before it ignores it. */
+const START_PREFIX = 'since '
+/** Leaves space for the time in an ID. */
+const NAME_BYTES_MAX = 200
+/** A tick that is later than this counts as missed. A failover is much shorter. */
+const LATE_MS_MAX = 60_000
+/** A send ends well within the shortest window. Its retry reads the stored time first. */
+const SEND_TIMEOUT_MS = 15_000
+const WINDOW_MS_MIN = 60_000
+/** The wall clock can be set during a wait. */
+const WAIT_MS_MAX = 30_000
+/** A clock that is further ahead of the broker's is corrected. */
+const CLOCK_AHEAD_MS_MAX = 30_000
+const RETRY_MS = 1000
+/** How long `close` lets a tick finish. */
+const CLOSE_MS = 5000
+
+interface SchedulerParts {
+  readonly cluster: Cluster
+  readonly keys: Keys<string, string>
+  readonly admin: Admin
+  readonly onClosed: (scheduler: Scheduler) => void
+}
+
+interface Progress {
+  /** No tick up to this time will be sent. */
+  readonly timeMs: number
+  readonly revision: number
+}
+
+export class Scheduler implements Schedule {
+  readonly name: string
+  readonly #parts: SchedulerParts
+  readonly #options: ScheduleOptions
+  readonly #record: ScheduledRecord
+  readonly #key: string
+  readonly #ticks: CronTicks
+  readonly #producer: Producer
+  readonly #attempted: string
+  /** Ends the waits between ticks; `#abort` also ends a tick. */
+  readonly #stop = new AbortController()
+  readonly #abort = new AbortController()
+  /** On the monotonic clock. */
+  readonly #startedMs: number
+  /** The broker's time minus the monotonic time, once this machine's wall clock has proved to be ahead. */
+  #brokerOffsetMs = Infinity
+  /** The last tick that this instance has sent, even if it could not store that. */
+  #sentMs = -Infinity
+  /** The last tick that a wrong clock had sent early. It is not stored, because this clock may be wrong too. */
+  #passedMs = -Infinity
+  #running: Promise<void> = Promise.resolve()
+
+  /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+  constructor(parts: SchedulerParts, name: string, options: ScheduleOptions, record: ScheduledRecord) {
+    this.#attempted = `Cannot run schedule ${show(name)}`
+    if (typeof name !== 'string' || name === '' || utf8Size(name) > NAME_BYTES_MAX)
+      throw this.#invalid(`expected a name of 1 to ${NAME_BYTES_MAX} bytes`)
+    checkOptions('the options of a schedule', options, OPTIONS)
+    oneOf('missed', options.missed ?? 'latest', ['latest', 'skip'])
+    if (!['function', 'undefined'].includes(typeof options.onError))
+      throw this.#invalid('onError is not a function')
+    const fault = recordFault(record, null)
+    if (fault !== null) throw fault
+    // A value that cannot be sent must fail now, and not at the first tick.
+    new RecordEncoder(producerConfig({})).encode(record, 0)
+    this.name = name
+    this.#parts = parts
+    this.#options = options
+    this.#record = { ...record, key: record.key === undefined ? name : record.key }
+    this.#key = `${KEY_PREFIX}${record.topic}/${name}`
+    this.#ticks = new CronTicks(options.cron, options.timeZone ?? 'UTC')
+    if (this.next() === null) throw this.#invalid(`${show(options.cron)} names no future time`)
+    this.#startedMs = parts.cluster.ports.clock.monotonicMs()
+    const timeouts = { deliveryTimeoutMs: SEND_TIMEOUT_MS, lineTimeoutMs: SEND_TIMEOUT_MS }
+    this.#producer = new Producer(parts.cluster, timeouts, () => undefined)
+  }
+
+  async start(): Promise<this> {
+    try {
+      await this.#checkTopic()
+      await this.#readProgress()
+    } catch (error) {
+      await this.close()
+      throw error
+    }
+    this.#running = this.#run()
+    return this
+  }
+
+  next(): Date | null {
+    const tickMs = this.#ticks.after(this.#nowMs())
+    return tickMs === Infinity ? null : new Date(tickMs)
+  }
+
+  async close(): Promise<void> {
+    const { clock } = this.#parts.cluster.ports
+    this.#stop.abort()
+    await settledBy(clock, clock.monotonicMs() + CLOSE_MS, this.#running)
+    this.#abort.abort()
+    await this.#producer.abort()
+    this.#parts.onClosed(this)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #checkTopic(): Promise<void> {
+    const { topic } = this.#record
+    const [described] = await this.#parts.admin.describeConfigs([{ type: 'topic', name: topic }], {
+      signal: this.#stop.signal,
+    })
+    const windowMs = Number(
+      described?.configs.find(({ name }) => name === 'deduplication.window.ms')?.value ?? 0,
+    )
+    if (windowMs < WINDOW_MS_MIN)
+      throw this.#invalid(
+        `topic '${topic}' needs a deduplication.window.ms of at least ${WINDOW_MS_MIN}. Set it, or use createQueue`,
+      )
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stop
+    let failureCount = 0
+    while (!signal.aborted) {
+      let waitMs: number
+      try {
+        waitMs = await this.#step()
+        failureCount = 0
+      } catch (error) {
+        this.#report(toError(error))
+        waitMs = RETRY_MS * ++failureCount
+      }
+      // It rejects only for the signal, which ends the loop.
+      await pause(
+        this.#parts.cluster.ports.clock,
+        Math.min(waitMs, WAIT_MS_MAX),
+        this.#attempted,
+        signal,
+      ).catch(() => undefined)
+    }
+  }
+
+  /** @returns How long to wait for the next step. */
+  async #step(): Promise<number> {
+    const { clock, logger } = this.#parts.cluster.ports
+    const readAtMs = clock.monotonicMs()
+    const progress = await this.#readProgress()
+    if (this.#sentMs <= progress.timeMs) {
+      // After a suspension, another instance may have sent the tick more than a window ago.
+      if (clock.monotonicMs() - readAtMs > SEND_TIMEOUT_MS) return 0
+      const nowMs = this.#nowMs()
+      const tickMs = this.#tickAfter(Math.max(progress.timeMs, this.#passedMs), nowMs)
+      if (tickMs > nowMs) return tickMs - nowMs
+      const id = `${this.name}@${new Date(tickMs).toISOString()}`
+      const { timestamp, duplicate } = await this.#producer.send(this.#record, { id })
+      const isEarly = tickMs - timestamp > CLOCK_AHEAD_MS_MAX
+      // A duplicate has the time of its original, which says nothing about this clock.
+      if (isEarly && duplicate === true && this.#brokerOffsetMs === Infinity) {
+        this.#passedMs = tickMs
+        return 0
+      }
+      // Storing a future time would silence the instances whose clocks are right.
+      if (isEarly && duplicate !== true) {
+        this.#passedMs = -Infinity
+        this.#brokerOffsetMs = timestamp - clock.monotonicMs()
+        logger.warn(
+          "Sent a scheduled job early: this machine's clock is ahead of the broker's; using the broker's time",
+          {
+            event: 'client.schedule_clock_ahead',
+            schedule: this.name,
+            aheadMs: tickMs - timestamp,
+          },
+        )
+        return 0
+      }
+      // The wrong clock may have been the broker's, and may be right by now.
+      if (this.#brokerOffsetMs < Infinity && duplicate !== true)
+        this.#brokerOffsetMs = timestamp - clock.monotonicMs()
+      this.#sentMs = tickMs
+    }
+    await this.#store(new Date(this.#sentMs).toISOString(), progress.revision)
+    return 0
+  }
+
+  #tickAfter(lastMs: number, nowMs: number): number {
+    const runningMs = this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs
+    const missedUntilMs = Math.floor(nowMs - Math.min(runningMs, LATE_MS_MAX))
+    const missedMs = this.#options.missed === 'skip' ? null : this.#ticks.findLast(lastMs, missedUntilMs)
+    return missedMs ?? this.#ticks.after(Math.max(lastMs, missedUntilMs))
+  }
+
+  /** A new schedule begins now. */
+  async #readProgress(): Promise<Progress> {
+    const key = this.#key
+    for (;;) {
+      const entry = await this.#parts.keys.get(key, { signal: this.#abort.signal })
+      if (entry !== null) {
+        const isStart = entry.value.startsWith(START_PREFIX)
+        const timeMs = Date.parse(entry.value.slice(isStart ? START_PREFIX.length : 0))
+        if (Number.isNaN(timeMs)) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
+        const ownStartMs = this.#nowMs() - (this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs)
+        return {
+          timeMs: isStart ? Math.min(timeMs, Math.floor(ownStartMs)) : timeMs,
+          revision: entry.revision,
+        }
+      }
+      await this.#store(START_PREFIX + new Date(this.#nowMs()).toISOString(), 0)
+    }
+  }
+
+  /** If another instance was first, the next read shows its time. */
+  async #store(value: string, revision: number): Promise<void> {
+    const key = this.#key
+    await this.#parts.keys.compareAndSet([{ key, revision }], [{ key, value }], {
+      signal: this.#abort.signal,
+    })
+  }
+
+  #nowMs(): number {
+    const { clock } = this.#parts.cluster.ports
+    return Math.floor(Math.min(clock.wallTimeMs(), clock.monotonicMs() + this.#brokerOffsetMs))
+  }
+
+  #report(error: Error): void {
+    if (this.#stop.signal.aborted) return
+    const warn = (cause: unknown): void =>
+      this.#parts.cluster.ports.logger.warn('Cannot send a scheduled job; retrying', {
+        event: 'client.schedule_failed',
+        schedule: this.name,
+        error: toError(cause),
+      })
+    Promise.resolve(error)
+      .then(this.#options.onError ?? warn)
+      .catch(warn)
+  }
+
+  #invalid(cause: string): ClientError {
+    return new ClientError('CLIENT_BAD_ARGUMENT', `${this.#attempted}: ${cause}`)
+  }
+}

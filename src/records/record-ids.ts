@@ -1,0 +1,60 @@
+/**
+ * The header by which a topic deduplicates records, and the messages that name duplicates. Both are a contract with every Kafka client
+ * (docs/applications/queues.md). Data plane.
+ */
+
+/** The header with a record's ID, on a topic with `deduplication.window.ms`. */
+export const DEDUPLICATION_ID_HEADER = 'millrace-deduplication-id'
+/** A leader keeps whole IDs in memory, so that no hash collision can drop a record. */
+export const ID_BYTES_MAX = 256
+
+/** The records of a batch that have an ID. */
+export interface BatchIds {
+  readonly indexes: number[]
+  /** As `idText` returns them. */
+  readonly texts: string[]
+  lacksKey: boolean
+}
+
+/** The first record with an ID. */
+export interface Original {
+  readonly offset: number
+  readonly timestamp: number
+}
+
+interface Refusal {
+  readonly errorMessage: string | null
+  readonly recordErrors: readonly { readonly batchIndexErrorMessage: string | null }[]
+}
+
+/** V8 hashes a string of digits without its random seed, so a writer could choose IDs that collide. */
+const PREFIX = 0x23
+const DUPLICATE =
+  /^Cannot append the batch: duplicate ID: record (\d+)(?:, first written at offset (\d+), timestamp (\d+)| repeats)/
+
+/** An ID as the key of a map: one character for each byte. */
+export function idText(id: Uint8Array): string {
+  return String.fromCharCode(PREFIX, ...id)
+}
+
+/** @param original - Null if it is an earlier record of the same batch. */
+export function duplicateMessage(index: number, original: Original | null): string {
+  const start = `Cannot append the batch: duplicate ID: record ${index}`
+  return original === null
+    ? `${start} repeats an ID of this batch`
+    : `${start}, first written at offset ${original.offset}, timestamp ${original.timestamp}`
+}
+
+/** The arguments of each `duplicateMessage` in a partition's Produce response. Empty for any other error. */
+export function parseDuplicates({ errorMessage, recordErrors }: Refusal): Map<number, Original | null> {
+  const duplicates = new Map<number, Original | null>()
+  for (const message of [errorMessage, ...recordErrors.map((each) => each.batchIndexErrorMessage)]) {
+    const [, index, offset, timestamp] = DUPLICATE.exec(message ?? '') ?? []
+    if (index === undefined) break
+    duplicates.set(
+      Number(index),
+      offset === undefined ? null : { offset: Number(offset), timestamp: Number(timestamp) },
+    )
+  }
+  return duplicates
+}

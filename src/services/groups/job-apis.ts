@@ -1,0 +1,131 @@
+/** ListJobs and CancelJob, on the partition's leader. Both need the rights of a worker. Control plane. */
+import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
+import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
+import { BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts'
+import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
+import { toLeader } from '../../broker/handlers/routes.ts'
+import { GROUP_DENIED, TOPIC_DENIED } from '../../broker/handlers/rule.ts'
+import type { Access } from '../../broker/authorization/authorizer.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import { isCopy } from '../../metadata/mirrored-topics.ts'
+import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { JOB_STATES, LISTED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
+import type { GroupServices } from './parts.ts'
+import { SUCCESS } from './share-acknowledge.ts'
+import { readFailure } from './share-fetch.ts'
+import { SharePartition } from './share/share-partition.ts'
+import { COORDINATOR_WAIT_MS } from './share/state-writer.ts'
+import type { ShareFailure } from './state/delivery/acknowledgements.ts'
+
+export type JobApi = 'ListJobs' | 'CancelJob'
+type Request = RequestOf<JobApi>
+/** It fits both APIs. */
+type Response = ResponseInputOf<'ListJobs'>
+
+const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
+/** The memory of a page. */
+const LIST_WORK_BYTES = 524_288
+const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+
+const forwarding: Forwarding<'ListJobs'> & Forwarding<'CancelJob'> = {
+  route: (ports: Parameters<typeof toLeader>[0], { topicName, partition }: Request) =>
+    toLeader(ports, [{ name: topicName, indexes: [partition] }]),
+  errorResponse: () => responseOf(RETRY),
+  maxWaitMs: () => COORDINATOR_WAIT_MS,
+  isLongPoll: false,
+  fanOut: null,
+}
+
+const retains = {
+  items: ({ groupId }: Request, { groupKinds }: GroupServices): RetainedItem[] => [
+    { kind: groupKinds.sharePartitions, key: groupId, addsPart: false },
+  ],
+  reject: (_: Request, limit: string): Response =>
+    responseOf({ error: 'POLICY_VIOLATION', message: `Cannot load the share partition: ${limit}` }),
+}
+
+export const jobApis: ApiDeclarations<JobApi, GroupServices> = {
+  ListJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleListJobs,
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+    forwarding,
+  },
+  CancelJob: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleCancelJob,
+    pipelining: 'none',
+    limits: { ...BY_REQUEST, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ groupId, topicName, partition, offset }, { errorCode }) => [
+      { groupId, topic: topicName, partition, offset, errorCode },
+    ],
+    forwarding,
+  },
+}
+
+function findDenial(access: Access, { groupId, topicName }: Request): Response | null {
+  if (!access.check('READ', 'GROUP', groupId)) return { ...GROUP_DENIED, jobs: [] }
+  return access.check('READ', 'TOPIC', topicName) ? null : { ...TOPIC_DENIED, jobs: [] }
+}
+
+async function handleListJobs(services: GroupServices, request: RequestOf<'ListJobs'>): Promise<Response> {
+  const { limit, states } = request
+  if (limit < 1 || limit > LISTED_JOBS_MAX || states < 1 || states > ALL_STATES) {
+    const message = `Cannot list the jobs: limit must be 1 to ${LISTED_JOBS_MAX}, and states 1 to ${ALL_STATES}`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  return withPartition(services, request, async (source) => {
+    const page = await source.listJobs(request)
+    return page === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), ...page }
+  })
+}
+
+async function handleCancelJob(services: GroupServices, request: RequestOf<'CancelJob'>): Promise<Response> {
+  const image = services.image()
+  if (!isVersionFinalized(image, VersionLevel.JOB_TOPICS)) {
+    const message = `Cannot cancel the job: ${upgradeRequired(image, VersionLevel.JOB_TOPICS)}`
+    return responseOf({ error: 'UNSUPPORTED_VERSION', message })
+  }
+  if (isCopy(image.mirrors.get(image.topicsByName.get(request.topicName)?.id ?? ZERO_UUID))) {
+    const message = "Cannot cancel the job: the topic is a mirror's copy. Cancel it in the source cluster"
+    return responseOf({ error: 'POLICY_VIOLATION', message })
+  }
+  return withPartition(services, request, async (source) =>
+    responseOf(await source.cancelJob(request.offset)),
+  )
+}
+
+async function withPartition(
+  services: GroupServices,
+  { groupId, topicName, partition: index }: Request,
+  use: (source: SharePartition) => Promise<Response>,
+): Promise<Response> {
+  const { partitions, shares } = services
+  const unsupported = shares.findUnsupported()
+  if (unsupported !== null) return responseOf(unsupported)
+  const partition = partitions.lookup(topicName, index)
+  if (typeof partition === 'string') return responseOf({ error: partition, message: null })
+  // A new leader's high watermark may lie before jobs that exist.
+  if (partition.isEndUncertain) return responseOf(RETRY)
+  const source = await shares.load(groupId, partition, null)
+  if (!(source instanceof SharePartition))
+    return responseOf({ ...source, error: source.cause ?? source.error })
+  // Proves that the state is current: the offsets may have been reset since it was loaded.
+  const error = await source.commit()
+  if (error !== 'NONE') return responseOf({ error, message: null })
+  return use(source).catch((thrown: unknown) => {
+    const failure = readFailure(services, thrown)
+    return responseOf(failure === SUCCESS ? RETRY : failure)
+  })
+}
+
+function responseOf({ error, message }: ShareFailure): Response {
+  return { errorCode: errorCode(error), errorMessage: message, jobs: [] }
+}

@@ -1,0 +1,92 @@
+/**
+ * Tells retention where the unfinished jobs of the queues in a topic's `retention.share.groups` begin. It asks their coordinators, so it
+ * needs no worker and no state on the leader. Control plane.
+ */
+import type { Hold, HoldSource } from '../../broker/retention-port.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { ResponseInputOf } from '../../protocol/apis.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { ChannelError } from '../../rpc/client-channel.ts'
+import type { Peers } from '../../rpc/peers.ts'
+import { describeOffsetsAsBroker } from './handle-as-broker.ts'
+import type { GroupServices } from './parts.ts'
+
+const TIMEOUT_MS = 2000
+/** The pause after a failed request. Otherwise each partition would delay the retention of other topics by a timeout. */
+const PAUSE_MS = 10_000
+
+type Response = ResponseInputOf<'DescribeShareGroupOffsets'>
+
+export class QueueHolds implements HoldSource {
+  /** Null until the broker serves. */
+  services: GroupServices | null = null
+  readonly #peers: Peers | null
+  /** By broker ID, on the monotonic clock. */
+  readonly #pausedUntilMs = new Map<number, number>()
+
+  constructor(peers: Peers | null) {
+    this.#peers = peers
+  }
+
+  readonly appliesTo = (config: TopicConfig): boolean => config.retentionShareGroups.length > 0
+
+  readonly find = async (partition: Partition): Promise<Hold[]> => {
+    const { services } = this
+    if (services === null) return [{ offset: 0, note: null }]
+    const { retentionShareGroups } = services.partitions.topicConfig(partition.topic)
+    return Promise.all(
+      retentionShareGroups.map(async (groupId) =>
+        holdOf(groupId, await this.#findStart(services, groupId, partition)),
+      ),
+    )
+  }
+
+  /** @returns -1 if the queue has no position, and null if its coordinator cannot tell. */
+  async #findStart(
+    services: GroupServices,
+    groupId: string,
+    { topic, topicId, index }: Partition,
+  ): Promise<number | null> {
+    const { groups, config, clock } = services
+    const brokerId = groups.findCoordinator(groupId)
+    if (brokerId === null || clock.monotonicMs() < (this.#pausedUntilMs.get(brokerId) ?? -Infinity))
+      return null
+    // With `includeDelivery`, a position that may lie in a truncated part of the log is an error.
+    const request = {
+      groups: [{ groupId, topics: [{ topicName: topic, partitions: [index] }], includeDelivery: true }],
+    }
+    let response: Response | null = null
+    const startMs = clock.monotonicMs()
+    try {
+      response = await (brokerId === config.nodeId || this.#peers === null
+        ? describeOffsetsAsBroker(services, request)
+        : this.#peers
+            .channel(brokerId, 'dead-letters')
+            .call('DescribeShareGroupOffsets', request, { timeoutMs: TIMEOUT_MS }))
+    } catch (error) {
+      if (!(error instanceof ChannelError)) throw error
+    }
+    if (response === null || clock.monotonicMs() - startMs >= TIMEOUT_MS)
+      this.#pausedUntilMs.set(brokerId, clock.monotonicMs() + PAUSE_MS)
+    const described = response?.groups[0]?.topics.find((each) => each.topicId === topicId)?.partitions[0]
+    return described?.errorCode === 0 ? described.startOffset : null
+  }
+}
+
+function holdOf(groupId: string, startOffset: number | null): Hold {
+  const removal = `remove it from the topic's retention.share.groups`
+  const [cause, advice] =
+    startOffset === null
+      ? [
+          'has no available coordinator',
+          `Start the brokers that are down. If the queue does not exist, ${removal}`,
+        ]
+      : startOffset < 0
+        ? ['has no position', `Start a worker. If the queue was deleted, ${removal}`]
+        : [
+            'has unfinished jobs',
+            `This is expected with long delays. Otherwise start workers, or see \`millrace queue jobs\` and cancel the oldest. retention.bytes limits the size, but deletes jobs`,
+          ]
+  const message = `Queue '${groupId}' ${cause}, and keeps records beyond retention.ms in`
+  return { offset: Math.max(0, startOffset ?? 0), note: { message, advice } }
+}

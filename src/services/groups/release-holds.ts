@@ -1,0 +1,20 @@
+/**
+ * Removes a deleted queue from `retention.share.groups`. Only the deletion is evidence: a queue that is merely missing may be about to
+ * be restored. Control plane.
+ */
+import { TOPIC_RESOURCE } from '../../metadata/cluster-image.ts'
+import { SUBTRACT_OPERATION } from '../../metadata/config-codes.ts'
+import type { GroupServices } from './parts.ts'
+import { isHeldBy, RETAINING_GROUPS } from './state/share/held-topics.ts'
+
+const TIMEOUT_MS = 5000
+
+/** After a failure the topic keeps its records, and health names the queue and the remedy. */
+export async function releaseHolds({ image, controller }: GroupServices, groupId: string): Promise<void> {
+  const configs = [{ name: RETAINING_GROUPS, configOperation: SUBTRACT_OPERATION, value: groupId }]
+  const resources = [...image().topicsByName.keys()]
+    .filter((topic) => isHeldBy(image(), topic, groupId))
+    .map((resourceName) => ({ resourceType: TOPIC_RESOURCE, resourceName, configs }))
+  if (resources.length > 0)
+    await controller.call('IncrementalAlterConfigs', { resources, validateOnly: false }, TIMEOUT_MS)
+}

@@ -1,0 +1,66 @@
+/**
+ * Tells the stored states of this coordinator where their logs start. A leader counts expired records only while it has the share
+ * partition loaded; with this, they are also reported while no worker runs. It changes no delivery state. Control plane.
+ */
+import { groupBy } from '../../../base/group-by.ts'
+import type { Cancel, Clock } from '../../../env/index.ts'
+import type { SharePlace } from '../share-metrics.ts'
+import { NO_OFFSET } from '../state/share/stored-state.ts'
+import type { StoredState } from '../state/share/stored-state.ts'
+import type { ShareLinks } from './share-links.ts'
+
+/** How far the metrics lag behind retention, in ms. */
+const INTERVAL_MS = 30_000
+
+export interface LogStartPorts {
+  readonly clock: Clock
+  readonly links: ShareLinks
+  readonly places: () => Iterable<SharePlace>
+  readonly onDefect: (error: Error) => void
+}
+
+export class LogStarts {
+  readonly #ports: LogStartPorts
+  #cancel: Cancel
+  #isClosed = false
+
+  constructor(ports: LogStartPorts) {
+    this.#ports = ports
+    this.#cancel = this.#schedule()
+  }
+
+  /** A state whose leader does not respond keeps what it knew. @returns The partitions whose leaders responded. */
+  async refresh(topic: string, states: readonly StoredState[]): Promise<number[]> {
+    const { clock, links } = this.#ports
+    const started = states.filter(({ head }) => head.nextOffset !== NO_OFFSET)
+    const offsets = await links.logOffsets(
+      topic,
+      started.map(({ key }) => key.partition),
+      'start',
+    )
+    for (const state of started) {
+      const offset = offsets.get(state.key.partition)
+      if (offset !== undefined) state.noteLogStart(offset, Math.floor(clock.wallTimeMs()))
+    }
+    return [...offsets.keys()]
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancel()
+  }
+
+  #schedule(): Cancel {
+    return this.#ports.clock.after(INTERVAL_MS, () => void this.#refreshAll().catch(this.#ports.onDefect))
+  }
+
+  async #refreshAll(): Promise<void> {
+    for (const [topic, places] of groupBy([...this.#ports.places()], (place) => place.topic))
+      if (!this.#isClosed)
+        await this.refresh(
+          topic,
+          places.map(({ state }) => state),
+        )
+    if (!this.#isClosed) this.#cancel = this.#schedule()
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * Order per key in one share partition. The available, locked and backed-off records of a key form a line, and only its head may be
+ * delivered. Nothing is stored: a new leader reads the keys from the log. Data plane.
+ *
+ * Invariants:
+ * - A record that was delivered stays the head until it is finished or has failed, even if an older delayed record becomes due.
+ * - Nothing is delivered while the key of a record is unknown, unless `KEYS_MAX` are known.
+ */
+import { crc32c } from '../../../../bytes/crc32c.ts'
+import { isBackoff, plainRange, RecordRanges, RecordState, sizeOf, spanOf } from './record-ranges.ts'
+import type { OffsetSpan, RecordRange } from './record-ranges.ts'
+
+const { AVAILABLE, ACQUIRED, FINISHED } = RecordState
+
+/** No record is admitted while the lines hold this many. */
+const LINED_RECORDS_MAX = 10_000
+/** Reached only if order is turned on during a large backoff. The newer records then wait without a line. */
+const KEYS_MAX = 30_000
+/** With this many blocked records, the longest line is reported. */
+const HOT_BLOCKED_COUNT = 7500
+/** The memory of a record with a line of its own. */
+const ENTRY_BYTES = 400
+
+export interface KeyOrderReport {
+  readonly blockedCount: number
+  readonly hotKeyOffset: number
+  readonly hotKeyCount: number
+}
+
+export const NOTHING_BLOCKED: KeyOrderReport = { blockedCount: 0, hotKeyOffset: 0, hotKeyCount: 0 }
+
+interface Entry {
+  readonly offset: number
+  readonly lineId: number
+  /** Its state; the bounds may be out of date. */
+  range: RecordRange
+}
+
+export class KeyOrder {
+  readonly #entries = new Map<number, Entry>()
+  /** Each is sorted by `precedes`, and not empty. */
+  readonly #lines = new Map<number, Entry[]>()
+  readonly #heads = new RecordRanges()
+  readonly #unkeyed = new RecordRanges()
+
+  constructor(ranges: readonly RecordRange[]) {
+    for (const range of ranges) this.update(range)
+  }
+
+  /** The available records that may be delivered once `unkeyedOffset` is null. */
+  get heads(): Omit<RecordRanges, 'set'> {
+    return this.#heads
+  }
+
+  /** The first record whose key must be read. */
+  get unkeyedOffset(): number | null {
+    return this.#entries.size < KEYS_MAX ? (this.#unkeyed.all[0]?.startOffset ?? null) : null
+  }
+
+  get freeCount(): number {
+    return LINED_RECORDS_MAX - this.#entries.size - this.#unkeyed.recordCount
+  }
+
+  get memoryBytes(): number {
+    return this.#entries.size * ENTRY_BYTES
+  }
+
+  get report(): KeyOrderReport {
+    const blockedCount = this.#entries.size - this.#lines.size
+    if (blockedCount < HOT_BLOCKED_COUNT) return { ...NOTHING_BLOCKED, blockedCount }
+    const longest = [...this.#lines.values()].reduce((a, b) => (b.length > a.length ? b : a))
+    return { blockedCount, hotKeyOffset: longest[0]!.offset, hotKeyCount: longest.length }
+  }
+
+  /** Puts a record whose key was unknown in its line. One without a key waits for no other. */
+  learn(offset: number, key: Uint8Array | null): void {
+    const entry = {
+      offset,
+      lineId: key === null ? -1 - offset : hashOf(key),
+      range: this.#unkeyed.at(offset),
+    }
+    this.#unkeyed.set(plainRange(spanOf(offset), FINISHED))
+    this.#entries.set(offset, entry)
+    this.#move(entry, false, true)
+  }
+
+  /** Must see every change of the window. */
+  update(range: RecordRange): void {
+    const isInLine = range.state === AVAILABLE || range.state === ACQUIRED || isBackoff(range)
+    const known = this.#entriesIn(range)
+    const hasUnknown = known.length < sizeOf(range)
+    if (hasUnknown) this.#unkeyed.set(isInLine ? range : plainRange(range, FINISHED))
+    for (const entry of known) {
+      if (hasUnknown) this.#unkeyed.set(plainRange(spanOf(entry.offset), FINISHED))
+      if (!isInLine) this.#entries.delete(entry.offset)
+      entry.range = range
+      this.#move(entry, true, isInLine)
+    }
+  }
+
+  #entriesIn(span: OffsetSpan): Entry[] {
+    const { startOffset, endOffset } = span
+    if (sizeOf(span) > this.#entries.size)
+      return [...this.#entries.values()].filter(({ offset }) => startOffset <= offset && offset < endOffset)
+    const found: Entry[] = []
+    for (let offset = startOffset; offset < endOffset; offset++) {
+      const entry = this.#entries.get(offset)
+      if (entry !== undefined) found.push(entry)
+    }
+    return found
+  }
+
+  #move(entry: Entry, wasInLine: boolean, isInLine: boolean): void {
+    const line = this.#lines.get(entry.lineId) ?? []
+    const oldHead = line[0]
+    if (wasInLine) line.splice(line.indexOf(entry), 1)
+    if (isInLine) {
+      const isFirst = line.length === 0 || precedes(entry, line[0]!)
+      line.splice(isFirst ? 0 : line.findLastIndex((other) => precedes(other, entry)) + 1, 0, entry)
+    }
+    const head = line[0]
+    if (head === undefined) this.#lines.delete(entry.lineId)
+    else this.#lines.set(entry.lineId, line)
+    if (head === oldHead && head !== entry) return
+    if (oldHead !== undefined) this.#heads.set(plainRange(spanOf(oldHead.offset), FINISHED))
+    if (head?.range.state === AVAILABLE) this.#heads.set({ ...head.range, ...spanOf(head.offset) })
+  }
+}
+
+function precedes(a: Entry, b: Entry): boolean {
+  return (rankOf(a.range) - rankOf(b.range) || a.offset - b.offset) < 0
+}
+
+/** A line has several locked or retried records only if order was turned on after their delivery. */
+function rankOf({ state, deliveryCount }: RecordRange): number {
+  return state === ACQUIRED ? 0 : deliveryCount > 0 ? 1 : 2
+}
+
+/** 53 bits, of CRC-32C and FNV-1a. Keys that collide share a line, which keeps their order. */
+function hashOf(key: Uint8Array): number {
+  let hash = 0x811c9dc5
+  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193)
+  return (crc32c(key, 0, key.length) >>> 0) * 2 ** 21 + (hash >>> 11)
+}

@@ -1,0 +1,14 @@
+/** The link from a topic to its queues that the metadata has. Only a queue's coordinator knows all of its topics. */
+import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
+import { resolveTopicConfig, topicEntries } from '../../../../metadata/config-resolution.ts'
+
+export const RETAINING_GROUPS = 'retention.share.groups'
+
+/** Whether the topic's `retention.share.groups` lists the queue, as it does after `createQueue`. */
+export function isHeldBy(image: ClusterImage, topic: string, groupId: string): boolean {
+  const entries = topicEntries(image, topic)
+  return (
+    entries.has(RETAINING_GROUPS) &&
+    resolveTopicConfig([{ source: 'dynamic topic', entries }]).retentionShareGroups.includes(groupId)
+  )
+}
