@@ -24,6 +24,7 @@ const STEPS = {
     outputs: ['dist/browser-cjs'],
     run: () => bundle('scripts/vite.browser.config.ts', 'commonjs'),
   },
+  events: { outputs: ['dist/events'], run: () => bundle('scripts/vite.events.config.ts') },
   ws: { outputs: ['dist/ws'], run: () => bundle('scripts/vite.node.config.ts', 'ws') },
 }
 

@@ -43,7 +43,14 @@ const modules: UserConfig = {
     sourcemap: true,
     minify: true,
     // Without hashes, so that one build replaces the files of the one before.
-    rolldownOptions: { output: { chunkFileNames: '[name].js', minify: true } },
+    rolldownOptions: {
+      output: {
+        chunkFileNames: '[name].js',
+        minify: true,
+        // Otherwise each lazily loaded module splits what it shares into further files, which a page must all load at first.
+        codeSplitting: { groups: [{ name: 'client', tags: ['$initial'] }] },
+      },
+    },
   },
 }
 

@@ -21,6 +21,9 @@ const TIMERS = [
   'clearImmediate',
 ]
 
+/** The library for test certificates, with all that it imports: an installation need not hoist those packages. */
+const X509 = [/^@peculiar\//, 'asn1js', 'tslib', 'tsyringe']
+
 const WS_WITHOUT_ADDONS = {
   'process.env.WS_NO_BUFFER_UTIL': 'true',
   'process.env.WS_NO_UTF_8_VALIDATE': 'true',
@@ -71,18 +74,28 @@ const common: UserConfig = {
 }
 
 interface ModuleGraph {
-  getModuleInfo(id: string): { readonly importedIds: readonly string[] } | null
+  getModuleInfo(
+    id: string,
+  ): { readonly importedIds: readonly string[]; readonly dynamicallyImportedIds: readonly string[] } | null
 }
 
-/** The modules that each entry point loads at once. */
-const staticImports = new Map<string, Set<string>>()
+/** The modules that each entry point loads. */
+const imports = { 'at once': new Map<string, Set<string>>(), ever: new Map<string, Set<string>>() }
 
-function isLoadedBy(entry: string, id: string, graph: ModuleGraph): boolean {
-  let ids = staticImports.get(entry)
+function isLoadedBy(
+  entry: string,
+  id: string,
+  graph: ModuleGraph,
+  when: keyof typeof imports = 'at once',
+): boolean {
+  let ids = imports[when].get(entry)
   if (ids === undefined) {
     ids = new Set([resolve(entry)])
-    for (const one of ids) for (const next of graph.getModuleInfo(one)?.importedIds ?? []) ids.add(next)
-    staticImports.set(entry, ids)
+    for (const one of ids) {
+      const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(one) ?? {}
+      for (const next of importedIds.concat(when === 'ever' ? dynamicallyImportedIds : [])) ids.add(next)
+    }
+    imports[when].set(entry, ids)
   }
   return ids.has(id)
 }
@@ -93,8 +106,9 @@ function chunkOf(id: string, graph: ModuleGraph): string | null {
   const isPortable = isLoadedBy('src/client.ts', id, graph)
   if (isLoadedBy(RECORDS_WORKER, id, graph)) return isPortable ? 'core' : 'core-node'
   if (isLoadedBy('src/protocol.ts', id, graph)) return 'protocol'
-  if (isPortable) return 'client'
-  return isLoadedBy('src/node.ts', id, graph) ? 'client-node' : 'node'
+  // Also what a client loads later: an import from the `node` chunk would bring the broker into its bundle.
+  if (isLoadedBy('src/client.ts', id, graph, 'ever')) return 'client'
+  return isLoadedBy('src/node.ts', id, graph, 'ever') ? 'client-node' : 'node'
 }
 
 const modules: UserConfig = {
@@ -131,9 +145,23 @@ const modules: UserConfig = {
   },
 }
 
-/** For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build, and ws, which is a stub under jsdom. */
+/**
+ * For loaders that cannot require an ES module, such as Jest's. Includes the dependencies that have no CommonJS build, and those
+ * that fail under jsdom: ws is a stub there, and protobufjs finds no TextDecoder.
+ */
 const commonjs: UserConfig = {
-  ssr: { noExternal: ['@noble/hashes', 'jose', '@hpcc-js/wasm-zstd', 'zstddec', 'ws'] },
+  ssr: {
+    noExternal: [
+      '@noble/hashes',
+      'jose',
+      '@hpcc-js/wasm-zstd',
+      'zstddec',
+      'ws',
+      'protobufjs',
+      'long',
+      ...X509,
+    ],
+  },
   define: WS_WITHOUT_ADDONS,
   build: {
     outDir: 'dist/cjs',

@@ -47,6 +47,8 @@ export type {
 } from './client/queue/queue-options.ts'
 export { NOT_BEFORE_HEADER } from './client/queue-settings.ts'
 export type { QueueSettings, QueueSettingsChange } from './client/queue-settings.ts'
+export { DEDUPLICATION_ID_HEADER } from './records/record-ids.ts'
+export type * from './client/schedule/schedule-types.ts'
 export { RejectError } from './client/queue/reject-error.ts'
 export type * from './client/admin/admin-queue-types.ts'
 export { keyPartitioner, murmur2 } from './client/producer/partitioner.ts'

@@ -10,6 +10,7 @@ import { readSecretFile } from './secret-input.ts'
 
 interface TokenFlags {
   readonly topic: readonly string[]
+  readonly key?: readonly string[]
   readonly group?: readonly string[]
   readonly transactionalId?: readonly string[]
   readonly operation?: readonly string[]
@@ -30,6 +31,7 @@ export function tokenCommand(context: Context): Command {
     )
     .argument('<user>', 'the user whose ACLs and quotas apply')
     .requiredOption('--topic <name>', 'allow this topic', collect)
+    .option('--key <key>', 'allow only event streams of this exact record key', collect)
     .option('--group <name>', 'allow this consumer group', collect)
     .option('--transactional-id <name>', 'allow this transactional ID', collect)
     .option('--operation <name>', 'allow this operation, such as write (default: read)', collect)
@@ -48,6 +50,7 @@ export function tokenCommand(context: Context): Command {
         secret: await findSecret(context, flags),
         user,
         topics: flags.topic,
+        keys: flags.key,
         groups: flags.group,
         transactionalIds: flags.transactionalId,
         operations: operations as TokenOperation[] | undefined,

@@ -21,6 +21,7 @@ export interface BrokerOptions {
   readonly dataDir?: string
   readonly config?: string
   readonly kafkaEnv?: boolean
+  readonly httpGateway?: boolean
   readonly set?: ReadonlyMap<string, string>
 }
 
@@ -45,6 +46,7 @@ export function addBrokerOptions(command: Command): Command {
         'MILLRACE_CONFIG',
       ),
     )
+    .option('--http-gateway', 'accept records by HTTP POST, and serve topics as server-sent events')
     .option('--kafka-env', "apply KAFKA_* environment variables, as Kafka's container images do")
     .addOption(
       new Option(
@@ -65,6 +67,8 @@ export async function brokerSources(
 ): Promise<ConfigSources> {
   const flags: Flags = new Map()
   for (const [key, value] of options.set ?? []) flags.set(key, { value, flag: `--set ${key}` })
+  if (options.httpGateway === true)
+    flags.set('http.gateway.enable', { value: 'true', flag: '--http-gateway' })
   if (options.dataDir !== undefined) {
     flags.delete('log.dirs')
     flags.set('log.dir', { value: options.dataDir, flag: '--data-dir' })

@@ -196,6 +196,7 @@ async function startSeveral(
   const config = await loadForWriting(options, { ...context.environment, ...secure?.variables })
   const flags = [
     ...(options.config === undefined ? [] : ['--config', options.config]),
+    ...(options.httpGateway === true ? ['--http-gateway'] : []),
     ...(options.kafkaEnv === true ? ['--kafka-env'] : []),
     // Each broker gets its own node.id, which its alias must not contradict.
     ...[...(options.set ?? [])]

@@ -7,6 +7,7 @@ import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import type { Place } from '../launch/place.ts'
 import type { ClientAccess } from './start-secure.ts'
+import { shellWord } from '../terminal/format.ts'
 import { packageVersion } from '../version.ts'
 
 /** What an acknowledgement of a broker's topics means unless they say otherwise. */
@@ -46,6 +47,7 @@ export async function describePlace(
       }
     }),
     ...(config.isDedicatedController === true ? { isDedicatedController: true } : {}),
+    ...((broker.listeners[0]?.securityProtocol ?? 'PLAINTEXT') === 'PLAINTEXT' ? {} : { isSecured: true }),
     consoleUrl: findConsoleUrl(broker, config),
     dataDirectory: isEphemeral ? null : resolve(config.dataDirectory),
     durability: isEphemeral ? 'memory' : durability,
@@ -94,10 +96,6 @@ function profileFlag(access: ClientAccess | undefined): string | null {
   return typeof access?.profile === 'string' ? ` --profile ${access.profile}` : null
 }
 
-function shellWord(text: string): string {
-  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
-}
-
 /** Prints the processes of one machine. Clients find the others through the first. */
 export async function printPlace(
   { out }: Context,
@@ -131,6 +129,8 @@ export async function printPlace(
   const where =
     profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${address}`)
   if (place.isDedicatedController === true) await row('Role', 'controller; clients connect to the brokers')
+  else if (access === undefined && place.isSecured === true)
+    await row('Try it', 'save the address, CA and login in a profile: npx millrace profile set --help')
   else {
     await row('Try it', `npx millrace topic create events${where}`)
     await row('', `echo hello | npx millrace produce events${where}`)

@@ -9,12 +9,14 @@ import type { BucketService } from './cluster/local-controller.ts'
 import type { TransactionsPort } from './produce/partition-verifier.ts'
 import type { TokenFences } from './produce/token-fences.ts'
 import type { RetentionParts } from './retention-port.ts'
+import type { DeduplicationPort } from './produce/deduplication-port.ts'
 
 type Validated = RecordsResult | Promise<RecordsResult>
 
 export interface ServicePorts extends RetentionParts {
   readonly transactions: TransactionsPort
   readonly fences: TokenFences
+  readonly deduplication: DeduplicationPort
   readonly schemaValidation: {
     run(
       topic: string,
@@ -30,6 +32,8 @@ export interface ServicePorts extends RetentionParts {
     statusOf(partition: Partition): object | null
     describeBucket(): ResponseOf<'DescribeLogDirs'>['bucket']
   }
+  /** Those of the topics that must not get more partitions, each with the cause. */
+  readonly findFixedTopics: (names: readonly string[]) => Promise<ReadonlyMap<string, string>>
   /** The partitions whose high watermarks a scrape needs for the lag of groups. */
   readonly laggedPartitions: () => Iterable<{ readonly topic: string; readonly partition: number }>
 }

@@ -17,6 +17,7 @@ import type { InternalTopicSpec } from './coordinator/internal-topic.ts'
 import type { ApiDeclarations } from './handlers/api-declaration.ts'
 import type { PeerApis } from './handlers/api-table.ts'
 import type { FindEnd } from './http/metrics.ts'
+import type { HttpGate } from './network/http-gate.ts'
 import type { StateKind } from './limits/ledger.ts'
 import type { MetricFamily } from '../base/metric-family.ts'
 import type { BrokerServices } from './services.ts'
@@ -55,7 +56,7 @@ export type ServiceDefinition<Parts, Needs, Apis extends ClientApiName> = Creati
   readonly peerApis: PeerApis<BrokerServices & Needs & Parts>
   /** The topic that holds its state. A name compiles only once it says how backups save it (`InternalTopicName`). */
   readonly topic: ((config: BrokerConfig) => InternalTopicSpec) | null
-  readonly http: HttpService<Parts> | null
+  readonly http: HttpService<Parts> | GatedHttpService<Parts> | null
 }
 
 /** After a quorum recovery or a restore, the cluster may lack acknowledged writes. A number that was issued must not be issued again. */
@@ -83,6 +84,18 @@ export interface HttpService<Parts> {
   ) => Promise<HttpResponse>
 }
 
+/** Serves web pages of other origins, so it checks the origin, the host name and the credentials itself. */
+export interface GatedHttpService<Parts> {
+  readonly hasPath: (path: string) => boolean
+  /** @param parts - Null while the broker starts. */
+  readonly respondAtGate: (
+    parts: Parts | null,
+    config: BrokerConfig,
+    request: HttpRequest,
+    gate: HttpGate,
+  ) => Promise<HttpResponse>
+}
+
 /** A service on one node. */
 export interface Service<Parts> extends Lifecycle {
   readonly parts: Parts
@@ -102,6 +115,8 @@ interface Lifecycle {
   readonly apply?: (delta: ImageDelta) => void
   /** Called before the clients' connections are closed. */
   readonly drain?: () => void
+  /** After `drain` in a planned stop: resolves within seconds, once its HTTP requests have their responses. Null if it has none. */
+  readonly whenDrained?: () => Promise<void> | null
   /** Null if it has no timer and no waiting request. */
   readonly close: (() => void) | null
 }

@@ -37,7 +37,7 @@ export interface Connection {
 
   /**
    * Calls `callback` once the adapter no longer refers to the pieces of any message sent so far. It is never called if the
-   * connection fails first. Absent if the adapter passes the pieces on to the receiver.
+   * connection fails first. Absent if the adapter passes the pieces on to the receiver. Call it directly after `send`.
    */
   whenSent?(callback: () => void): void
 
@@ -212,8 +212,14 @@ export interface HttpRequest {
   /** Without the question mark. */
   readonly query?: string
   readonly headers: ReadonlyMap<string, string>
-  /** Reads the body; call it once at most. Resolves to null if it has more than `bytesMax` bytes, or the connection ends first. */
-  readonly readBody?: (bytesMax: number) => Promise<Uint8Array | null>
+  /**
+   * Reads the body; call it once at most. Resolves to null if it has more than `bytesMax` bytes, or the connection ends first.
+   *
+   * @param reserve - Called with the new size before the buffer grows. If it returns false, the result is null too.
+   */
+  readonly readBody?: (bytesMax: number, reserve?: (bytes: number) => boolean) => Promise<Uint8Array | null>
+  /** Returns the same promise for all requests of a connection. */
+  readonly whenClosed?: () => Promise<void>
   /** Resolves when the response has been handed to the operating system, or the connection has ended. */
   readonly whenSent?: Promise<void>
   /** As on `Connection`. */
@@ -221,6 +227,8 @@ export interface HttpRequest {
   readonly tls?: TlsPeer | undefined
   /** A browser sent it to a host name that is not this listener's, as after DNS rebinding. */
   readonly isFromForeignPage?: boolean
+  /** Its `Origin` is one of `ListenOptions.origins`. */
+  readonly hasAllowedOrigin?: boolean
 }
 
 export interface HttpResponse {
@@ -229,6 +237,27 @@ export interface HttpResponse {
   readonly body: string | Uint8Array
   /** Leaves the connection open for further requests. Default false. */
   readonly keepsAlive?: boolean
+  /** Continues the body until either side closes the connection, which has no deadline meanwhile. Not called if it has closed. */
+  readonly stream?: (sink: HttpSink) => HttpSource
+}
+
+/** The connection of a streamed response. */
+export interface HttpSink {
+  /** Unsent bytes are held without a copy, unlike with TLS. */
+  readonly sharesBytes?: boolean
+  /** @param bytes - Never changed afterwards. @returns False if the source should wait for `onDrain`. */
+  write(bytes: Uint8Array): boolean
+  /** Closes after what was written has left, or after a short time. */
+  end(): void
+  /** Closes at once, and discards what is unsent. */
+  abort(): void
+}
+
+/** Neither is called inside a call of the sink. */
+export interface HttpSource {
+  onDrain(): void
+  /** Called once, whichever side closed. */
+  onClose(): void
 }
 
 export type NetworkErrorCode =

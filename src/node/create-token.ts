@@ -14,6 +14,8 @@ export interface TokenOptions {
   /** The user whose ACLs and quotas apply. The token can only narrow that user's permissions. */
   readonly user: string
   readonly topics: readonly string[]
+  /** Limits the token to records with exactly these keys, 1 to 100. Only event streams accept such a token. Default: every key. */
+  readonly keys?: readonly string[] | undefined
   /** Default: none. */
   readonly groups?: readonly string[] | undefined
   /** Default: none. */
@@ -28,6 +30,7 @@ const OPTIONS = {
   secret: true,
   user: true,
   topics: true,
+  keys: true,
   groups: true,
   transactionalIds: true,
   operations: true,
@@ -49,7 +52,13 @@ export async function createToken(options: TokenOptions): Promise<string> {
   const secret = options.secret.trim()
   if (secret.length < TOKEN_SECRET_LENGTH_MIN || secret.includes(','))
     throw invalid(`the secret must have at least ${TOKEN_SECRET_LENGTH_MIN} characters and no comma`)
-  const scope = { topics, groups, transactionalIds, operations }
+  const scope = {
+    topics,
+    groups,
+    transactionalIds,
+    operations,
+    ...(options.keys !== undefined && { keys: options.keys }),
+  }
   const problem = findScopeProblem(scope)
   if (problem !== null) throw invalid(problem)
   const { signScopedToken } = await import('../security/jwt.ts')

@@ -77,8 +77,8 @@ export interface ServerChannelOptions {
   /** Bytes of unsent responses on connections above their high-water mark, shared by all connections. */
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
-  /** Whether a waiting request starts, rather than being dropped, when the peer disconnects. */
-  readonly outlivesConnection?: (frame: Uint8Array) => boolean
+  /** For each waiting request, whether it starts, rather than being dropped, when the peer disconnects. */
+  readonly outlivesConnection?: (frames: readonly Uint8Array[]) => readonly boolean[]
   readonly onRequest: (exchange: Exchange) => void
   readonly onClose: (reason: string) => void
 }
@@ -274,10 +274,11 @@ export class ServerChannel {
 
   /** They do not wait for the requests in progress, whose responses can no longer be read. */
   #startOutliving(): void {
-    for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
+    const waiting = Array.from({ length: this.#waiting.count }, () => this.#waiting.shift()!)
+    const outlives = this.#options.outlivesConnection?.(waiting.map(({ frame }) => frame))
+    for (const [index, next] of waiting.entries()) {
       if (this.#isDraining || this.#isRejected) return
-      this.#waiting.shift()
-      if (this.#options.outlivesConnection?.(next.frame) === true) this.#options.onRequest(next)
+      if (outlives?.[index] === true) this.#options.onRequest(next)
     }
   }
 

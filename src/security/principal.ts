@@ -15,6 +15,8 @@ export interface PrincipalScope {
   readonly transactionalIds?: readonly string[]
   /** They apply to every listed resource. As in ACLs, READ, WRITE, DELETE and ALTER imply DESCRIBE. */
   readonly operations: readonly OperationName[]
+  /** Only records with exactly these keys. Only event streams can enforce that, so no other login accepts it. */
+  readonly keys?: readonly string[]
 }
 
 /** The principal of a client that has not authenticated. */

@@ -14,6 +14,9 @@ export const TOKEN_LIFETIME_MS_MAX = 24 * 3_600_000
 /** As the mechanism of a deletion in AlterUserScramCredentials: revokes the user's tokens. Kafka has no such code. */
 export const TOKENS_MECHANISM = 120
 
+/** Of a token, and of an event stream. */
+export const STREAM_KEYS_MAX = 100
+
 /** An operation that a scoped token can allow. */
 export type TokenOperation =
   'READ' | 'WRITE' | 'CREATE' | 'DELETE' | 'ALTER' | 'DESCRIBE' | 'DESCRIBE_CONFIGS' | 'ALTER_CONFIGS'
@@ -32,7 +35,14 @@ const OPERATIONS: readonly (TokenOperation & OperationName)[] = [
 /** Why a value is not a valid scope, or null if it is one. */
 export function findScopeProblem(scope: unknown): string | null {
   if (typeof scope !== 'object' || scope === null) return 'the scope is missing'
-  const { topics, groups, transactionalIds = [], operations, ...unknown } = scope as Record<string, unknown>
+  const {
+    topics,
+    groups,
+    transactionalIds = [],
+    operations,
+    keys,
+    ...unknown
+  } = scope as Record<string, unknown>
   // An unknown field could be a restriction that this version would not enforce.
   if (Object.keys(unknown).length > 0) return 'the scope has an unknown field'
   for (const [field, names] of Object.entries({ topics, groups, transactionalIds }))
@@ -43,7 +53,10 @@ export function findScopeProblem(scope: unknown): string | null {
     !operations.every((name) => OPERATIONS.some((known) => known === name))
   )
     return `operations must list one or more of ${OPERATIONS.join(', ')}`
-  return null
+  if (keys === undefined) return null
+  if (!isNames(keys) || keys.length === 0 || keys.length > STREAM_KEYS_MAX)
+    return `keys must be an array of 1 to ${STREAM_KEYS_MAX} non-empty strings`
+  return operations.every((name) => name === 'READ') ? null : 'a token with keys can only allow READ'
 }
 
 function isNames(value: unknown): value is string[] {

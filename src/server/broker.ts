@@ -44,6 +44,7 @@ import { Faults } from '../broker/faults.ts'
 import { restrictedUser } from '../broker/authorization/restricted-user.ts'
 import { httpAccess } from '../broker/http/http-access.ts'
 import { answerHttp } from '../broker/http/http-endpoint.ts'
+import { reportListenersWithoutUsers } from '../broker/authentication/listeners-without-users.ts'
 import { Certificates } from '../broker/network/certificates.ts'
 import { Listeners } from '../broker/network/listeners.ts'
 import type { BoundListener } from '../broker/config/listener-spec.ts'
@@ -56,7 +57,7 @@ import { clusterFacts, quorumOptions } from '../broker/cluster/quorum-options.ts
 import { awaitObserver } from '../broker/cluster/sole-voter.ts'
 import { removeDeletedLogs, setStraysAside } from '../broker/partitions/stray-logs.ts'
 import { SERVICES } from './services.ts'
-import type { HttpService } from '../broker/service.ts'
+import type { GatedHttpService, HttpService } from '../broker/service.ts'
 import type { ServicePorts } from '../broker/service-ports.ts'
 
 export interface BrokerOptions {
@@ -198,6 +199,13 @@ export class Broker {
         brokers: () => broker?.image.brokers.values() ?? [],
         overlapOf: SERVICES.apis.overlapOf,
         isServicePath: (path) => findHttpService(path) !== undefined,
+        gatedHttp: (request, gate) =>
+          findGatedService(request.path)?.respondAtGate(
+            broker !== null && broker.#isServing ? broker.#components.parts : null,
+            config,
+            request,
+            gate,
+          ),
         http: (request, principal) =>
           findHttpService(request.path)?.respond(
             broker !== null && broker.#isServing ? broker.#components.parts : null,
@@ -498,6 +506,7 @@ export class Broker {
   }
 
   #serve(dispatcher: RequestDispatcher): void {
+    reportListenersWithoutUsers(this.#env.logger, this.#config, this.image)
     for (const service of this.#components.services) service.start?.()
     this.#resources.listeners.serve((exchange, listenerName, clientHost, principal) => {
       if (this.#components.isWithdrawn) exchange.channel.close('The disk has stalled')
@@ -541,6 +550,9 @@ export class Broker {
     if ((handsOver || hasDiskFailed) && peers !== null)
       await faults.during(() => this.#components.membership.leave())
     for (const service of this.#components.services) service.drain?.()
+    const draining =
+      reason === null ? this.#components.services.flatMap((each) => each.whenDrained?.() ?? []) : []
+    if (draining.length > 0) await Promise.all(draining)
     const cancel = this.#env.clock.after(DRAIN_MS, () => listeners.cut('The broker has stopped'))
     // After a defect nobody is answered any more. A failed disk leaves sound answers: that it has failed.
     if (reason !== null && !hasDiskFailed) listeners.cut('The broker has failed')
@@ -560,7 +572,15 @@ export class Broker {
 }
 
 function findHttpService(path: string): HttpService<ServicePorts> | undefined {
-  return SERVICES.definitions.find(({ http }) => http?.hasPath(path))?.http ?? undefined
+  for (const { http } of SERVICES.definitions)
+    if (http !== null && 'respond' in http && http.hasPath(path)) return http
+  return undefined
+}
+
+function findGatedService(path: string): GatedHttpService<ServicePorts> | undefined {
+  for (const { http } of SERVICES.definitions)
+    if (http !== null && 'respondAtGate' in http && http.hasPath(path)) return http
+  return undefined
 }
 
 function whileNotServing<T>({ files }: Env, task: () => Promise<T>): Promise<T> {

@@ -1,5 +1,6 @@
 /** The services of every node. They start in this order, and close in the reverse one. */
 import { cutService } from '../services/cuts/service.ts'
+import { gatewayService } from '../services/gateway/service.ts'
 import { groupService } from '../services/groups/service.ts'
 import { keyService } from '../services/keys/service.ts'
 import { registryService } from '../services/registry/service.ts'
@@ -10,6 +11,7 @@ import { serviceList } from './service-list.ts'
 import type { ServiceSet } from './service-list.ts'
 import { mirrorService } from '../services/mirrors/service.ts'
 import { retentionService } from '../services/retention/service.ts'
+import { deduplicationService } from '../services/deduplication/service.ts'
 
 export const SERVICES: ServiceSet = serviceList()
   .with(retentionService)
@@ -19,6 +21,8 @@ export const SERVICES: ServiceSet = serviceList()
   .with(cutService)
   .with(keyService)
   .with(tieredService)
+  .with(deduplicationService)
   .with(scrubService)
   .with(mirrorService)
+  .with(gatewayService)
   .complete()

@@ -94,3 +94,39 @@ it('does not repeat a request of which a part took effect', async () => {
   await expect(page.client.admin().deleteTopics(['lobby', 'team'])).rejects.toMatchObject(DENIED)
   expect(page.count).toBe(0)
 })
+
+it.each([true, false])(
+  'writes each record once if only one topic of a request is denied (idempotent: %s)',
+  async (idempotent) => {
+    const page = await openPage()
+    page.claims.topics.push('team')
+    page.claims.operations.push('WRITE')
+    const producer = page.client.producer({ idempotent, batchBytesMax: 1024 })
+    const send = (topic) => producer.send({ topic, partition: 0, value: 'x'.repeat(900) })
+    const starts = [await send('lobby'), await send('team')]
+    // A denial makes the session lose a topic that the producer knows.
+    page.claims.topics = ['lobby']
+    await expect(page.client.admin().deleteTopics(['news'])).rejects.toMatchObject(DENIED)
+    page.claims.topics.push('team')
+    page.count = 0
+    const rounds = await Promise.all(
+      Array.from({ length: 10 }, () => Promise.all([send('lobby'), send('team')])),
+    )
+    expect(page.count).toBe(1)
+    expect(rounds.map((sent) => sent.map(({ offset }, index) => offset - starts[index].offset - 1))).toEqual(
+      rounds.map((_, index) => [index, index]),
+    )
+  },
+)
+
+it('commits a transaction in a new room', async () => {
+  const page = await openPage()
+  Object.assign(page.claims, { transactionalIds: ['t'], operations: ['READ', 'WRITE'] })
+  await page.admin.createTopics([{ name: 'empty' }])
+  const transaction = await page.client.producer({ transactionalId: 't' }).beginTransaction()
+  await transaction.send({ topic: 'lobby', value: '1' })
+  page.claims.topics.push('empty')
+  await transaction.send({ topic: 'empty', value: '2' })
+  await transaction.commit()
+  expect(await page.read('empty')).toBe('2')
+})

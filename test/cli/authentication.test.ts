@@ -69,6 +69,11 @@ it('limits a token to its scope', async () => {
   expect(await millrace('produce t --token-file @token', 'x\n')).toMatchObject({ code: 4 })
 })
 
+it('limits a token to keys', async () => {
+  const { out } = await millrace('token create web --topic t --key a --key b --secret-file @tokenSecret')
+  expect(JSON.parse(Buffer.from(out.split('.')[1], 'base64url')).millrace.keys).toEqual(['a', 'b'])
+})
+
 it('neither lists a password nor stores one from the environment', async () => {
   expect((await millrace('profile list -o json')).out).not.toContain(broker.security.password)
   expect(

@@ -129,13 +129,18 @@ export class Authenticator {
     throw invalidCredentials(user)
   }
 
-  /** @throws {SaslError | SaslUnavailableError} */
-  async verifyToken(token: string): Promise<VerifiedToken> {
+  /**
+   * @param enforcesKeys - The caller filters records by the token's keys.
+   * @throws {SaslError | SaslUnavailableError}
+   */
+  async verifyToken(token: string, enforcesKeys = false): Promise<VerifiedToken> {
     if (this.#tokens === null) throw new SaslError('OAUTHBEARER is not enabled')
     const verified = await this.#tokens.verify(token)
     const { principal, issuedAtMs } = verified
     if (this.isRevoked(principal, issuedAtMs))
       throw new SaslError('the token has been revoked', principal.name)
+    if (principal.scope?.keys !== undefined && !enforcesKeys)
+      throw new SaslError('the token is limited to keys, so it can only open event streams', principal.name)
     return verified
   }
 

@@ -1,22 +1,24 @@
 /** Authenticates HTTP requests on a SASL listener: Basic with a user's password, or Bearer with a token. */
-import type { Principal } from '../../security/principal.ts'
+import type { VerifiedToken } from '../../security/jwt.ts'
 import { fromBase64, SaslError, SaslUnavailableError, toText } from '../../security/sasl/mechanism.ts'
 import type { Authenticator } from './authenticator.ts'
 
 /**
  * @param authorization - The Authorization header.
- * @returns Null if the credentials are missing or invalid.
+ * @param enforcesKeys - As for `Authenticator.verifyToken`.
+ * @returns Null if the credentials are missing or invalid. The times of a password are infinite.
  */
 export async function authenticateHttp(
   authenticator: Authenticator,
   authorization: string | undefined,
   host: string,
-): Promise<Principal | null | 'unavailable'> {
+  enforcesKeys = false,
+): Promise<VerifiedToken | null | 'unavailable'> {
   if (authorization === undefined) return null
   const { clock } = authenticator.ports
   const startedAtMs = clock.monotonicMs()
   try {
-    return await verify(authenticator, authorization, host)
+    return await verify(authenticator, authorization, host, enforcesKeys)
   } catch (error) {
     if (error instanceof SaslUnavailableError) return 'unavailable'
     if (!(error instanceof SaslError)) throw error
@@ -26,11 +28,17 @@ export async function authenticateHttp(
   }
 }
 
-async function verify(authenticator: Authenticator, authorization: string, host: string): Promise<Principal> {
+async function verify(
+  authenticator: Authenticator,
+  authorization: string,
+  host: string,
+  enforcesKeys: boolean,
+): Promise<VerifiedToken> {
   const [, scheme, value] = /^(basic|bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined || value === undefined) throw new SaslError('expected Basic or Bearer credentials')
-  if (scheme.toLowerCase() === 'bearer') return (await authenticator.verifyToken(value)).principal
+  if (scheme.toLowerCase() === 'bearer') return authenticator.verifyToken(value, enforcesKeys)
   const [, user, password] = /^([^:]+):([^\0]+)$/.exec(toText(fromBase64(value))) ?? []
   if (user === undefined || password === undefined) throw new SaslError('malformed Basic credentials')
-  return authenticator.verifyPassword(user, password, { host, isAbandoned: () => false })
+  const principal = await authenticator.verifyPassword(user, password, { host, isAbandoned: () => false })
+  return { principal, expiresAtMs: Infinity, issuedAtMs: Infinity }
 }

@@ -52,6 +52,8 @@ export interface SaslGateOptions {
   readonly messageBytesMax: number
   /** Called at each login. False if the user may not have another connection. */
   readonly admit: (principal: Principal) => boolean
+  /** Called at the first login with a scoped token. Returns the connection limit that rejects it, or null. */
+  readonly admitVisitor?: () => string | null
   readonly dispatch: (exchange: Exchange, principal: Principal) => void
 }
 
@@ -202,6 +204,10 @@ export class SaslGate {
     const mechanism = this.#mechanism!
     if (this.#principal !== null && this.#principal.name !== principal.name)
       throw new SaslError('the user cannot change during re-authentication', principal.name)
+    if (this.#principal === null && principal.scope !== undefined) {
+      const limit = this.#options.admitVisitor?.() ?? null
+      if (limit !== null) throw new SaslUnavailableError(`${limit} is reached`)
+    }
     if (!this.#options.admit(principal))
       throw new SaslError('the user has reached max.connections.per.user', principal.name)
     const { saslSessionMsMax } = this.#authenticator.mechanisms.get(mechanism)!

@@ -15,6 +15,7 @@ import { parseClientAddress } from './client-addresses.ts'
 import type { ClientAddress } from './client-addresses.ts'
 import { compatibilitySettingsShape } from './compatibility-settings.ts'
 import { consoleSettingsShape } from './console-settings.ts'
+import { gatewaySettingsShape } from './gateway-settings.ts'
 import { diskSettingsShape } from './disk-settings.ts'
 import { groupSettingsShape } from './group-settings.ts'
 import { remoteSettingsShape } from './remote-settings.ts'
@@ -359,4 +360,5 @@ export const staticConfigShape = {
   ...limitSettingsShape,
   ...groupSettingsShape,
   ...consoleSettingsShape,
+  ...gatewaySettingsShape,
 } as const

@@ -10,6 +10,7 @@ import { usesTls } from '../config/listener-spec.ts'
 import { mapSubject } from '../config/principal-mapping.ts'
 import { tlsSettingsOf } from '../config/tls-settings.ts'
 import type { ListenerTlsSettings } from '../config/tls-settings.ts'
+import { Lanes } from '../../base/serial-queue.ts'
 import { labelsOf, renderFamily } from '../../base/metric-family.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ConfigEntries } from '../../metadata/config-table.ts'
@@ -32,10 +33,12 @@ interface Entry {
 }
 
 export class Certificates {
+  /** Requests that change the stores. Each is checked against the result of the one before. @internal */
+  readonly changes = new Lanes(1)
   readonly #ports: Ports
   readonly #config: BrokerConfig
   readonly #entries = new Map<string, Entry>()
-  /** Replaced only when its content changes. */
+  /** Replacing it supersedes the reloads in progress. */
   #dynamic: ConfigEntries = new Map()
   #isClosed = false
 
@@ -71,14 +74,25 @@ export class Certificates {
 
   /** Starts to load the stores that the dynamic configs of this node name. @internal */
   apply(image: ClusterImage): void {
-    if (this.#entries.size === 0 || this.#isClosed) return
     const dynamic = storedKeystores(image, this.#config.nodeId)
     if (JSON.stringify([...dynamic]) === JSON.stringify([...this.#dynamic])) return
-    this.#dynamic = dynamic
-    for (const entry of this.#entries.values()) {
-      entry.cancelReload?.()
-      void this.#reload(entry)
+    const prefixes = Array.from(this.#entries.keys(), (name) => overrideKey(name, 'ssl.'))
+    for (const key of dynamic.keys()) {
+      if (!prefixes.some((prefix) => key.startsWith(prefix)))
+        this.#ports.logger.warn('Ignoring a dynamic config: it names no TLS listener of this node', {
+          event: 'tls.store_unused',
+          key,
+        })
     }
+    void this.reload(image)
+  }
+
+  /** Loads the stores now, even if the configs are unchanged. A failure is logged. @internal */
+  async reload(image: ClusterImage): Promise<void> {
+    if (this.#isClosed) return
+    this.#dynamic = storedKeystores(image, this.#config.nodeId)
+    for (const entry of this.#entries.values()) entry.cancelReload?.()
+    await Promise.all(Array.from(this.#entries.values(), (entry) => this.#reload(entry)))
   }
 
   /** Why the listeners that `changedKeys` name could not use these dynamic configs, or null. @internal */
@@ -162,7 +176,7 @@ export class Certificates {
     const dynamic = this.#dynamic
     try {
       const loaded = await this.#load(dynamicTlsSettings(this.#config, entry.spec, dynamic), entry.loaded)
-      // `apply` has started a newer reload, which also schedules the next.
+      // A newer reload has started, which also schedules the next.
       if (dynamic !== this.#dynamic) return
       entry.failure = null
       if (loaded !== entry.loaded) {

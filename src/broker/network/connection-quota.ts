@@ -4,6 +4,9 @@
  * A single broker rejects at accept, before it spends anything on a socket. In a cluster a new socket may belong to another
  * node, which clients must not lock out. So `PEER_RESERVE` more are accepted, and clients over a limit are closed as soon as
  * they turn out to be clients.
+ *
+ * Visitors (scoped tokens and event streams) may fill a limit. Others may then exceed it by a headroom, which is never more than
+ * the visitors hold. The limit for an address has one too: behind a proxy, servers and probes have the visitors' address.
  */
 import type { Clock, SocketLimits } from '../../env/index.ts'
 import type { ConnectionLimits } from '../../metadata/config-limits.ts'
@@ -12,15 +15,21 @@ import { slotsPerUser } from '../authorization/restricted-user.ts'
 
 /** For peers in their handshake: once authenticated, they no longer count. */
 const PEER_RESERVE = 64
+const HEADROOM_FRACTION = 0.1
+/** Rejected visitors use the headroom until they have logged in, so a small limit needs more than its fraction. */
+const HEADROOM_MIN = 16
 const SECOND_MS = 1000
 
 export class ConnectionQuota {
   readonly #clock: Clock
   readonly #limits: () => ConnectionLimits
   readonly reserve: number
-  readonly #countByAddress = new Map<string, number>()
+  readonly #clients = new AddressCounts()
+  readonly #visitors = new AddressCounts()
+  /** Visitors' HTTP connections between requests. They hold sockets, but are not among the clients. */
+  readonly #kept = new AddressCounts()
+  readonly #keptConnections = new WeakSet<Promise<void>>()
   readonly #countByUser = new Map<string, number>()
-  #count = 0
   #admittedThisSecond = 0
   #secondEndMs = -Infinity
 
@@ -32,20 +41,19 @@ export class ConnectionQuota {
 
   /** The limits for a socket that has not sent anything yet. */
   socketLimits(address: string): SocketLimits {
-    const limits = this.#limits()
+    const limits = this.#withHeadroom(address)
     return {
       connectionsMax: limits.connectionsMax + this.reserve,
-      connectionsPerAddressMax: addressLimit(limits, address) + this.reserve,
+      connectionsPerAddressMax: limits.connectionsPerAddressMax + this.reserve,
       connectionsPerSecondMax: limits.connectionsPerSecondMax + this.reserve,
     }
   }
 
   /** Counts a client's connection until `release`. @returns The setting that rejects it instead, or null. */
   admit(address: string): string | null {
-    const limits = this.#limits()
-    const ofAddress = this.#countByAddress.get(address) ?? 0
-    if (this.#count >= limits.connectionsMax) return 'max.connections'
-    if (ofAddress >= addressLimit(limits, address)) return 'max.connections.per.ip'
+    const limits = this.#withHeadroom(address)
+    const reached = this.#clients.findReached(address, limits.connectionsMax, limits.connectionsPerAddressMax)
+    if (reached !== null) return reached
     const nowMs = this.#clock.monotonicMs()
     if (nowMs >= this.#secondEndMs) {
       this.#secondEndMs = nowMs + SECOND_MS
@@ -53,8 +61,7 @@ export class ConnectionQuota {
     }
     if (this.#admittedThisSecond >= limits.connectionsPerSecondMax) return 'max.connection.creation.rate'
     this.#admittedThisSecond++
-    this.#count++
-    this.#countByAddress.set(address, ofAddress + 1)
+    this.#clients.add(address)
     return null
   }
 
@@ -66,12 +73,80 @@ export class ConnectionQuota {
     return true
   }
 
-  /** @param user - If `admitUser` has counted the connection. */
-  release(address: string, user: string | null = null): void {
-    this.#count--
-    decrement(this.#countByAddress, address)
-    if (user !== null) decrement(this.#countByUser, user)
+  /** Call it before `admit`. @returns The setting that rejects a new connection if it is a visitor's, or null. */
+  findVisitorLimit(address: string): string | null {
+    const limits = this.#limits()
+    return this.#clients.findReached(address, limits.connectionsMax, addressLimit(limits, address))
   }
+
+  /** Also counts an admitted connection as a visitor's. */
+  addVisitor(address: string): void {
+    this.#visitors.add(address)
+  }
+
+  /** Whether a visitor's HTTP connection may stay open after its response. Together they get half of the headroom. */
+  keepVisitor(address: string, whenClosed: Promise<void>): boolean {
+    if (this.#keptConnections.has(whenClosed)) return true
+    const limits = this.#limits()
+    const perAddressMax = headroomOf(addressLimit(limits, address)) / 2
+    if (this.#kept.findReached(address, headroomOf(limits.connectionsMax) / 2, perAddressMax) !== null)
+      return false
+    this.#keptConnections.add(whenClosed)
+    this.#kept.add(address)
+    this.#visitors.add(address)
+    void whenClosed.then(() => {
+      this.#kept.remove(address)
+      this.#visitors.remove(address)
+    })
+    return true
+  }
+
+  /** @param user - If `admitUser` has counted the connection. @param isVisitor - If `addVisitor` has. */
+  release(address: string, user: string | null = null, isVisitor = false): void {
+    this.#clients.remove(address)
+    if (user !== null) decrement(this.#countByUser, user)
+    if (isVisitor) this.#visitors.remove(address)
+  }
+
+  #withHeadroom(address: string): Required<SocketLimits> {
+    const limits = this.#limits()
+    const raise = (limit: number, visitorCount: number): number =>
+      limit + Math.min(visitorCount, headroomOf(limit))
+    return {
+      connectionsMax: raise(limits.connectionsMax, this.#visitors.total),
+      connectionsPerAddressMax: raise(addressLimit(limits, address), this.#visitors.of(address)),
+      connectionsPerSecondMax: limits.connectionsPerSecondMax,
+    }
+  }
+}
+
+class AddressCounts {
+  total = 0
+  readonly #byAddress = new Map<string, number>()
+
+  of(address: string): number {
+    return this.#byAddress.get(address) ?? 0
+  }
+
+  add(address: string): void {
+    this.total++
+    this.#byAddress.set(address, this.of(address) + 1)
+  }
+
+  remove(address: string): void {
+    this.total--
+    decrement(this.#byAddress, address)
+  }
+
+  findReached(address: string, totalMax: number, perAddressMax: number): string | null {
+    if (this.total >= totalMax) return 'max.connections'
+    return this.of(address) >= perAddressMax ? 'max.connections.per.ip' : null
+  }
+}
+
+/** A limit of 0 bans an address. */
+function headroomOf(limit: number): number {
+  return limit === 0 ? 0 : Math.max(HEADROOM_MIN, Math.ceil(limit * HEADROOM_FRACTION))
 }
 
 function decrement(counts: Map<string, number>, key: string): void {

@@ -39,6 +39,7 @@ import type { Certificates } from './certificates.ts'
 import { clientHostOf } from '../config/client-addresses.ts'
 import type { ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
+import { HttpGate } from './http-gate.ts'
 import { isOnControllerListener } from './controller-listener.ts'
 import { outlivesConnection } from './outlives-connection.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
@@ -54,6 +55,8 @@ export interface ListenersOptions {
   readonly http: (request: HttpRequest, principal: Principal | null) => HttpResponse | Promise<HttpResponse>
   /** Whether a service responds at the path, which controller listeners do not allow. */
   readonly isServicePath?: (path: string) => boolean
+  /** Responds for a service that checks origins and credentials itself. Undefined for the paths of all others. */
+  readonly gatedHttp?: (request: HttpRequest, gate: HttpGate) => Promise<HttpResponse> | undefined
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
@@ -225,7 +228,7 @@ export class Listeners {
           reservedConnections: quota.reserve,
           requestMemory: this.writeBudget,
           tls,
-          http: (request) => this.#respondToHttp(spec, request),
+          http: (request) => this.#respondToHttp(spec, quota, request),
           origins: config.origins,
           isOwnOrigin: (origin, host) => this.#isConsoleOrigin(spec, origin, host),
           takesPeers,
@@ -262,11 +265,21 @@ export class Listeners {
     }
   }
 
-  async #respondToHttp(spec: ListenerSpec, request: HttpRequest): Promise<HttpResponse> {
-    const { http } = this.#options
+  async #respondToHttp(
+    spec: ListenerSpec,
+    quota: ConnectionQuota,
+    request: HttpRequest,
+  ): Promise<HttpResponse> {
+    const { config, http, gatedHttp } = this.#options
     const tlsUser = this.#tlsUserOf(spec, request)
     if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
     const authenticator = this.#authenticators.get(spec.name)
+    const host = clientHostOf(request.remote ?? '').slice(1)
+    if (spec.isController !== true) {
+      const listener = { name: spec.name, config, authenticator, quota, addressQuotas: this.addressQuotas }
+      const gated = gatedHttp?.(request, new HttpGate(listener, host, principalOf(tlsUser)))
+      if (gated !== undefined) return gated
+    }
     // Uptime monitors look like browsers. Without a principal, a probe returns its status and no reasons.
     if (authenticator === undefined && request.isFromForeignPage === true)
       return PROBE_PATHS.includes(request.path) ? http(request, null) : MISDIRECTED
@@ -279,11 +292,13 @@ export class Listeners {
     const anonymous = await http(request, null)
     // Until the metadata is current, a password that was replaced would still be accepted.
     if (this.#sink === null || (anonymous.status !== 401 && anonymous.status !== 503)) return anonymous
-    const host = clientHostOf(request.remote ?? '').slice(1)
-    const principal = await authenticateHttp(authenticator, request.headers.get('authorization'), host)
-    if (principal === 'unavailable')
+    const login = await authenticateHttp(authenticator, request.headers.get('authorization'), host)
+    if (login === 'unavailable')
       return { status: 503, headers: {}, body: 'Cannot check the credentials at the moment; retry later\n' }
-    return http(request, principal)
+    const response = await http(request, login?.principal ?? null)
+    if (login?.principal.scope === undefined || response.keepsAlive !== true) return response
+    const { whenClosed } = request
+    return { ...response, keepsAlive: whenClosed !== undefined && quota.keepVisitor(host, whenClosed()) }
   }
 
   async #respondWithConsole(spec: ListenerSpec, request: HttpRequest): Promise<HttpResponse | null> {
@@ -363,6 +378,7 @@ export class Listeners {
     }
     const clientHost = clientHostOf(connection.remote)
     const address = clientHost.slice(1)
+    const visitorLimit = quota.findVisitorLimit(address)
     const limit = this.addressQuotas.admit(address) ? quota.admit(address) : CONNECTION_RATE
     if (limit !== null) {
       this.#logger.debug('Cannot accept a connection: limit reached', {
@@ -390,6 +406,12 @@ export class Listeners {
       countedUser = user
       return true
     }
+    let isVisitor = false
+    const admitVisitor = (): string | null => {
+      isVisitor = visitorLimit === null
+      if (isVisitor) quota.addVisitor(address)
+      return visitorLimit
+    }
     const channel: ServerChannel = new ServerChannel(connection, {
       inFlightMax: config.inFlightMax,
       sendHighWaterBytes: config.sendHighWaterBytes,
@@ -404,7 +426,7 @@ export class Listeners {
         gate?.closed()
         if (gate !== undefined) this.#gates.delete(gate)
         this.#channels.delete(channel)
-        quota.release(address, countedUser)
+        quota.release(address, countedUser, isVisitor)
         this.#logger.debug('Connection closed', {
           event: 'network.connection_closed',
           remote: connection.remote,
@@ -420,6 +442,7 @@ export class Listeners {
         host: address,
         messageBytesMax: config.messageBytesMax,
         admit,
+        admitVisitor,
         dispatch,
       })
     this.#channels.add(channel)

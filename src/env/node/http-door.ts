@@ -18,6 +18,7 @@ import type { WebSocket } from 'ws'
 import { assert } from '../../base/assert.ts'
 import type { Logger } from '../logger.ts'
 import type { HttpRequest, HttpResponse, ListenOptions, Subprotocol } from '../network.ts'
+import { DetachableRequest, exchangeDetached, isDetached } from './detached-exchange.ts'
 import { exchange, hasExchanged, HTTP_IDLE_MS } from './http-exchange.ts'
 import type { SetDeadline } from './http-exchange.ts'
 import { remoteOf } from './socket-connection.ts'
@@ -46,7 +47,12 @@ export function openHttpDoor(
 ): HttpDoor {
   const { messageBytesMax, handshakeMs } = options.limits
   const server = createServer(
-    { maxHeaderSize: HEAD_BYTES_MAX, headersTimeout: handshakeMs, requestTimeout: handshakeMs },
+    {
+      IncomingMessage: DetachableRequest,
+      maxHeaderSize: HEAD_BYTES_MAX,
+      headersTimeout: handshakeMs,
+      requestTimeout: handshakeMs,
+    },
     (request, response) =>
       void exchange(request, response, setDeadline, (parts) => respond(request, parts, options, logger)),
   )
@@ -71,6 +77,10 @@ export function openHttpDoor(
     // Node types it for other servers too; ours is only ever given sockets.
     assert(stream instanceof Socket, 'An upgrade comes on a socket')
     const socket = stream
+    if (isDetached(request)) {
+      void exchangeDetached(socket, setDeadline, (parts) => respond(request, parts, options, logger))
+      return
+    }
     const refusal = hasExchanged(socket) ? '400 Bad Request' : refusalOf(request, options)
     if (refusal !== null) {
       socket.on('error', () => undefined) // It is being closed; its owner has been answered.
@@ -152,7 +162,7 @@ function hasTooManyHeaders(request: IncomingMessage): boolean {
 
 async function respond(
   request: IncomingMessage,
-  parts: Pick<HttpRequest, 'readBody' | 'whenSent'>,
+  parts: Pick<HttpRequest, 'readBody' | 'whenSent' | 'whenClosed'>,
   options: ListenOptions,
   logger: Logger,
 ): Promise<HttpResponse> {
@@ -176,6 +186,7 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
     if (value !== undefined) headers.set(name, Array.isArray(value) ? value.join(', ') : value)
   }
   const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(request.url ?? '/') ?? []
+  const { origin } = request.headers
   return {
     method: request.method ?? 'GET',
     path,
@@ -183,6 +194,8 @@ function toRequest(request: IncomingMessage, options: ListenOptions): HttpReques
     headers,
     remote: remoteOf(request.socket),
     tls: tlsPeerOf(request.socket),
+    ...(origin !== undefined &&
+      options.origins.some((welcome) => isWelcome(origin, welcome)) && { hasAllowedOrigin: true }),
     ...(isFromBrowser(request) &&
       !isOurHost(request.headers.host ?? '', options) && { isFromForeignPage: true }),
   }

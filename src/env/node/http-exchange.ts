@@ -6,10 +6,11 @@
  * - A connection is closed after the response unless that asks to keep it, so only clients that the handler accepts can stay.
  * - A connection has one request in progress. A pipelined one is not handled, and ends the connection after the current response.
  * - A connection always has a deadline: the listener's for its first request, and those below afterwards.
+ *   The source of a streamed response sets its own.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import type { HttpRequest, HttpResponse } from '../network.ts'
+import type { HttpRequest, HttpResponse, HttpSink, HttpSource } from '../network.ts'
 
 /** How long a kept connection may take to send the head of its next request. */
 export const HTTP_IDLE_MS = 30_000
@@ -26,6 +27,8 @@ const UNSENT_BYTES_MAX = 1024 * 1024
 export type SetDeadline = (socket: Socket, ms: number) => void
 
 const lastResponses = new WeakMap<Socket, ServerResponse>()
+const closings = new WeakMap<Socket, Promise<void>>()
+const streaming = new WeakSet<Socket>()
 
 export function hasExchanged(socket: Socket): boolean {
   return lastResponses.has(socket)
@@ -35,12 +38,16 @@ export async function exchange(
   request: IncomingMessage,
   response: ServerResponse,
   setDeadline: SetDeadline,
-  handle: (parts: Required<Pick<HttpRequest, 'readBody' | 'whenSent'>>) => Promise<HttpResponse>,
+  handle: (
+    parts: Required<Pick<HttpRequest, 'readBody' | 'whenSent' | 'whenClosed'>>,
+  ) => Promise<HttpResponse>,
 ): Promise<void> {
   const { socket } = request
   const previous = lastResponses.get(socket)
   if (previous !== undefined && !(previous.writableEnded && previous.shouldKeepAlive)) {
     previous.shouldKeepAlive = false
+    // Node queues each pipelined request, and no deadline would end that.
+    if (streaming.has(socket)) socket.destroy()
     return
   }
   if (socket.writableLength > UNSENT_BYTES_MAX) {
@@ -54,14 +61,25 @@ export async function exchange(
     headers,
     body,
     keepsAlive = false,
+    stream,
   } = await handle({
-    readBody(bytesMax) {
+    readBody(bytesMax, reserve = () => true) {
       setDeadline(socket, EXCHANGE_MS)
-      return readBody(request, bytesMax)
+      return readBody(request, bytesMax, reserve)
     },
     whenSent: whenSent(socket, response),
+    whenClosed: () => whenClosed(socket),
   })
   if (response.destroyed) return
+  if (stream !== undefined) {
+    // The body ends with the connection. Without chunk headers, one buffer can be written to many sockets as it is.
+    response.shouldKeepAlive = response.useChunkedEncodingByDefault = false
+    streaming.add(socket)
+    response.writeHead(status, headers).flushHeaders()
+    if (response.socket === null || socket.destroyed) socket.destroy()
+    else new SocketSink(socket, setDeadline).start(body, stream)
+    return
+  }
   const hasBody =
     request.headers['transfer-encoding'] !== undefined || Number(request.headers['content-length']) > 0
   const hasUnreadBody = hasBody && !request.complete
@@ -78,6 +96,41 @@ export async function exchange(
   response.end(content)
 }
 
+export class SocketSink implements HttpSink {
+  readonly #socket: Socket
+  readonly #setDeadline: SetDeadline
+
+  constructor(socket: Socket, setDeadline: SetDeadline) {
+    this.#socket = socket
+    this.#setDeadline = setDeadline
+  }
+
+  get sharesBytes(): boolean {
+    return !('encrypted' in this.#socket)
+  }
+
+  start(body: string | Uint8Array, open: (sink: HttpSink) => HttpSource): void {
+    const socket = this.#socket
+    this.#setDeadline(socket, Infinity)
+    if (body.length > 0) socket.write(body)
+    const source = open(this)
+    socket.on('drain', () => source.onDrain()).on('close', () => source.onClose())
+  }
+
+  write(bytes: Uint8Array): boolean {
+    return this.#socket.write(bytes) || this.#socket.writableLength === 0
+  }
+
+  end(): void {
+    this.#setDeadline(this.#socket, LINGER_MS)
+    this.#socket.destroySoon()
+  }
+
+  abort(): void {
+    this.#socket.destroy()
+  }
+}
+
 /** A response that is queued behind another gets no `close` event from its socket. */
 function whenSent(socket: Socket, response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
@@ -91,20 +144,34 @@ function whenSent(socket: Socket, response: ServerResponse): Promise<void> {
   })
 }
 
-function readBody(request: IncomingMessage, bytesMax: number): Promise<Uint8Array | null> {
+function whenClosed(socket: Socket): Promise<void> {
+  if (socket.destroyed) return Promise.resolve()
+  if (!closings.has(socket))
+    closings.set(socket, new Promise((resolve) => socket.once('close', () => resolve())))
+  return closings.get(socket)!
+}
+
+function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  reserve: (bytes: number) => boolean,
+): Promise<Uint8Array | null> {
   if (request.destroyed) return Promise.resolve(null)
   return new Promise((resolve) => {
     // One buffer that doubles: a list of chunks would cost an object for each byte of a slow sender.
     let body = Buffer.alloc(0)
     let size = 0
     const take = (chunk: Buffer): void => {
-      if (size + chunk.length > bytesMax) {
-        request.off('data', take)
-        resolve(null)
-        return
+      const needed = size + chunk.length
+      if (needed > body.length) {
+        const capacity = Math.min(bytesMax, Math.max(2 * size, needed))
+        if (needed > bytesMax || !reserve(capacity)) {
+          request.off('data', take)
+          resolve(null)
+          return
+        }
+        body = Buffer.concat([body], capacity)
       }
-      if (size + chunk.length > body.length)
-        body = Buffer.concat([body], Math.min(bytesMax, Math.max(2 * size, size + chunk.length)))
       size += chunk.copy(body, size)
     }
     request.on('data', take)

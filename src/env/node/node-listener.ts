@@ -34,7 +34,8 @@ import { WebSocketConnection } from './websocket-connection.ts'
 const TLS_HANDSHAKE_RECORD = 0x16
 /** A fatal `unexpected_message` alert, from which Kafka clients recognize a TLS port. */
 const TLS_ALERT = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 10)
-const HTTP_TLS_REQUIRED = 'HTTP/1.1 400 TLS Required\r\nConnection: close\r\nContent-Length: 0\r\n\r\n'
+const USE_HTTPS = 'Cannot serve the request: this port requires TLS. Use https://\n'
+const HTTP_TLS_REQUIRED = `HTTP/1.1 400 TLS Required\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${USE_HTTPS.length}\r\n\r\n${USE_HTTPS}`
 /** Any plaintext makes a TLS client fail with a definite error. A bare close would look like a restart. */
 const HTTP_BAD_REQUEST = 'HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n'
 /** Minimum interval between warnings with the same cause. */
@@ -47,8 +48,8 @@ const BACKLOG = 511
 
 /** A socket between accept and its first message as a connection. */
 interface Newcomer extends Watched {
-  /** Null on a TLS port. */
-  readonly reads: DirectReads | null
+  /** Null until a TLS handshake is complete. */
+  reads: DirectReads | null
   /** The TCP socket, which is the one that is counted. */
   readonly raw: Socket
   /** Monotonic. For HTTP, it moves with each request. */
@@ -194,7 +195,7 @@ export class NodeListener implements Listener {
       return
     }
     const tls = this.#tls
-    // TLS takes over the handle of the socket, so it cannot be read directly.
+    // TLS takes over the handle of the socket: see `#onSecure`.
     const reads = tls === null ? DirectReads.adopt(accepted) : null
     const socket = reads?.socket ?? accepted
     if (this.#isUnreferenced) socket.unref()
@@ -257,6 +258,7 @@ export class NodeListener implements Listener {
       secure.destroy()
       return
     }
+    newcomer.reads = DirectReads.adoptTls(secure)
     this.#newcomers.delete(raw)
     this.#newcomers.set(secure, newcomer)
     secure.once('close', () => this.#forgetNewcomer(secure))

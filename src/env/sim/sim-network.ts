@@ -168,6 +168,12 @@ export class SimNetwork {
     return count / 2
   }
 
+  /** The HTTP handler at `host:port`, and the process in which it must be called. @internal */
+  findHttp(address: string): { readonly process: SimProcess; readonly http: ListenOptions['http'] } | null {
+    const listening = this.#listening.get(address)
+    return listening === undefined ? null : { process: listening.process, http: listening.options.http }
+  }
+
   /** The port for one life of a node's process. */
   portFor(process: SimProcess, clock: Clock): Network {
     return {

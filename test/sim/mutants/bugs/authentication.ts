@@ -29,8 +29,8 @@ export const AUTHENTICATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'sasl-poll-outlives-token',
     file: GATE,
-    find: 'principal.scope !== undefined',
-    replace: 'false',
+    find: 'principal.scope !== undefined) this.#setTimer',
+    replace: 'false) this.#setTimer',
     what: 'a connection stays open after its scoped token expires',
     ...caughtBy('A1: closes a connection when its scoped token expires'),
   },

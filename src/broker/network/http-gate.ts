@@ -1,0 +1,78 @@
+/** A listener's login and connection limits, for one HTTP request to a service that applies them itself. */
+import type { VerifiedToken } from '../../security/jwt.ts'
+import { principalText } from '../../security/principal.ts'
+import type { Principal } from '../../security/principal.ts'
+import type { Authenticator } from '../authentication/authenticator.ts'
+import { authenticateHttp } from '../authentication/http-authentication.ts'
+import { restrictedUser } from '../authorization/restricted-user.ts'
+import type { BrokerConfig } from '../config/broker-config.ts'
+import type { AddressQuotas } from '../quotas/address-quotas.ts'
+import type { ConnectionQuota } from './connection-quota.ts'
+
+interface GatedListener {
+  readonly name: string
+  readonly config: BrokerConfig
+  /** Undefined without SASL. */
+  readonly authenticator: Authenticator | undefined
+  readonly quota: ConnectionQuota
+  readonly addressQuotas: AddressQuotas
+}
+
+export class HttpGate {
+  readonly address: string
+  readonly #listener: GatedListener
+  readonly #principal: Principal
+
+  /** @param principal - The client on a listener without SASL. */
+  constructor(listener: GatedListener, address: string, principal: Principal) {
+    this.#listener = listener
+    this.address = address
+    this.#principal = principal
+  }
+
+  get listenerName(): string {
+    return this.#listener.name
+  }
+
+  get usesSasl(): boolean {
+    return this.#listener.authenticator !== undefined
+  }
+
+  /** As `authenticateHttp`. The login also expires after `connections.max.reauth.ms`. */
+  async logIn(
+    authorization: string | undefined,
+    enforcesKeys: boolean,
+  ): Promise<VerifiedToken | null | 'unavailable'> {
+    const { authenticator } = this.#listener
+    if (authenticator === undefined)
+      return { principal: this.#principal, expiresAtMs: Infinity, issuedAtMs: Infinity }
+    const login = await authenticateHttp(authenticator, authorization, this.address, enforcesKeys)
+    if (login === null || login === 'unavailable') return login
+    const { audit, ports, settings } = authenticator
+    audit.write('login', { principal: principalText(login.principal), host: this.address, mechanism: 'HTTP' })
+    const sessionEndMs = ports.clock.wallTimeMs() + (settings.saslSessionMsMax || Infinity)
+    return { ...login, expiresAtMs: Math.min(login.expiresAtMs, sessionEndMs) }
+  }
+
+  isRevoked({ principal, issuedAtMs }: VerifiedToken): boolean {
+    return this.#listener.authenticator?.isRevoked(principal, issuedAtMs) === true
+  }
+
+  /** Counts the connection as a visitor's until `whenEnded`. @returns The limit that rejects it instead, or null. */
+  admitVisitor(principal: Principal, whenEnded: Promise<void>): string | null {
+    const { config, quota, addressQuotas } = this.#listener
+    const { address } = this
+    const limit = addressQuotas.admit(address)
+      ? (quota.findVisitorLimit(address) ?? quota.admit(address))
+      : 'connection_creation_rate'
+    if (limit !== null) return limit
+    const user = restrictedUser(config, principal)
+    if (user === null || quota.admitUser(user, config.userConnectionsMax)) {
+      quota.addVisitor(address)
+      void whenEnded.then(() => quota.release(address, user, true))
+      return null
+    }
+    quota.release(address)
+    return 'max.connections.per.user'
+  }
+}

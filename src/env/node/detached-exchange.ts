@@ -1,0 +1,59 @@
+/**
+ * A request for an event stream, served without Node's HTTP server. That keeps a parser, a request and a response for as long as the
+ * socket, which nearly doubles the heap of a stream. It lets go of them at an upgrade, so such a request claims to be one.
+ *
+ * Invariant: it is the only request of its connection, and has no body. Any other stream is served by http-exchange.ts.
+ */
+import { IncomingMessage, STATUS_CODES } from 'node:http'
+import type { Socket } from 'node:net'
+import type { HttpRequest, HttpResponse } from '../network.ts'
+import { hasExchanged, SocketSink } from './http-exchange.ts'
+import type { SetDeadline } from './http-exchange.ts'
+
+export class DetachableRequest extends IncomingMessage {
+  // Not a private field: the base constructor sets it.
+  declare isUpgrade: boolean | null
+
+  get upgrade(): boolean {
+    // Java's HttpClient offers HTTP/2 with every request. A server may ignore that.
+    return (this.isUpgrade === true && this.headers.upgrade !== 'h2c') || isDetached(this)
+  }
+
+  set upgrade(value: boolean | null) {
+    this.isUpgrade = value
+  }
+}
+
+export function isDetached({ method, headers, socket }: IncomingMessage): boolean {
+  return (
+    method === 'GET' &&
+    headers.accept === 'text/event-stream' &&
+    (headers.upgrade ?? headers['content-length'] ?? headers['transfer-encoding']) === undefined &&
+    !hasExchanged(socket)
+  )
+}
+
+export async function exchangeDetached(
+  socket: Socket,
+  setDeadline: SetDeadline,
+  handle: (parts: Pick<HttpRequest, 'whenSent'>) => Promise<HttpResponse>,
+): Promise<void> {
+  socket.on('error', destroy).on('end', destroy).on('data', destroy).resume()
+  const whenSent = new Promise<void>((resolve) => socket.on('close', resolve))
+  const { status, headers, body, stream } = await handle({ whenSent })
+  if (socket.destroyed) return
+  let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\nconnection: close\r\n`
+  for (const name in headers) head += `${name}: ${headers[name]!}\r\n`
+  if (stream === undefined) head += `content-length: ${Buffer.byteLength(body)}\r\n`
+  socket.write(`${head}\r\n`, 'latin1')
+  const sink = new SocketSink(socket, setDeadline)
+  if (stream !== undefined) sink.start(body, stream)
+  else {
+    socket.write(body)
+    sink.end()
+  }
+}
+
+function destroy(this: Socket): void {
+  this.destroy()
+}

@@ -1,0 +1,270 @@
+/** All event streams of a broker: finds where one starts, connects it to the feeds, and ends it when its rights do. */
+import { singleFamily } from '../../base/metric-family.ts'
+import type { MetricFamily } from '../../base/metric-family.ts'
+import type { Cancel } from '../../env/index.ts'
+import type { HttpSink, HttpSource } from '../../env/network.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import type { ImageDelta } from '../../metadata/image-delta.ts'
+import type { BrokerLinks } from './broker-links.ts'
+import { CatchUp } from './catch-up.ts'
+import { FIRST_POSITION, invalidId } from './event-id.ts'
+import type { TopicPosition } from './event-id.ts'
+import { EventStream } from './event-stream.ts'
+import type { StreamPorts, Subscriber } from './event-stream.ts'
+import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
+import { LogSource, RETRY_MS } from './log-source.ts'
+import { Outbox } from './outbox.ts'
+import { TopicFeed } from './topic-feed.ts'
+import { sleep } from './waits.ts'
+
+/** Keeps an event ID below the 8 KiB that proxies allow for a header. */
+const PARTITIONS_MAX = 256
+const TOO_WIDE = `the topics have more than ${PARTITIONS_MAX} partitions together`
+const TICK_MS = 1000
+/** How long a new stream waits for leaders. */
+const LOCATE_MS = 3000
+/** A feed outlives its last stream, so that a reconnection finds the recent runs. */
+const FEED_IDLE_MS = 5000
+/** A broker that has lost the controller may have stale ACLs and leaders, so it makes its pages reconnect this often. */
+const ISOLATED_STREAM_MS = 5000
+const RECENT_BYTES_MAX = 32 * 1024 * 1024
+const RECENT_BYTES_PER_FEED_MAX = 2 * 1024 * 1024
+
+export interface Selection {
+  /** Sorted, without duplicates. */
+  readonly topics: readonly string[]
+  readonly keys: readonly string[] | null
+  /** A time as in ListOffsets, or the positions of an event ID. */
+  readonly from: number | readonly TopicPosition[]
+}
+
+export class EventStreams {
+  readonly #links: BrokerLinks
+  readonly #ports: StreamPorts
+  readonly #streams = new Set<EventStream>()
+  readonly #topics = new Map<string, TopicFeed>()
+  #feedCount = 0
+  #cancelTick: Cancel | null = null
+  #isClosed = false
+
+  constructor(links: BrokerLinks, onDefect: (error: Error) => void) {
+    const { clock, config, quotas } = links.services
+    const ports = {
+      clock,
+      onDefect,
+      source: new LogSource(links),
+      outbox: new Outbox(clock, onDefect),
+      recentBytesMax: () => Math.min(RECENT_BYTES_PER_FEED_MAX, RECENT_BYTES_MAX / this.#feedCount),
+    }
+    this.#links = links
+    this.#ports = {
+      ...ports,
+      quotas,
+      catchUp: new CatchUp(ports, config.gatewayScanBytesMax),
+      counts: { events: 0, resets: 0, slow: 0 },
+      onEnded: (stream) => this.#remove(stream),
+    }
+  }
+
+  /** @returns What starts the stream. @throws {GatewayError} */
+  async prepare(subscriber: Subscriber, selection: Selection): Promise<(sink: HttpSink) => HttpSource> {
+    const { image } = this.#links.services
+    const { topics, from } = selection
+    const denial = this.#findDenial(subscriber, topics)
+    if (denial !== null) throw new GatewayError(40301, `Cannot open the stream: ${denial}`)
+    // Earlier brokers do not serve a gateway's reads.
+    if (!this.#links.isAlone && !isVersionFinalized(image(), VersionLevel.EVENT_STREAMS))
+      throw unavailable(upgradeRequired(image(), VersionLevel.EVENT_STREAMS))
+    const mayBeStale = topics.some((name, index) => {
+      const topic = image().topicsByName.get(name)
+      if (typeof from === 'number') return topic === undefined
+      return from[index]!.id !== (topic?.id ?? '') || this.#hasUnknownPartition(from[index]!)
+    })
+    if (mayBeStale && !(await this.#links.syncMetadata()))
+      throw unavailable('the controller does not respond')
+    if (this.#isTooWide(topics)) throw badRequest(`${TOO_WIDE}. Open several streams`)
+    const starts =
+      typeof from === 'number' ? await Promise.all(topics.map((name) => this.#locate(name, from))) : from
+    if (starts.some((start) => this.#hasUnknownPartition(start)))
+      throw invalidId('names a partition that does not exist')
+    return (sink) => this.#open(sink, subscriber, selection, starts)
+  }
+
+  apply({ before, after, createdTopics, deletedTopics, changedTopics }: ImageDelta): void {
+    if (before.acls !== after.acls || before.tokenRevocations !== after.tokenRevocations)
+      for (const stream of this.#streams) this.#check(stream)
+    const grown = changedTopics.flatMap((change) =>
+      change.after.partitions.length > change.before.partitions.length ? change.after : [],
+    )
+    for (const { name } of [...deletedTopics, ...createdTopics, ...grown]) {
+      const topic = this.#topics.get(name)
+      if (topic === undefined) continue
+      for (const stream of topic.streams) this.#check(stream)
+      this.#update(topic, topic.streams.size > 0)
+    }
+  }
+
+  metrics(): MetricFamily[] {
+    const { counts, outbox, catchUp } = this.#ports
+    const behindCount = [...this.#streams].filter(({ isBehind }) => isBehind).length
+    return [
+      singleFamily('millrace_gateway_streams', 'gauge', 'Open event streams.', this.#streams.size),
+      singleFamily(
+        'millrace_gateway_streams_behind',
+        'gauge',
+        'Event streams that are catching up.',
+        behindCount,
+      ),
+      singleFamily(
+        'millrace_gateway_partitions',
+        'gauge',
+        'Partitions that are read for event streams.',
+        this.#feedCount,
+      ),
+      singleFamily(
+        'millrace_gateway_blocked_bytes',
+        'gauge',
+        'Bytes that wait for slow event streams.',
+        outbox.blockedBytes,
+      ),
+      singleFamily(
+        'millrace_gateway_events_total',
+        'counter',
+        'Records sent to event streams.',
+        counts.events,
+      ),
+      singleFamily(
+        'millrace_gateway_resets_total',
+        'counter',
+        'Gaps announced to event streams.',
+        counts.resets,
+      ),
+      singleFamily(
+        'millrace_gateway_slow_streams_total',
+        'counter',
+        'Event streams closed for not reading.',
+        counts.slow,
+      ),
+      singleFamily(
+        'millrace_gateway_catch_up_reads_total',
+        'counter',
+        'Reads of the log for a single event stream.',
+        catchUp.readCount,
+      ),
+    ]
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#cancelTick?.()
+    for (const stream of this.#streams) this.#check(stream)
+    for (const topic of this.#topics.values()) this.#update(topic, false)
+  }
+
+  async #locate(name: string, timestamp: number): Promise<TopicPosition> {
+    const { clock, image } = this.#links.services
+    const deadlineMs = clock.monotonicMs() + LOCATE_MS
+    while (clock.monotonicMs() < deadlineMs && !this.#isClosed) {
+      const topic = image().topicsByName.get(name)
+      const positions = topic === undefined ? [] : await this.#ports.source.locate(topic, timestamp)
+      if (positions !== null) return { id: topic?.id ?? '', positions }
+      await sleep(clock, RETRY_MS)
+    }
+    throw unavailable(`a partition of ${name} has no reachable leader`)
+  }
+
+  #open(
+    sink: HttpSink,
+    subscriber: Subscriber,
+    { topics: names, keys, from }: Selection,
+    starts: readonly TopicPosition[],
+  ): EventStream {
+    const topics = names.map((name) => this.#topics.get(name) ?? new TopicFeed(this.#ports, name))
+    const stream = new EventStream(this.#ports, sink, subscriber, topics, keys)
+    this.#streams.add(stream)
+    for (const [index, topic] of topics.entries()) {
+      const { id, positions } = starts[index]!
+      this.#update(topic, true)
+      topic.add(stream)
+      if (id !== '' && id !== topic.id)
+        stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
+      for (const feed of topic.partitions) {
+        const position = id === topic.id ? positions[feed.place.partition] : undefined
+        stream.fallBehind(
+          feed,
+          position ?? FIRST_POSITION,
+          position !== undefined && typeof from === 'number',
+        )
+      }
+    }
+    stream.notify('ready', {})
+    for (const { id, name } of topics)
+      if (id === '')
+        stream.notify('waiting', {
+          topic: name,
+          message: `Topic ${name} does not exist. The stream waits for it`,
+        })
+    // Rights and topics may have changed since `prepare` began.
+    this.#check(stream)
+    if (!this.#isClosed) this.#cancelTick ??= this.#ports.clock.after(TICK_MS, () => this.#tick())
+    return stream
+  }
+
+  #remove(stream: EventStream): void {
+    this.#streams.delete(stream)
+    for (const topic of stream.topics) {
+      topic.remove(stream)
+      if (topic.streams.size === 0 && (topic.id === '' || this.#isClosed)) this.#update(topic, false)
+    }
+  }
+
+  #update(topic: TopicFeed, isFollowed: boolean): void {
+    this.#feedCount -= topic.partitions.length
+    topic.update(isFollowed ? this.#links.services.image().topicsByName.get(topic.name) : undefined)
+    this.#feedCount += topic.partitions.length
+    if (isFollowed) this.#topics.set(topic.name, topic)
+    else this.#topics.delete(topic.name)
+  }
+
+  #tick(): void {
+    const { clock, config, isHeard } = this.#links.services
+    const nowMs = clock.monotonicMs()
+    const isIsolated = !this.#links.isAlone && !isHeard()
+    this.#ports.outbox.abortBlocked(config.sendStallMs)
+    for (const stream of this.#streams) {
+      if (isIsolated && nowMs - stream.openedAtMs > ISOLATED_STREAM_MS)
+        stream.end('unavailable', 'this broker cannot reach the controller')
+      else stream.tick(nowMs)
+    }
+    for (const topic of this.#topics.values())
+      if (topic.streams.size === 0 && nowMs - topic.leftAtMs > FEED_IDLE_MS) this.#update(topic, false)
+    this.#cancelTick = this.#topics.size === 0 ? null : clock.after(TICK_MS, () => this.#tick())
+  }
+
+  #check(stream: EventStream): void {
+    const names = stream.topics.map(({ name }) => name)
+    const denial = this.#findDenial(stream.subscriber, names)
+    if (denial !== null) stream.end('denied', denial)
+    else if (this.#isClosed) stream.end('unavailable', 'the broker is stopping')
+    else if (this.#isTooWide(names)) stream.end('too-many-partitions', TOO_WIDE)
+  }
+
+  #findDenial(subscriber: Subscriber, topics: readonly string[]): string | null {
+    if (subscriber.gate.isRevoked(subscriber.login)) return 'the token has been revoked'
+    const access = this.#links.services.authorizer.accessOf(subscriber, 'GET /events')
+    const denied = topics.find((name) => access?.check('READ', 'TOPIC', name) === false)
+    return denied === undefined ? null : `READ on topic ${denied} is required`
+  }
+
+  #isTooWide(topics: readonly string[]): boolean {
+    const { topicsByName } = this.#links.services.image()
+    return (
+      topics.reduce((count, name) => count + (topicsByName.get(name)?.partitions.length ?? 0), 0) >
+      PARTITIONS_MAX
+    )
+  }
+
+  #hasUnknownPartition({ id, positions }: TopicPosition): boolean {
+    return positions.length > (this.#links.services.image().topicsById.get(id)?.partitions.length ?? Infinity)
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * The routes of the gateway, and its rules for web pages.
+ *
+ * Invariant: a page of an origin outside `websocket.origins` can neither read nor write. After DNS rebinding a page has the
+ * broker's own origin, so without SASL the host name must be the broker's too. With SASL, a page needs a token.
+ */
+import type { BrokerConfig } from '../../broker/config/broker-config.ts'
+import type { HttpGate } from '../../broker/network/http-gate.ts'
+import { crc32c } from '../../bytes/crc32c.ts'
+import type { HttpRequest, HttpResponse } from '../../env/index.ts'
+import { toBytes } from '../../security/sasl/mechanism.ts'
+import { GatewayError, unavailable } from './gateway-error.ts'
+import { isFromPage } from './gateway.ts'
+import type { Gateway } from './gateway.ts'
+import type { Reply } from './produce-outcome.ts'
+import { formatNotice } from './record-event.ts'
+
+const STREAM_PATH = /^(?:\/topics\/([^/]+))?\/events$/
+const PRODUCE_PATH = /^\/topics\/([^/]+)(?:\/partitions\/([^/]+))?\/?$/
+const RETRY_MS_MIN = 250
+/** Spreads the reconnections of 10,000 pages to the default `max.connection.creation.rate`. */
+const RETRY_SPREAD_MS = 2000
+
+const COMMON_HEADERS = {
+  'cache-control': 'no-store, no-transform',
+  'x-content-type-options': 'nosniff',
+  'cross-origin-resource-policy': 'same-origin',
+}
+const STREAM_HEADERS = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
+const PREFLIGHT_HEADERS = {
+  'access-control-allow-methods': 'GET, POST',
+  // Tracing libraries and polyfills add headers of their own.
+  'access-control-allow-headers':
+    'authorization, cache-control, content-type, idempotency-key, last-event-id, *',
+  'access-control-max-age': '600',
+}
+
+export function isGatewayPath(path: string): boolean {
+  return STREAM_PATH.test(path) || PRODUCE_PATH.test(path)
+}
+
+/** @param gateway - Null while the broker starts. */
+export async function respondAsGateway(
+  gateway: Gateway | null,
+  config: BrokerConfig,
+  request: HttpRequest,
+  gate: HttpGate,
+): Promise<HttpResponse> {
+  let response: HttpResponse
+  try {
+    if (!config.isGatewayEnabled)
+      throw new GatewayError(
+        40400,
+        'Cannot serve the request: the HTTP gateway is off. Start the broker with --http-gateway',
+      )
+    checkPage(request, gate)
+    response = await route(gateway, request, gate)
+    gateway?.countResponse(response.status)
+  } catch (error) {
+    if (!(error instanceof GatewayError)) throw error
+    gateway?.countResponse(error.status)
+    response = errorResponse(request, error)
+  }
+  const cors = request.hasAllowedOrigin === true && {
+    'access-control-allow-origin': request.headers.get('origin')!,
+    vary: 'origin',
+  }
+  return { ...response, headers: { ...COMMON_HEADERS, ...cors, ...response.headers } }
+}
+
+function checkPage({ headers, hasAllowedOrigin, isFromForeignPage }: HttpRequest, gate: HttpGate): void {
+  // An image or a script has no Origin.
+  const isCrossOrigin = headers.has('origin') || headers.get('sec-fetch-site')?.endsWith('-site') === true
+  if (isCrossOrigin && hasAllowedOrigin !== true)
+    throw new GatewayError(40303, 'Cannot serve this web page: add its origin to websocket.origins')
+  if (isFromForeignPage === true && !gate.usesSasl)
+    throw new GatewayError(42101, 'Cannot serve a browser under this host name: add it to websocket.hosts')
+}
+
+async function route(gateway: Gateway | null, request: HttpRequest, gate: HttpGate): Promise<HttpResponse> {
+  const { method, path } = request
+  if (method === 'OPTIONS') return { status: 200, headers: PREFLIGHT_HEADERS, body: '' }
+  if (method !== methodOf(path))
+    throw new GatewayError(
+      40501,
+      `Cannot serve ${method} here: use POST /topics/NAME or GET /topics/NAME/events`,
+    )
+  if (gateway === null) throw unavailable('the broker is starting')
+  if (method === 'GET') {
+    const stream = await gateway.follow(request, gate, STREAM_PATH.exec(path)![1])
+    return { status: 200, headers: STREAM_HEADERS, body: openingLines(request), stream }
+  }
+  const [, topic, partition] = PRODUCE_PATH.exec(path)!
+  const reply = await gateway.produce(request, gate, topic!, partition)
+  return { ...jsonResponse(request, reply), keepsAlive: reply.keepsAlive }
+}
+
+function methodOf(path: string): string {
+  return STREAM_PATH.test(path) ? 'GET' : 'POST'
+}
+
+function errorResponse(request: HttpRequest, { status, code, message }: GatewayError): HttpResponse {
+  if (status !== 503 || request.method !== 'GET')
+    return jsonResponse(request, { status, json: { error_code: code, message } })
+  // EventSource never reconnects after an error status.
+  return {
+    status: 200,
+    headers: STREAM_HEADERS,
+    body: openingLines(request) + formatNotice('end', { reason: 'unavailable', message }),
+  }
+}
+
+function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpResponse {
+  const version = /^application\/vnd\.kafka[a-z.]*\.(v[12])\+/.exec(
+    request.headers.get('content-type') ?? '',
+  )?.[1]
+  const headers = {
+    'content-type': version === undefined ? 'application/json' : `application/vnd.kafka.${version}+json`,
+    ...(status === 401 && {
+      'www-authenticate': `${isFromPage(request) ? 'Bearer' : 'Basic'} realm="millrace"`,
+    }),
+    ...(status === 405 && { allow: `${methodOf(request.path)}, OPTIONS` }),
+    ...((status === 429 || status === 503) && { 'retry-after': '1' }),
+  }
+  return { status, headers, body: `${JSON.stringify(json)}\n` }
+}
+
+/**
+ * The client's port is random enough for the delay, and is known before the broker serves. Its ID is repeated, because by the HTML
+ * standard a first event without one would clear it.
+ */
+function openingLines({ remote = '', headers }: HttpRequest): string {
+  const id = headers.get('last-event-id')
+  return `retry: ${RETRY_MS_MIN + ((crc32c(toBytes(remote)) >>> 0) % RETRY_SPREAD_MS)}\n${id === undefined ? '' : `id: ${id}\n`}`
+}

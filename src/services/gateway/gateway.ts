@@ -1,0 +1,180 @@
+/** The gateway of a broker that serves: logs a request in, and passes it to the producer or the event streams. */
+import { labelsOf } from '../../base/metric-family.ts'
+import type { MetricFamily } from '../../base/metric-family.ts'
+import type { HttpGate } from '../../broker/network/http-gate.ts'
+import type { HttpRequest, HttpResponse, Random } from '../../env/index.ts'
+import { findTopicNameProblem } from '../../metadata/topic-name.ts'
+import { STREAM_KEYS_MAX } from '../../security/token-format.ts'
+import { CLIENT_ID } from './broker-links.ts'
+import type { BrokerLinks } from './broker-links.ts'
+import { parseEventId } from './event-id.ts'
+import type { Subscriber } from './event-stream.ts'
+import { EventStreams } from './event-streams.ts'
+import type { Selection } from './event-streams.ts'
+import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
+import { HttpProducer } from './http-producer.ts'
+import { EARLIEST, LATEST } from './log-source.ts'
+import type { Reply } from './produce-outcome.ts'
+import { parseQuery, parseTime } from './request-input.ts'
+import { within } from './waits.ts'
+
+const TOPICS_MAX = 64
+/** How long a stopping broker waits for the writes in progress. */
+const DRAIN_MS = 3000
+
+export class Gateway {
+  readonly streams: EventStreams
+  readonly #links: BrokerLinks
+  readonly #producer: HttpProducer
+  /** Each resolves when the response of a write has left. */
+  readonly #writes = new Set<Promise<void>>()
+  readonly #countByStatus = new Map([[200, 0]])
+  #isStopping = false
+
+  constructor(links: BrokerLinks, random: Random, onDefect: (error: Error) => void) {
+    this.#links = links
+    this.#producer = new HttpProducer(links, random)
+    this.streams = new EventStreams(links, onDefect)
+  }
+
+  /** @throws {GatewayError} */
+  async produce(
+    request: HttpRequest,
+    gate: HttpGate,
+    topic: string,
+    partition: string | undefined,
+  ): Promise<Reply & { readonly keepsAlive: boolean }> {
+    const whenSent = request.whenSent!
+    this.#writes.add(whenSent)
+    void whenSent.then(() => this.#writes.delete(whenSent))
+    checkTopic(topic)
+    const caller = await this.#logIn(request, gate, request.headers.get('authorization'), false)
+    const isVisitor = caller.principal.scope !== undefined || isFromPage(request)
+    if (isVisitor) admitVisitor(request, caller)
+    const reply = await this.#producer.produce(request, caller, topic, partition)
+    return { ...reply, keepsAlive: !isVisitor && !this.#isStopping }
+  }
+
+  /** @param topic - From the path. @throws {GatewayError} */
+  async follow(
+    request: HttpRequest,
+    gate: HttpGate,
+    topic: string | undefined,
+  ): Promise<NonNullable<HttpResponse['stream']>> {
+    const query = parseQuery(request.query ?? '', ['from', 'token'], ['topic', 'key', 'lastEventId'])
+    const selection = parseSelection(request, query, topic)
+    const token = query.get('token')
+    const authorization = token === null ? request.headers.get('authorization') : `Bearer ${token}`
+    // A page that relies on the token's keys would get every user's records.
+    if (!gate.usesSasl && isBearer(authorization))
+      throw badRequest(
+        'this listener has no SASL, so it cannot check or apply a token. Use a SASL listener, as with --secure, or send no token',
+      )
+    const subscriber = await this.#logIn(request, gate, authorization, true)
+    const { scope } = subscriber.principal
+    // URLs end up in the logs of proxies.
+    if (token !== null && scope?.operations.every((name) => name === 'READ' || name === 'DESCRIBE') !== true)
+      throw new GatewayError(
+        40302,
+        'Cannot open the stream: a token in the URL must be scoped and read-only. Use the Authorization header',
+      )
+    const keys = selection.keys ?? scope?.keys ?? null
+    if (keys?.some((key) => scope?.keys?.includes(key) === false) === true) {
+      this.#links.services.authorizer
+        .accessOf(subscriber, 'GET /events')
+        ?.auditDenial('READ', 'TOPIC', selection.topics[0]!)
+      throw new GatewayError(40301, 'Cannot open the stream: the token does not list every requested key')
+    }
+    admitVisitor(request, subscriber)
+    return this.streams.prepare(subscriber, { ...selection, keys })
+  }
+
+  countResponse(status: number): void {
+    this.#countByStatus.set(status, (this.#countByStatus.get(status) ?? 0) + 1)
+  }
+
+  metrics(): MetricFamily[] {
+    const samples = [...this.#countByStatus].map(([status, value]) => ({
+      labels: labelsOf({ status }),
+      value,
+    }))
+    const help = 'Requests to the HTTP gateway. A stream that is told to retry counts as 503.'
+    return [
+      { name: 'millrace_gateway_requests_total', type: 'counter', help, samples },
+      ...this.streams.metrics(),
+    ]
+  }
+
+  stop(): void {
+    this.#isStopping = true
+    this.streams.close()
+  }
+
+  async whenDrained(): Promise<void> {
+    await within(this.#links.services.clock, DRAIN_MS, Promise.all(this.#writes))
+  }
+
+  async #logIn(
+    request: HttpRequest,
+    gate: HttpGate,
+    authorization: string | undefined,
+    enforcesKeys: boolean,
+  ): Promise<Subscriber> {
+    // A browser adds a remembered password by itself, but never a token.
+    if (gate.usesSasl && isFromPage(request) && !isBearer(authorization))
+      throw new GatewayError(40101, 'Cannot log in: a web page needs a token')
+    const login = await gate.logIn(authorization, enforcesKeys)
+    if (login === 'unavailable') throw unavailable('the credentials cannot be checked at the moment')
+    if (login === null)
+      throw new GatewayError(
+        40101,
+        `Cannot log in: the credentials are missing, invalid or expired${enforcesKeys ? '' : ', or the token is limited to keys'}`,
+      )
+    if (this.#isStopping) throw unavailable('the broker is stopping')
+    return {
+      principal: login.principal,
+      clientHost: `/${gate.address}`,
+      clientId: CLIENT_ID,
+      listenerName: gate.listenerName,
+      login,
+      gate,
+    }
+  }
+}
+
+function isBearer(authorization = ''): boolean {
+  return /^bearer /i.test(authorization)
+}
+
+export function isFromPage({ headers, isFromForeignPage }: HttpRequest): boolean {
+  return isFromForeignPage === true || headers.has('origin') || headers.has('sec-fetch-site')
+}
+
+function admitVisitor(request: HttpRequest, { gate, principal }: Subscriber): void {
+  const limit = gate.admitVisitor(principal, request.whenSent!)
+  if (limit !== null) throw unavailable(`${limit} is reached`)
+}
+
+function parseSelection(
+  { headers }: HttpRequest,
+  query: URLSearchParams,
+  topic: string | undefined,
+): Selection {
+  const topics = [...new Set(query.getAll('topic').concat(topic ?? []))].sort()
+  if (topics.length === 0 || topics.length > TOPICS_MAX)
+    throw badRequest(`a stream needs 1 to ${TOPICS_MAX} topics, as in /events?topic=a&topic=b`)
+  topics.forEach(checkTopic)
+  const keys = query.getAll('key')
+  if (keys.length > STREAM_KEYS_MAX) throw badRequest(`a stream can have at most ${STREAM_KEYS_MAX} keys`)
+  const start = query.get('from') ?? 'now'
+  const time =
+    start === 'now' ? LATEST : start === 'beginning' ? EARLIEST : parseTime('from', start, 'beginning, now, ')
+  // EventSource repeats its URL, so the header is the newer one. Some polyfills append to the URL instead.
+  const id = headers.get('last-event-id') ?? query.getAll('lastEventId').at(-1) ?? ''
+  return { topics, keys: keys.length === 0 ? null : keys, from: id === '' ? time : parseEventId(id, topics) }
+}
+
+function checkTopic(name: string): void {
+  const problem = findTopicNameProblem(name)
+  if (problem !== null) throw badRequest(`a topic name is invalid: ${problem}`)
+}

@@ -1,0 +1,250 @@
+/**
+ * Writes the records of a POST with acks=all, as one batch for each partition.
+ *
+ * Invariants:
+ * - A body is read only after the caller is authorized, and only into memory that is reserved.
+ * - A batch is sent again only if it is certain that it was not written.
+ */
+import { groupBy } from '../../base/group-by.ts'
+import type { PartitionResponse } from '../../broker/produce/pending-produce.ts'
+import { keyPartitioner } from '../../client/producer/partitioner.ts'
+import type { HttpRequest, Random } from '../../env/index.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
+import {
+  CHECKS_ID,
+  CHECKS_KEY,
+  CHECKS_OFFSET,
+  CHECKS_TOKEN,
+  EXPECTED_OFFSET_HEADER,
+  FENCING_TOKEN_HEADER,
+  KEY_CONDITION_HEADER,
+} from '../../records/append-conditions.ts'
+import { BatchBuilder } from '../../records/batch-builder.ts'
+import { DEDUPLICATION_ID_HEADER, parseDuplicates } from '../../records/record-ids.ts'
+import { toBytes } from '../../security/sasl/mechanism.ts'
+import type { BrokerLinks, Caller } from './broker-links.ts'
+import { GatewayError, unavailable } from './gateway-error.ts'
+import { formatOf, parseRecords } from './produce-body.ts'
+import type { PostedRecord } from './produce-body.ts'
+import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
+import type { Outcome, Reply } from './produce-outcome.ts'
+import { sleep, within } from './waits.ts'
+
+/** Holds the default `max.message.bytes` in base64. */
+const BODY_BYTES_MAX = 2 * 1024 * 1024
+const BODY_MS = 10_000
+/** The body, its records, their batch and its frame. */
+const BODY_COPIES = 4
+/** No attempt starts later. With the other waits, it stays below the listener's 40 s for an exchange. */
+const RETRIES_MS = 5000
+const RETRY_MS = 100
+const COMMIT_MS = 10_000
+/** A user who is over a quota waits this long at most, and otherwise gets a 429. */
+const THROTTLE_WAIT_MS = 1000
+const THROTTLED_USERS_MAX = 10_000
+
+/** A topic that would ignore one of these headers rejects the batch. */
+const CHECKS = new Map([
+  [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
+  [FENCING_TOKEN_HEADER, CHECKS_TOKEN],
+  [KEY_CONDITION_HEADER, CHECKS_KEY],
+  [DEDUPLICATION_ID_HEADER, CHECKS_ID],
+])
+
+interface Write {
+  readonly record: PostedRecord
+  readonly partition: number
+  outcome: Outcome
+}
+
+export class HttpProducer {
+  readonly #links: BrokerLinks
+  readonly #random: Random
+  /** Until when, by user. A Kafka connection would be muted, but an HTTP client just opens another. */
+  readonly #throttled = new Map<string, number>()
+
+  constructor(links: BrokerLinks, random: Random) {
+    this.#links = links
+    this.#random = random
+  }
+
+  /** @throws {GatewayError} If nothing was written. */
+  async produce(
+    request: HttpRequest,
+    caller: Caller,
+    name: string,
+    partition: string | undefined,
+  ): Promise<Reply> {
+    const { authorizer, image, limits } = this.#links.services
+    const format = formatOf(request)
+    if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
+      throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
+    // An earlier leader would reject it too, but name the wrong cause.
+    if (request.headers.has('idempotency-key') && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
+      throw new GatewayError(
+        42202,
+        `Cannot use Idempotency-Key: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`,
+      )
+    if (Number(request.headers.get('content-length')) > BODY_BYTES_MAX) throw tooLarge()
+    await this.#awaitQuota(caller)
+    const user = limits.userOf(caller)
+    const body = await this.#readBody(request, caller)
+    const bytes = body.length * BODY_COPIES
+    limits.requests.add(user, bytes)
+    try {
+      const records = parseRecords(request, format, body, partition)
+      const writes = this.#place(records, await this.#getTopic(name), request.headers.get('idempotency-key'))
+      await this.#write(name, writes, caller)
+      return replyOf(writes.map(({ outcome }) => outcome))
+    } finally {
+      limits.requests.add(user, -bytes)
+    }
+  }
+
+  async #readBody({ headers, readBody }: HttpRequest, caller: Caller): Promise<Uint8Array> {
+    const { clock, limits } = this.#links.services
+    const user = limits.userOf(caller)
+    const held = { bytes: 0, canGrow: true }
+    const reserve = (bytes: number): boolean => {
+      const more = bytes - held.bytes
+      if (more <= 0) return held.canGrow
+      held.canGrow &&= limits.requests.usedBy(user) + more <= limits.requests.shareOf(user)
+      if (!held.canGrow) return false
+      limits.requests.add(user, more)
+      held.bytes = bytes
+      return true
+    }
+    try {
+      const size = Number(headers.get('content-length') ?? 0)
+      const body = reserve(size)
+        ? await within(clock, BODY_MS, readBody!(size || BODY_BYTES_MAX, reserve))
+        : null
+      if (body === undefined)
+        throw new GatewayError(40801, `Cannot read the request: its body did not arrive within ${BODY_MS} ms`)
+      if (body !== null) return body
+      if (held.canGrow) throw tooLarge()
+      throw new GatewayError(
+        42902,
+        "Cannot produce: the user's requests exceed its share of memory.in.flight.max.bytes. Retry later",
+      )
+    } finally {
+      // After a timeout, the body still arrives.
+      held.canGrow = false
+      limits.requests.add(user, -held.bytes)
+    }
+  }
+
+  async #awaitQuota({ principal }: Caller): Promise<void> {
+    const { clock } = this.#links.services
+    const waitMs = Math.ceil((this.#throttled.get(principal.name) ?? -Infinity) - clock.monotonicMs())
+    if (waitMs > THROTTLE_WAIT_MS)
+      throw new GatewayError(42901, `Cannot produce: the user is over its quota. Retry in ${waitMs} ms`)
+    if (waitMs > 0) await sleep(clock, waitMs)
+    else this.#throttled.delete(principal.name)
+  }
+
+  #throttle({ principal: { name } }: Caller, ms: number): void {
+    const untilMs = this.#links.services.clock.monotonicMs() + ms
+    this.#throttled.set(name, Math.max(untilMs, this.#throttled.get(name) ?? untilMs))
+    if (this.#throttled.size > THROTTLED_USERS_MAX)
+      this.#throttled.delete(this.#throttled.keys().next().value!)
+  }
+
+  async #getTopic(name: string): Promise<TopicImage> {
+    const { image } = this.#links.services
+    if (!image().topicsByName.has(name) && !(await this.#links.syncMetadata()))
+      throw unavailable('the controller does not respond')
+    const topic = image().topicsByName.get(name)
+    if (topic === undefined)
+      throw new GatewayError(40401, `Cannot produce: topic ${name} does not exist. Create it first`)
+    return topic
+  }
+
+  /** @param requestId - Keeps the records without a key together, and so in order. */
+  #place(
+    records: readonly PostedRecord[],
+    { name, partitions }: TopicImage,
+    requestId: string | undefined,
+  ): Write[] {
+    const led = [...partitions.keys()].filter((index) => partitions[index]!.leader !== null)
+    const keyless = led[this.#random.below(Math.max(1, led.length))] ?? 0
+    const outcome = unavailable("the partition's leader is unreachable")
+    return records.map((record) => {
+      const id =
+        requestId !== undefined
+          ? toBytes(requestId)
+          : (record.headers.find(({ key }) => key === DEDUPLICATION_ID_HEADER)?.value ?? null)
+      const partition =
+        record.partition ?? keyPartitioner(name, record.key ?? id, partitions.length) ?? keyless
+      if (partition >= partitions.length)
+        throw new GatewayError(40402, `Cannot produce: topic ${name} has no partition ${partition}`)
+      return { record, partition, outcome }
+    })
+  }
+
+  async #write(name: string, writes: readonly Write[], caller: Caller): Promise<void> {
+    const { clock, image } = this.#links.services
+    const deadlineMs = clock.monotonicMs() + RETRIES_MS
+    for (let left = writes; ;) {
+      const partitions = image().topicsByName.get(name)?.partitions
+      const byLeader = groupBy(left, ({ partition }) => partitions?.[partition]?.leader ?? null)
+      await Promise.all(
+        [...byLeader].flatMap(([leader, led]) =>
+          leader === null ? [] : this.#send(leader, name, led, caller),
+        ),
+      )
+      left = left.filter(({ outcome }) => outcome instanceof GatewayError && outcome.status === 503)
+      if (left.length === 0 || clock.monotonicMs() >= deadlineMs) return
+      await sleep(clock, RETRY_MS)
+    }
+  }
+
+  async #send(leader: number, name: string, writes: readonly Write[], caller: Caller): Promise<void> {
+    const timestamp = this.#links.services.clock.wallTimeMs()
+    const batches = groupBy(writes, ({ partition }) => partition)
+    const partitionData = [...batches].map(([index, batch]) => {
+      const builder = new BatchBuilder(0)
+      let requiredChecks = 0
+      for (const { record } of batch) {
+        builder.append({ ...record, timestamp })
+        for (const { key } of record.headers) requiredChecks |= CHECKS.get(key) ?? 0
+      }
+      return { index, records: builder.seal(), requiredChecks }
+    })
+    const result = await this.#links.produce(
+      leader,
+      { acks: -1, timeoutMs: COMMIT_MS, topicData: [{ name, partitionData }] },
+      caller,
+    )
+    if (result === 'not sent') return
+    if (result !== 'no response') {
+      if (result.muteMs > 0) this.#throttle(caller, result.muteMs)
+      for (const response of result.response.responses[0]?.partitionResponses ?? []) {
+        settle(batches.get(response.index) ?? [], response)
+        batches.delete(response.index)
+      }
+    }
+    for (const batch of batches.values()) {
+      const unknown = unknownOutcome('the leader did not respond')
+      for (const write of batch) write.outcome = unknown
+    }
+  }
+}
+
+/** A batch with duplicates is rejected whole. Its other records keep their outcome, and so are sent again. */
+function settle(batch: readonly Write[], response: PartitionResponse): void {
+  const { index: partition, baseOffset } = response
+  const failure = response.errorCode === 0 ? null : failureOf(response)
+  const duplicates = parseDuplicates(response)
+  for (const [index, write] of batch.entries()) {
+    const original = duplicates.get(index)
+    if (failure === null) write.outcome = { partition, offset: baseOffset + index }
+    else if (original) write.outcome = { partition, offset: original.offset, duplicate: true }
+    else if (duplicates.size === 0 || original === null) write.outcome = failure
+  }
+}
+
+function tooLarge(): GatewayError {
+  return new GatewayError(41301, `Cannot read the request: its body has more than ${BODY_BYTES_MAX} bytes`)
+}

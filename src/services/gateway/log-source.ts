@@ -1,0 +1,211 @@
+/**
+ * Reads committed records from this broker's replica while that is in sync, and otherwise from the leader.
+ *
+ * Invariant: only the leader reports a gap, and a truncation only after the metadata has confirmed that it still leads. A follower
+ * or a replaced leader may just lack records that the stream got elsewhere.
+ */
+import { AssertionError } from '../../base/assert.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { mayBeReplaced } from '../../broker/partitions/may-be-replaced.ts'
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { CodecSet } from '../../records/compression/codec-set.ts'
+import { join } from './broker-links.ts'
+import type { BrokerLinks } from './broker-links.ts'
+import type { Position } from './event-id.ts'
+import type { Place } from './record-event.ts'
+import { runsOf } from './runs.ts'
+import type { Fetched, Run } from './runs.ts'
+import { SharedQueries } from './waits.ts'
+
+/** As in ListOffsets. */
+export const LATEST = -1
+export const EARLIEST = -2
+/** The pause after a failed read. */
+export const RETRY_MS = 100
+/** Streams of a partition that stays unreadable for this long are ended, since another broker may be able to read it. */
+export const UNREADABLE_MS = 15_000
+const READ_COMMITTED = 1
+const FETCH_BYTES = 256 * 1024
+const LOOKUP_MS = 2000
+/** A controller that has lost its quorum confirms its own old metadata until it resigns, which takes 3 s. */
+const STALE_CONTROLLER_MS = 5000
+
+export interface Gap {
+  readonly reason: 'records-deleted' | 'log-truncated' | 'scan-limit'
+  readonly to: Position
+}
+
+export class LogSource {
+  readonly #links: BrokerLinks
+  readonly #codecs = new CodecSet({ canWrite: false })
+  readonly #lookups = new SharedQueries<Position[] | null>()
+  readonly #startOffsets = new WeakMap<Place, number>()
+  readonly #doubtedSinceMs = new WeakMap<Position, number>()
+  #warnedAtMs = -Infinity
+
+  constructor(links: BrokerLinks) {
+    this.#links = links
+  }
+
+  /** Makes one read. @param take - Resolves to false to discard the remaining runs. */
+  async read(
+    place: Place,
+    from: Position,
+    waitMs: number,
+    take: (run: Run) => Promise<boolean>,
+  ): Promise<Gap | 'read' | 'failed'> {
+    try {
+      let result = this.#isInSyncFollower(place) ? await this.#fetch(place, from, waitMs, true) : null
+      if (result === null || 'reason' in result) result = await this.#fetch(place, from, waitMs, false)
+      if (result !== null && 'reason' in result && result.reason === 'log-truncated')
+        result = (await this.#links.syncMetadata()) ? await this.#fetch(place, from, 0, false) : null
+      if (result !== null && 'reason' in result && this.#mayBeFromSuccessor(place, from)) return 'failed'
+      if (result === null || 'reason' in result) return result ?? 'failed'
+      for await (const run of runsOf(place, from, result, this.#codecs)) if (!(await take(run))) break
+      return 'read'
+    } catch (error) {
+      if (!(error instanceof Error) || error instanceof AssertionError) throw error
+      this.#warn(place, error)
+      return 'failed'
+    }
+  }
+
+  /** The log start offset, by the local replica and the last read. */
+  startOffsetOf(place: Place): number {
+    const replica = this.#links.services.partitions.lookupReplica(place.topic, place.partition)
+    return Math.max(this.#startOffsets.get(place) ?? 0, typeof replica === 'string' ? 0 : replica.startOffset)
+  }
+
+  /** The position of each partition at a time, `EARLIEST` or `LATEST`. Null if a leader does not respond. */
+  locate(topic: TopicImage, timestamp: number): Promise<Position[] | null> {
+    const indexes = [...topic.partitions.keys()]
+    return this.#lookups.run(`${topic.id} ${indexes.length} ${timestamp}`, async () => {
+      // The end comes first: a record that is written between the two lookups must not be skipped.
+      const ends = timestamp < 0 ? [] : await this.listOffsets(topic.id, indexes, LATEST)
+      const found = ends && (await this.listOffsets(topic.id, indexes, timestamp))
+      return found?.map((position, index) => (position.offset < 0 ? ends![index]! : position)) ?? null
+    })
+  }
+
+  /** @returns Positions by partition index. */
+  async listOffsets(
+    topicId: string,
+    indexes: readonly number[],
+    timestamp: number,
+  ): Promise<Position[] | null> {
+    const topic = this.#links.services.image().topicsById.get(topicId)
+    if (topic === undefined) return null
+    const positions: Position[] = []
+    const unknown: number[] = []
+    for (const index of indexes) {
+      const end = timestamp === LATEST ? this.#findLocalEnd(topic.name, index) : null
+      if (end === null) unknown.push(index)
+      else positions[index] = end
+    }
+    for (const [leader, led] of groupBy(unknown, (index) => topic.partitions[index]!.leader)) {
+      const partitions = led.map((partitionIndex) => ({ partitionIndex, timestamp }))
+      const request = {
+        replicaId: -1,
+        isolationLevel: READ_COMMITTED,
+        timeoutMs: LOOKUP_MS,
+        topics: [{ name: topic.name, partitions }],
+      }
+      const response = leader === null ? null : await this.#links.read(leader, 'ListOffsets', request, 0)
+      const found = response?.topics[0]?.partitions
+      if (found?.every((each) => each.errorCode === 0) !== true) return null
+      for (const { partitionIndex, offset = -1, leaderEpoch = -1 } of found)
+        positions[partitionIndex] = { offset, epoch: leaderEpoch, isExact: false }
+    }
+    return positions
+  }
+
+  /** What ListOffsets would respond here. Its handler leaves 4 kB in the old generation, as much as a stream takes. */
+  #findLocalEnd(topic: string, index: number): Position | null {
+    const { services } = this.#links
+    const partition = services.partitions.lookup(topic, index)
+    if (typeof partition === 'string' || partition.isEndUncertain || mayBeReplaced(services, partition))
+      return null
+    return { offset: partition.lastStableOffset, epoch: partition.leaderEpoch, isExact: false }
+  }
+
+  /** Whether the position has an epoch that is unknown here, and this broker may yet learn of it. */
+  #mayBeFromSuccessor({ topicId, partition }: Place, from: Position): boolean {
+    const { clock, image } = this.#links.services
+    const leaderEpoch = image().topicsById.get(topicId)?.partitions[partition]?.leaderEpoch ?? Infinity
+    if (this.#links.isAlone || from.epoch <= leaderEpoch) return false
+    const sinceMs = this.#doubtedSinceMs.get(from) ?? clock.monotonicMs()
+    this.#doubtedSinceMs.set(from, sinceMs)
+    return clock.monotonicMs() - sinceMs < STALE_CONTROLLER_MS
+  }
+
+  #isInSyncFollower({ topicId, partition }: Place): boolean {
+    const { image, config, isHeard } = this.#links.services
+    const state = image().topicsById.get(topicId)?.partitions[partition]
+    return (
+      state !== undefined && state.leader !== config.nodeId && state.isr.includes(config.nodeId) && isHeard()
+    )
+  }
+
+  async #fetch(
+    place: Place,
+    from: Position,
+    maxWaitMs: number,
+    isLocal: boolean,
+  ): Promise<Fetched | Gap | null> {
+    const { image, config } = this.#links.services
+    const { topicId, partition } = place
+    const { leader = null, leaderEpoch = -1 } = image().topicsById.get(topicId)?.partitions[partition] ?? {}
+    if (leader === null) return null
+    const partitions = [
+      {
+        partition,
+        currentLeaderEpoch: leaderEpoch,
+        fetchOffset: from.offset,
+        lastFetchedEpoch: from.epoch,
+        partitionMaxBytes: FETCH_BYTES,
+      },
+    ]
+    // A follower serves a fetch that names any rack.
+    const request = {
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES,
+      isolationLevel: READ_COMMITTED,
+      rackId: isLocal ? ' ' : '',
+      topics: [{ topicId, partitions }],
+    }
+    const response = await this.#links.read(isLocal ? config.nodeId : leader, 'Fetch', request, maxWaitMs)
+    const found = response?.responses[0]?.partitions[0]
+    if (found === undefined) return null
+    const { logStartOffset = -1, lastStableOffset = -1 } = found
+    if (found.errorCode === errorCode('OFFSET_OUT_OF_RANGE')) {
+      if (from.offset < logStartOffset) return gap('records-deleted', logStartOffset, leaderEpoch)
+      return from.offset > found.highWatermark ? gap('log-truncated', lastStableOffset, leaderEpoch) : null
+    }
+    if (found.errorCode !== 0) return null
+    this.#startOffsets.set(place, logStartOffset)
+    const { epoch = -1, endOffset = -1 } = found.divergingEpoch ?? {}
+    if (endOffset < 0) return { bytes: join(found.records ?? []), aborted: found.abortedTransactions ?? [] }
+    // An epoch in which nothing was written is unknown to later leaders.
+    if (!from.isExact && endOffset >= from.offset)
+      return this.#fetch(place, { ...from, epoch }, maxWaitMs, isLocal)
+    return gap('log-truncated', Math.min(endOffset, from.offset), epoch)
+  }
+
+  #warn({ topic, partition }: Place, error: Error): void {
+    const { clock, logger } = this.#links.services
+    if (clock.monotonicMs() - this.#warnedAtMs < UNREADABLE_MS) return
+    this.#warnedAtMs = clock.monotonicMs()
+    logger.warn('Cannot read a partition for event streams; retrying at the same offset', {
+      event: 'gateway.read_failed',
+      topic,
+      partition,
+      error,
+    })
+  }
+}
+
+function gap(reason: Gap['reason'], offset: number, epoch: number): Gap {
+  return { reason, to: { offset, epoch, isExact: false } }
+}

@@ -1,0 +1,70 @@
+/**
+ * What became of a posted record, and the HTTP response for all of them.
+ *
+ * Invariant: after any status but 200, 207 and 504, no record of the request is in the log or can still reach it.
+ */
+import type { PartitionResponse } from '../../broker/produce/pending-produce.ts'
+import { errorByCode } from '../../protocol/errors.ts'
+import type { ErrorName } from '../../protocol/errors.ts'
+import { parseConflict, parseKeyConflict, parseStaleToken } from '../../records/append-conditions.ts'
+import { GatewayError } from './gateway-error.ts'
+
+export type Outcome =
+  { readonly partition: number; readonly offset: number; readonly duplicate?: true } | GatewayError
+
+export interface Reply {
+  readonly status: number
+  readonly json: object
+}
+
+const UNCERTAIN: readonly ErrorName[] = [
+  'REQUEST_TIMED_OUT',
+  'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
+  'KAFKA_STORAGE_ERROR',
+  'UNKNOWN_SERVER_ERROR',
+]
+/** A leader returns these before an append and after it. Only afterwards does the response have a log start offset. */
+const UNCERTAIN_AFTER_APPEND: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'UNKNOWN_TOPIC_OR_PARTITION']
+const CODES: Partial<Record<ErrorName, number>> = {
+  TOPIC_AUTHORIZATION_FAILED: 40301,
+  MESSAGE_TOO_LARGE: 41302,
+  RECORD_LIST_TOO_LARGE: 41302,
+}
+
+export function failureOf({ errorCode, errorMessage, logStartOffset }: PartitionResponse): GatewayError {
+  const { name, retriable } = errorByCode(errorCode)
+  if (UNCERTAIN.includes(name) || (UNCERTAIN_AFTER_APPEND.includes(name) && logStartOffset >= 0))
+    return unknownOutcome(name)
+  const message = errorMessage ?? `Cannot append the batch: ${name}`
+  const isConflict =
+    (parseConflict(message) ?? parseKeyConflict(message) ?? parseStaleToken(message)) !== null
+  return new GatewayError(isConflict ? 40901 : (CODES[name] ?? (retriable ? 50301 : 42202)), message)
+}
+
+export function unknownOutcome(cause: string): GatewayError {
+  return new GatewayError(
+    50401,
+    `Cannot confirm the write: ${cause}. It may have succeeded: only a retry with the same Idempotency-Key is safe`,
+  )
+}
+
+export function replyOf(outcomes: readonly Outcome[]): Reply {
+  const offsets = outcomes.map((outcome) =>
+    outcome instanceof GatewayError
+      ? // The REST Proxy's codes: 2 is retriable, 1 is not.
+        {
+          partition: null,
+          offset: null,
+          error_code: outcome.status >= 500 ? 2 : 1,
+          error: outcome.message,
+          status: outcome.status,
+        }
+      : { ...outcome, error_code: null, error: null },
+  )
+  const json = { offsets, key_schema_id: null, value_schema_id: null }
+  const failures = outcomes.filter((outcome) => outcome instanceof GatewayError)
+  const worst = failures.find(({ status }) => status === 504) ?? failures[0]
+  if (worst === undefined) return { status: 200, json }
+  const status = worst.status !== 504 && failures.length < outcomes.length ? 207 : worst.status
+  return { status, json: { error_code: worst.code, message: worst.message, ...json } }
+}

@@ -1,0 +1,74 @@
+/** Splits fetched batches into runs of committed records, the unit in which streams get them. Data plane. */
+import {
+  attributesAt,
+  isControl,
+  isTransactional,
+  lastOffsetAt,
+  leaderEpochAt,
+  producerIdAt,
+} from '../../records/batch-header.ts'
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { readMarkerAt } from '../../records/control-batch.ts'
+import { splitBatches } from '../../records/fetched-batches.ts'
+import { readRecords, RecordIterator } from '../../records/record-reader.ts'
+import type { Position } from './event-id.ts'
+import { RecordEvent } from './record-event.ts'
+import type { Place } from './record-event.ts'
+
+/** A run ends with the record that takes it to this size. */
+const RUN_BYTES = 32 * 1024
+
+/** All committed records from `start` to `end`. They have the epoch of `end`. */
+export interface Run {
+  readonly start: Position
+  readonly end: Position
+  readonly events: readonly RecordEvent[]
+  readonly size: number
+}
+
+export interface Fetched {
+  readonly bytes: Uint8Array
+  readonly aborted: readonly { readonly producerId: number; readonly firstOffset: number }[]
+}
+
+/** Decompresses one batch at a time. @throws {RecordError} */
+export async function* runsOf(
+  place: Place,
+  from: Position,
+  fetched: Fetched,
+  codecs: CodecSet,
+): AsyncGenerator<Run> {
+  const upcoming = fetched.aborted.toSorted((a, b) => b.firstOffset - a.firstOffset)
+  const aborting = new Set<number>()
+  let run = { start: from, end: from, events: [] as RecordEvent[], size: 0 }
+  const take = (): Run => {
+    const full = run
+    run = { start: full.end, end: full.end, events: [], size: 0 }
+    return full
+  }
+  for (const batch of splitBatches(fetched.bytes)) {
+    const attributes = attributesAt(batch, 0)
+    const endOffset = lastOffsetAt(batch, 0) + 1
+    const epoch = leaderEpochAt(batch, 0)
+    if (epoch !== run.end.epoch && run.end !== run.start) yield take()
+    while ((upcoming.at(-1)?.firstOffset ?? Infinity) < endOffset) aborting.add(upcoming.pop()!.producerId)
+    if (readMarkerAt(batch, 0)?.verdict === 'abort') aborting.delete(producerIdAt(batch, 0))
+    const isAborted = isTransactional(attributes) && aborting.has(producerIdAt(batch, 0))
+    if (!isControl(attributes) && !isAborted) {
+      const codec = codecs.findMissing(attributes)
+      if (codec !== null) await codecs.load(codec)
+      const cursor = readRecords(batch, codecs)
+      cursor.skipTo(from.offset)
+      for (const record of new RecordIterator(cursor)) {
+        const event = new RecordEvent(place, record)
+        run.events.push(event)
+        run.size += event.size
+        if (run.size < RUN_BYTES) continue
+        run.end = { offset: record.offset + 1, epoch, isExact: true }
+        yield take()
+      }
+    }
+    if (endOffset > run.end.offset) run.end = { offset: endOffset, epoch, isExact: true }
+  }
+  if (run.end !== run.start) yield run
+}

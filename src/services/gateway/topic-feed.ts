@@ -1,0 +1,83 @@
+/** The streams that follow one topic name, and the feeds of its partitions. A record costs nothing for streams of other keys. Data plane. */
+import type { TopicImage } from '../../metadata/cluster-image.ts'
+import { FIRST_POSITION } from './event-id.ts'
+import type { Delivery, EventStream } from './event-stream.ts'
+import { PartitionFeed } from './partition-feed.ts'
+import type { Audience, FeedPorts } from './partition-feed.ts'
+import type { RecordEvent } from './record-event.ts'
+import type { Run } from './runs.ts'
+
+export class TopicFeed implements Audience {
+  readonly name: string
+  readonly streams = new Set<EventStream>()
+  /** Empty while the topic does not exist. */
+  id = ''
+  readonly partitions: PartitionFeed[] = []
+  /** When a stream last left. Monotonic. */
+  leftAtMs = 0
+  readonly #ports: FeedPorts
+  readonly #unfiltered = new Set<EventStream>()
+  readonly #byKey = new Map<string | null, Set<EventStream>>()
+
+  constructor(ports: FeedPorts, name: string) {
+    this.#ports = ports
+    this.name = name
+  }
+
+  add(stream: EventStream): void {
+    this.streams.add(stream)
+    if (stream.keys === null) this.#unfiltered.add(stream)
+    for (const key of stream.keys ?? [])
+      this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<EventStream>()).add(stream))
+  }
+
+  remove(stream: EventStream): void {
+    this.leftAtMs = this.#ports.clock.monotonicMs()
+    this.streams.delete(stream)
+    this.#unfiltered.delete(stream)
+    for (const key of stream.keys ?? []) {
+      const streams = this.#byKey.get(key)
+      if (streams?.delete(stream) === true && streams.size === 0) this.#byKey.delete(key)
+    }
+  }
+
+  /** Follows the creation, growth and deletion of the topic. */
+  update(topic: TopicImage | undefined): void {
+    if (this.id !== '' && this.id !== topic?.id) {
+      for (const feed of this.partitions.splice(0)) feed.close()
+      this.id = ''
+      for (const stream of this.streams) stream.notify('reset', { reason: 'topic-deleted', topic: this.name })
+    }
+    if (topic === undefined) return
+    this.id = topic.id
+    for (let partition = this.partitions.length; partition < topic.partitions.length; partition++) {
+      const feed = new PartitionFeed(this.#ports, { topic: this.name, topicId: topic.id, partition }, this)
+      this.partitions.push(feed)
+      for (const stream of this.streams) stream.fallBehind(feed, FIRST_POSITION)
+    }
+  }
+
+  publish(feed: PartitionFeed, run: Run): void {
+    if (run.events.length === 0) return
+    const nowMs = this.#ports.clock.monotonicMs()
+    const shared = new Map<string, Delivery>()
+    for (const stream of this.#unfiltered) stream.offer(feed, run, run.events, shared, nowMs)
+    const matches = new Map<EventStream, RecordEvent[]>()
+    for (const event of run.events) {
+      for (const stream of this.#byKey.get(event.key) ?? []) {
+        const events = matches.get(stream)
+        if (events === undefined) matches.set(stream, [event])
+        else events.push(event)
+      }
+    }
+    for (const [stream, events] of matches) stream.offer(feed, run, events, shared, nowMs)
+  }
+
+  detach(feed: PartitionFeed): void {
+    for (const stream of this.streams) stream.fallBehind(feed, feed.position!)
+  }
+
+  onUnreadable(feed: PartitionFeed): void {
+    for (const stream of this.streams) stream.endUnreadable(feed)
+  }
+}

@@ -1,0 +1,97 @@
+/** Mutants of the HTTP gateway. The title of each catching test begins with the invariant. */
+import type { PlantedBug } from '../planted-bug.ts'
+
+function mutant(
+  id: string,
+  file: string,
+  [find, replace]: readonly [string, string],
+  what: string,
+  name: string,
+): PlantedBug {
+  const catcher = { test: { file: 'test/sim/scenarios/event-streams.test.ts', name } }
+  return {
+    id,
+    file: `src/services/gateway/${file}.ts`,
+    find,
+    replace,
+    what,
+    breaks: [name.slice(0, 3)],
+    scenarios: [],
+    catcher,
+  }
+}
+
+const RANDOM = 'HG1: pages get each record once'
+
+export const GATEWAY_BUGS: readonly PlantedBug[] = [
+  mutant(
+    'event-id-repeats',
+    'event-stream',
+    ['offset: offset + 1', 'offset'],
+    'an ID names its own record as the next',
+    RANDOM,
+  ),
+  mutant(
+    'full-stream-skips',
+    'event-stream',
+    ['this.fallBehind(feed, run.start)', 'this.fallBehind(feed, run.end)'],
+    'a full stream loses a run',
+    'HG1: a slow page',
+  ),
+  mutant(
+    'replay-repeats',
+    'event-stream',
+    ['if (event.offset < offset) continue', ''],
+    'a stream that resumes inside a run gets all of it',
+    RANDOM,
+  ),
+  mutant(
+    'event-id-shared-while-behind',
+    'event-stream',
+    ['this.#behind === null ? shared.get(this.#view) : undefined', 'shared.get(this.#view)'],
+    'a stream that is behind gets the ID of a live one',
+    'HG1: an ID keeps the position',
+  ),
+  mutant(
+    'stream-has-aborted-records',
+    'runs',
+    ['&& !isAborted', ''],
+    'aborted records become events',
+    'HG1: a stream has no open',
+  ),
+  mutant(
+    'stream-resumes-by-offset-alone',
+    'partition-feed',
+    ['isVerified || epoch === this.position.epoch', 'true'],
+    'a position from before a truncation goes live',
+    'HG2: a truncation',
+  ),
+  mutant(
+    'feed-jumps-silently',
+    'partition-feed',
+    ['this.#audience.detach(this)', ''],
+    'live streams are not told of a gap',
+    'HG2: a truncation',
+  ),
+  mutant(
+    'stale-leader-resets-stream',
+    'log-source',
+    ['(await this.#links.syncMetadata())', 'true'],
+    'a replaced leader reports a truncation',
+    'HG2: a replaced leader',
+  ),
+  mutant(
+    'empty-epoch-resets-stream',
+    'log-source',
+    ['!from.isExact && endOffset >= from.offset', 'false'],
+    'an epoch without records counts as a truncation',
+    'HG2: leader epochs without',
+  ),
+  mutant(
+    'http-produce-repeats-append',
+    'produce-outcome',
+    ['logStartOffset >= 0', 'false'],
+    'a failure after the append counts as not written',
+    'HG3: a leader that is replaced',
+  ),
+]
