@@ -77,6 +77,24 @@ describe('quotas (A6)', () => {
     })
   })
 
+  it.each([200_000, 1000])('do not delay the calls of a closed client (timeout %i)', async (timeoutMs) => {
+    const { cluster, secondsOf } = await start('controller_mutation_rate', 1)
+    const client = cluster.client('app', { sasl: saslOf('alice') })
+    const create = (...names) =>
+      client.admin().createTopics(
+        names.map((name) => ({ name, partitions: 60, replicationFactor: 1 })),
+        { timeoutMs },
+      )
+    // With the short timeout, it is the second call that waits.
+    const outcome = create('a', 'b')
+      .catch(() => client.admin().describeConfigs(['1', '2', '3'].map((name) => ({ type: 'broker', name }))))
+      .catch(({ code }) => code)
+    await cluster.pass(3000)
+
+    expect(await secondsOf(() => cluster.run(Promise.all([client.close(), outcome])))).toBeLessThan(1)
+    expect(await outcome).toBe('CLIENT_CLOSED')
+  })
+
   it('limit the new connections of an address, but not those of nodes', async () => {
     const { connect, alter, cluster, admin } = await start('producer_byte_rate')
     const ops = [{ key: 'connection_creation_rate', value: 1 }]

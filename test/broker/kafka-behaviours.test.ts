@@ -4,6 +4,7 @@ import { flagsOf } from '../../src/broker/config/broker-config.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { loadBrokerConfig, startBroker } from '../../src/index.ts'
 import { apis } from '../../src/protocol/apis.ts'
+import { configsOf } from '../../src/metadata/cluster-image.ts'
 import { checkKeystoreEntry } from '../../src/metadata/config-keystores.ts'
 import {
   AUTHORIZER,
@@ -15,6 +16,7 @@ import {
   logIn,
   produce,
   produceBody,
+  saslOf,
   startSecured,
 } from '../authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
@@ -28,14 +30,23 @@ const CONTROLLER = {
 }
 
 async function start(settings) {
-  const broker = await startBroker({ flags: flagsOf(settings), ephemeral: true, logTo: () => undefined })
+  const log = []
+  const broker = await startBroker({
+    flags: flagsOf(settings),
+    ephemeral: true,
+    logTo: (line) => log.push(line),
+  })
   onTestFinished(() => broker.close({ handsOver: false }))
   const { port } = broker.listeners.at(-1)
   const limits = { timeoutMs: 30_000, messageBytesMax: 2 ** 20, sendHighWaterBytes: 2 ** 20 }
   const connect = async (scheme = 'tcp') =>
     new RawClient(await nodeEnv().network.connect(`${scheme}://127.0.0.1:${port}`, limits))
-  return { port, connect }
+  return { port, connect, log }
 }
+
+/** Sends without waiting for the response. */
+const senderOf = (raw) => (api, body, version) =>
+  void raw.call(api, version, forVersion(apis[api].request.shape, version, body)).catch(() => undefined)
 
 it('a controller listener serves administration under its own login and the ACLs, and nothing else', async () => {
   const { port, connect } = await start({
@@ -86,23 +97,61 @@ it.each([false, true])('group.coordinator.rebalance.protocols.enforce=%s', async
 })
 
 it.each([
-  ['tcp', 0, true],
-  ['websocket', 0, true],
-  ['tcp', 1, false],
+  ['tcp', 0, 1, true],
+  ['websocket', 0, 1, true],
+  ['websocket', 0, 2, true],
+  ['tcp', 1, 1, false],
+  ['websocket', 1, 2, false],
 ])(
-  'a write behind a long poll outlives a %s connection with acks=%i: %s',
-  async (transport, acks, isStored) => {
+  'a write behind a long poll outlives a %s connection with acks=%i to broker %i: %s',
+  async (transport, acks, brokerId, isStored) => {
     const { admin, connect } = await startSecured()
     await createTopics(admin, ['t', 'idle'])
-    const { raw } = await connect('admin', 1, transport)
-    const send = (api, body, version) =>
-      void raw.call(api, version, forVersion(apis[api].request.shape, version, body)).catch(() => undefined)
+    const { raw } = await connect('admin', brokerId, transport)
+    const send = senderOf(raw)
 
     await fetchFrom(send, ['idle'], { maxWaitMs: 20_000, minBytes: 1 })
     send('Produce', { ...produceBody(['t']), acks }, 9)
     raw.connection.close()
 
     expect(fetchedBytes(await fetchFrom(admin, ['t'], { maxWaitMs: 5000, minBytes: 1 })) > 0).toBe(isStored)
+  },
+)
+
+it.each([
+  ['tcp', 'g', 7],
+  ['websocket', 'g', 7],
+  ['tcp', 'other', -1],
+])(
+  'commits outlive a %s connection only if their member then leaves: %s',
+  async (transport, left, expected) => {
+    const { admin, connect, grant } = await startSecured()
+    await grant('alice', 'READ GROUP *', 'READ TOPIC *')
+    let nodeId = -1
+    while (nodeId < 0) ({ nodeId } = await admin('FindCoordinator', { key: 'g' }, 3))
+    await createTopics(admin, ['t'], [nodeId])
+    const coordinator = await connect('admin', nodeId)
+    const alice = await connect('alice', transport === 'tcp' ? nodeId : (nodeId % 3) + 1, transport)
+    const member = { groupId: 'g', memberId: 'm' }
+    const join = { ...member, rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['t'], topicPartitions: [] }
+    const { memberEpoch } = await alice('ConsumerGroupHeartbeat', join)
+    expect(memberEpoch).toBeGreaterThan(0)
+    const send = senderOf(alice.raw)
+
+    await fetchFrom(send, ['t'], { maxWaitMs: 20_000, minBytes: 1 })
+    for (const committedOffset of [6, 7]) {
+      const topics = [{ name: 't', partitions: [{ partitionIndex: 0, committedOffset }] }]
+      send('OffsetCommit', { ...member, generationIdOrMemberEpoch: memberEpoch, topics }, 9)
+    }
+    send('ConsumerGroupHeartbeat', { ...member, groupId: left, memberEpoch: -1 }, 1)
+    alice.raw.connection.close()
+    await fetchFrom(coordinator, ['t'], { maxWaitMs: 2000, minBytes: 1 })
+
+    const topics = [{ name: 't', partitionIndexes: [0] }]
+    const offsets = await coordinator('OffsetFetch', { groupId: 'g', topics }, 7)
+    const { groups } = await coordinator('ConsumerGroupDescribe', { groupIds: ['g'] })
+    expect(offsets.topics[0].partitions[0].committedOffset).toBe(expected)
+    expect(groups[0].members).toHaveLength(left === 'g' ? 0 : 1)
   },
 )
 
@@ -119,4 +168,28 @@ it('stores no dynamic keystore below level 5', () => {
   const name = 'listener.name.a.ssl.keystore.type'
   const image = { features: new Map([['millrace.version', 4]]) }
   expect(() => checkKeystoreEntry(image, '1', new Map([[name, 'PEM']]), name)).toThrow('millrace.version 5')
+})
+
+it.each([
+  [{ 'sasl.jaas.config': 'a.ScramLoginModule required username="admin" password="pw";' }, true],
+  [{ 'sasl.bootstrap.users': 'admin=pw' }, false],
+  [{ 'listener.name.sasl_plaintext.plain.sasl.jaas.config': jaasFor([]) }, false],
+])('warns of a SASL listener without users: %#', async (settings, warns) => {
+  const { log } = await start({ listeners: 'SASL_PLAINTEXT://127.0.0.1:0', ...settings })
+  expect(log.join().includes('sasl.no_users')).toBe(warns)
+})
+
+it('our admin client alters the configs of a broker that is down, but sets no store there', async () => {
+  const { cluster } = await startSecured()
+  await cluster.run(cluster.host(3).broker.close())
+  await cluster.pass(20_000)
+  const admin = cluster.client('app', { sasl: saslOf('admin') }).admin()
+  const alter = (name, set) => cluster.run(admin.alterConfigs([{ type: 'broker', name, set }]))
+  const key = 'listener.name.a.ssl.keystore.location'
+
+  await alter('3', { [key]: null, 'max.connections': 500 })
+
+  expect(configsOf(cluster.host(1).broker.image, { type: 4, name: '3' }).get('max.connections')).toBe('500')
+  await expect(alter('3', { [key]: '/a' })).rejects.toThrow('Cannot reach broker 3')
+  await expect(alter('7', { [key]: null })).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
 })

@@ -121,6 +121,8 @@ install_kafka_suite() {
     download_jars "$home/tests" kafka-suite/pom.xml kafka-suite &&
     quietly 120 kafka-suite javac -proc:none -cp "$jars" -d "$home/classes/common" kafka-suite/adapter/*.java &&
     quietly 120 kafka-suite java -cp "$jars:$home/classes/common" suite.Patch "$home/classes" &&
+    # Connect's tests compile these plugins, and cannot read their sources from a jar.
+    (libs=$(realpath "$home/tests/libs") && cd "$home/classes/common" && jar xf "$libs"/connect-runtime-*-test.jar test-plugins) &&
     cat "${sources[@]}" >"$home/classes/sources"
 }
 

@@ -16,6 +16,16 @@ import { tlsSettingsShape } from './tls-settings.ts'
 export const IMAGE_VARIABLE =
   /^KAFKA_(SSL_(KEY|TRUST)STORE_(FILENAME|CREDENTIALS)|SSL_KEY_CREDENTIALS|CERTIFICATE_PASSWORD|(CFG_)?TLS_(\w+_)?CLIENT_AUTH|CLIENT_(USERS|PASSWORDS))$/
 
+/** In the order in which they reach the JVM, where the last value of a property applies. */
+const JVM_OPTIONS = [
+  'JAVA_TOOL_OPTIONS',
+  'KAFKA_HEAP_OPTS',
+  'KAFKA_JVM_PERFORMANCE_OPTS',
+  'KAFKA_JMX_OPTS',
+  'KAFKA_LOG4J_OPTS',
+  'KAFKA_OPTS',
+  'EXTRA_ARGS',
+]
 const SECRETS = '/etc/kafka/secrets'
 const BITNAMI_CONFIG = ['/opt/bitnami/kafka/config', '/bitnami/kafka/config']
 const BITNAMI_CERTIFICATES = BITNAMI_CONFIG.map((directory) => `${directory}/certs`)
@@ -182,9 +192,9 @@ function* users({ environment, given, files, report }: Container): Generator<Giv
       ({ name, parse }) => baseKey(key) === name && (parse(value)?.size ?? 0) > 0,
     ),
   )?.[0]
-  const options = ['KAFKA_OPTS', 'EXTRA_ARGS'].map((name) => environment.get(name) ?? '').join(' ')
+  const options = JVM_OPTIONS.map((name) => environment.get(name) ?? '').join(' ')
   const path =
-    /-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/.exec(options)?.[1] ??
+    [...options.matchAll(/-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)/g)].at(-1)?.[1] ??
     BITNAMI_CONFIG.map((directory) => `${directory}/kafka_jaas.conf`).find(
       (each) => readText(files, each) !== null,
     )

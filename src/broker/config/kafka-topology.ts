@@ -60,7 +60,11 @@ export function resolveTopology(
         ? node.quorumVoters.length > 0
         : !isDedicatedController || listeners.some(({ name }) => name === spec.name),
   )
-  for (const { name, isKafkaStyle } of advertised) {
+  for (const { name, host, isKafkaStyle } of advertised) {
+    if (/[${<]/.test(host))
+      report.advise(
+        `Listener ${name} advertises ${host}, which clients cannot resolve. Replace the placeholder in advertised.listeners with its value`,
+      )
     if (
       isKafkaStyle === true &&
       !report.hasRejected('listeners') &&

@@ -11,13 +11,16 @@
  * - Such requests take effect in the order they came, also when the broker that must answer changes between two: the later
  *   waits until the earlier has its answer. A batch that failed is not overtaken (produce-guard.ts).
  * - Nothing is sent twice: whether to try again is for the client.
- * - When the connection ends, so does what stands for it elsewhere.
+ * - When the connection ends, so does what stands for it elsewhere, except the requests that outlive it
+ *   (network/outlives-connection.ts), while `outlivingBudget` has room.
  */
 import { broken } from '../../base/assert.ts'
 import type { Clock } from '../../env/index.ts'
 import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
 import type { RequestFrame } from '../../protocol/frame.ts'
+import type { ByteBudget } from '../../rpc/byte-budget.ts'
+import { isUnawaited } from '../network/outlives-connection.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { ForwardKind, ForwardLease } from '../../rpc/forward-channels.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
@@ -36,6 +39,8 @@ import type { ApiTable } from '../handlers/api-table.ts'
  * its connection; this is for one that lives and is stuck.
  */
 const ANSWER_MS = 30_000
+/** A rough allowance for the memory of a forwarded request besides its frame, so that the budget also bounds their number. */
+const REQUEST_OVERHEAD_BYTES = 4096
 
 /** A decoded request of a client. */
 export type ClientRequest = Extract<RequestFrame, { kind: 'served' }>
@@ -82,6 +87,8 @@ export interface ForwardingPorts {
   /** What to ask whom, where one broker cannot know all of it; null: one can. */
   readonly partsOf: (request: ClientRequest, context: RequestContext) => readonly RequestPart[] | null
   readonly answerRoom: AnswerRoom
+  /** Bytes that are still being forwarded for closed connections, which no other budget counts. Absent: none may be. */
+  readonly outlivingBudget?: ByteBudget
 }
 
 /** The channel to another broker while something is under way on it. */
@@ -92,6 +99,11 @@ interface Way {
   readonly lease: Promise<ForwardLease>
   granted: ForwardLease | null
   inFlight: number
+  inFlightBytes: number
+  /** Requests in flight that must be served even if the connection closes. */
+  outlivingCount: number
+  /** Its share of `outlivingBudget`, from the close until nothing is in flight. */
+  chargedBytes: number
 }
 
 export class ForwardingClient {
@@ -231,7 +243,12 @@ export class ForwardingClient {
     const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
     const isRestricted = services.authorizer.accessOf(context, request.name) !== null
     const way = this.#wayTo(answerer, kind, services.limits.userOf(context))
+    // A commit starts after the close only if it outlives the connection.
+    const outlives = isUnawaited(request) || (request.name === 'OffsetCommit' && this.#channel.isClosed)
     way.inFlight++
+    way.inFlightBytes += frame.length + REQUEST_OVERHEAD_BYTES
+    if (outlives) way.outlivingCount++
+    if (outlives && this.#channel.isClosed) this.#finishOrAbandon(way)
     try {
       const { channel } = await way.lease
       const answer = await channel.call(
@@ -256,6 +273,8 @@ export class ForwardingClient {
       return await (response === HANDLE_LOCALLY ? here() : response)
     } finally {
       answerRoom.give(answerBytesMax)
+      way.inFlightBytes -= frame.length + REQUEST_OVERHEAD_BYTES
+      if (outlives) way.outlivingCount--
       this.#left(way)
     }
   }
@@ -264,10 +283,20 @@ export class ForwardingClient {
     const known = this.#way
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
     // A request that outlives its connection starts beside the one in flight, whose lease would otherwise be lost.
-    if (known !== null && this.#channel.isClosed) this.#abandon(known)
+    if (known !== null && this.#channel.isClosed) this.#finishOrAbandon(known)
     const giveUp = new AbortController()
     const lease = this.#ports.acquire(nodeId, kind, giveUp.signal, user)
-    const way: Way = { nodeId, kind, giveUp, lease, granted: null, inFlight: 0 }
+    const way: Way = {
+      nodeId,
+      kind,
+      giveUp,
+      lease,
+      granted: null,
+      inFlight: 0,
+      inFlightBytes: 0,
+      outlivingCount: 0,
+      chargedBytes: 0,
+    }
     lease.then(
       (granted) => {
         if (giveUp.signal.aborted) granted.abandon()
@@ -281,9 +310,22 @@ export class ForwardingClient {
 
   #left(way: Way): void {
     way.inFlight--
-    if (way.inFlight > 0 || way !== this.#way) return
-    this.#way = null
-    way.granted?.release()
+    if (way.inFlight > 0) return
+    this.#ports.outlivingBudget?.release(way.chargedBytes)
+    if (way === this.#way) this.#way = null
+    if (!way.giveUp.signal.aborted) way.granted?.release()
+  }
+
+  /** For a closed connection. */
+  #finishOrAbandon(way: Way): void {
+    const budget = this.#ports.outlivingBudget
+    const bytes = Math.max(0, way.inFlightBytes - way.chargedBytes)
+    if (way.outlivingCount === 0 || budget === undefined || budget.usedBytes + bytes > budget.limitBytes) {
+      this.#abandon(way)
+      return
+    }
+    budget.take(bytes)
+    way.chargedBytes += bytes
   }
 
   /** Gives up what is under way. */
@@ -294,11 +336,12 @@ export class ForwardingClient {
     way.granted?.abandon()
   }
 
-  /** A fetch that stands elsewhere is answered at once when this broker stops; everything is given up when the client is gone. */
+  /** A fetch that stands elsewhere is answered at once when this broker stops. */
   #watchEnd(): void {
     this.#channel.watchEnd(() => {
       const way = this.#way
-      if (way !== null && (this.#channel.isClosed || way.kind === 'long-poll')) this.#abandon(way)
+      if (way !== null && this.#channel.isClosed) this.#finishOrAbandon(way)
+      else if (way?.kind === 'long-poll') this.#abandon(way)
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }

@@ -12,6 +12,7 @@
  * - A request is passed on once at most: what another broker has passed on is answered here (forwarded-requests.ts).
  * - What one client waits for holds up no other, and what is passed on has the rights of a client alone (docs/development/faults.md X4).
  */
+import { ByteBudget } from '../../rpc/byte-budget.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
 import { AnswerRoom } from './response-budget.ts'
@@ -21,6 +22,9 @@ import type { BrokerServices, RequestContext } from '../services.ts'
 import type { RoutePorts } from '../handlers/routes.ts'
 import type { ApiTable } from '../handlers/api-table.ts'
 import { GROUP_KEY_TYPE } from '../coordinator/coordinator-kind.ts'
+
+/** Bounds what clients that connect, write and close can leave behind while another broker stalls. */
+const OUTLIVING_BYTES_MAX = 16 * 2 ** 20
 
 /** What a broker of a cluster forwards with, both ways. */
 export function forwardingBetween(services: BrokerServices, peers: Peers, apis: ApiTable) {
@@ -53,6 +57,7 @@ export function forwardingBetween(services: BrokerServices, peers: Peers, apis: 
       partsOf: ({ name, body }, context) =>
         apis.get(name).forwarding?.fanOut?.split(routeFor(context, name), body) ?? null,
       answerRoom: new AnswerRoom(config.responseBytesMax),
+      outlivingBudget: new ByteBudget(OUTLIVING_BYTES_MAX),
     }),
   }
 }

@@ -124,6 +124,15 @@ export class ClientQuotas {
     return this.#charge(time, ms === 0 ? 0 : ms + REQUEST_OVERHEAD_MS)
   }
 
+  /** As `chargeTime`, for records that were read without a Fetch. @internal */
+  chargeFetched(
+    { principal, clientId }: Pick<MeteredRequest, 'principal' | 'clientId'>,
+    bytes: number,
+  ): number {
+    if (this.#image().quotas.size === 0) return 0
+    return this.#charge(this.#ratesOf({ channel: principal, principal, clientId }).fetch, bytes)
+  }
+
   /**
    * Charges for partitions that are about to be created or deleted (KIP-599). A negative count is a refund.
    *

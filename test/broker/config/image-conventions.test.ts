@@ -50,6 +50,28 @@ describe('the conventions of images', () => {
     expect([...load(OPTS, { '/jaas': JAAS }).saslBootstrapUsers]).toEqual([['ada', 'p;}"w']])
   })
 
+  it.each(['KAFKA_JMX_OPTS', 'KAFKA_HEAP_OPTS', 'JAVA_TOOL_OPTIONS'])('find a JAAS file in %s', (name) => {
+    expect(load({ [name]: OPTS.KAFKA_OPTS }, { '/jaas': JAAS }).saslBootstrapUsers.has('ada')).toBe(true)
+  })
+
+  it('take the last JAAS file, as the JVM does', () => {
+    const stale = '-Djava.security.auth.login.config=/old'
+    const variables = { KAFKA_JMX_OPTS: stale, KAFKA_OPTS: `${stale} ${OPTS.KAFKA_OPTS}` }
+    expect(load(variables, { '/jaas': JAAS }).saslBootstrapUsers.has('ada')).toBe(true)
+  })
+
+  it.each(['${POD_IP}', '$(POD_NAME).kafka', '_{HOSTNAME_COMMAND}', '<your-ip>'])(
+    'warn of the placeholder %s in an advertised host',
+    (host) => {
+      const { warnings } = load({ KAFKA_ADVERTISED_LISTENERS: `PLAINTEXT://${host}:9092` })
+      expect(warnings.join()).toContain('placeholder')
+    },
+  )
+
+  it('accept no minimum for session timeouts', () => {
+    expect(load({ KAFKA_GROUP_MIN_SESSION_TIMEOUT_MS: '0' }).warnings).toEqual([])
+  })
+
   it.each([
     [{ MILLRACE_SASL_BOOTSTRAP_USERS: 'bob=pw' }, { '/jaas': JAAS }, 'defines the users'],
     [{}, {}, 'cannot be read'],

@@ -35,6 +35,7 @@ class Stage {
   readonly answeredHere: string[] = []
   /** Who answers by now. */
   answerer: number | null = 2
+  readonly outlivingBudget = new ByteBudget(10_000)
   readonly client: ForwardingClient
   readonly channel: ServerChannel
 
@@ -54,6 +55,7 @@ class Stage {
       {
         ...{ clock, services, apis: SERVICES.apis, answerRoom: new AnswerRoom(1_000_000) },
         answererOf: () => this.answerer,
+        outlivingBudget: this.outlivingBudget,
         partsOf: () => null,
         acquire: (nodeId, kind) => {
           this.leases.push(`${nodeId} ${kind}`)
@@ -84,11 +86,14 @@ class Stage {
     )
   }
 
-  produce(sequence: number): Promise<Answer> {
+  produce(sequence: number, acks = -1): Promise<Answer> {
     const batch = makeBatch({ producerId: 5, producerEpoch: 0, baseSequence: sequence })
-    return this.#ask(encodeRequest('Produce', 9, sequence, 'c', produceRequest({ name: 'events' }, batch)), {
-      responses: [],
-    })
+    return this.#ask(
+      encodeRequest('Produce', 9, sequence, 'c', produceRequest({ name: 'events' }, batch, { acks })),
+      {
+        responses: [],
+      },
+    )
   }
 
   commit(groupId: string): Promise<Answer> {
@@ -133,6 +138,23 @@ describe('ForwardingClient', () => {
     stage.calls[1]!.answer(Uint8Array.of(2))
     expect(((await answers[1]) as PassedAnswer).frame).toEqual(Uint8Array.of(2))
     expect(stage.leases).toEqual(['2 short', 'released 2'])
+  })
+
+  it.each([
+    [2, 'released 2'],
+    [3, 'abandoned 2'],
+  ])('finishes writes with acks=0 for a closed connection within its budget: %i', async (count, outcome) => {
+    const stage = new Stage()
+    const answers = Promise.allSettled(Array.from({ length: count }, (_, index) => stage.produce(index, 0)))
+    await stage.settle()
+
+    stage.connection.close()
+    await stage.settle()
+    for (const call of stage.calls) call.answer(null)
+    await answers
+
+    expect(stage.leases).toEqual(['2 short', outcome])
+    expect(stage.outlivingBudget.usedBytes).toBe(0)
   })
 
   it('passes the frame on as it came, the same bytes and no copy of them', async () => {

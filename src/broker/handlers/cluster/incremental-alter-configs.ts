@@ -8,7 +8,7 @@ import { askControllerToGrow } from '../controller-requests.ts'
 import { toConfiguredBroker } from '../routes.ts'
 import { configChanges, configRules } from './config-rules.ts'
 import { BY_REQUEST } from '../api-limits.ts'
-import { setsKeystore, withKeystoreCheck } from './keystore-changes.ts'
+import { needsKeystoreOwner, withKeystoreCheck } from './keystore-changes.ts'
 
 const alterOnController = withKeystoreCheck(askControllerToGrow('IncrementalAlterConfigs'))
 
@@ -24,7 +24,7 @@ export const incrementalAlterConfigsApi: ApiDeclaration<'IncrementalAlterConfigs
     route: (ports, { resources }) =>
       toConfiguredBroker(
         ports,
-        resources.filter((each) => isLogger(each) || setsKeystore(each)),
+        resources.filter((each) => isLogger(each) || needsKeystoreOwner(ports.image(), each)),
       ),
     errorResponse: ({ resources }) => ({
       responses: resources.map(({ resourceType, resourceName }) => ({

@@ -1,14 +1,22 @@
 /** A broker loads a new keystore or truststore before the controller stores the config, because only it has the files. */
 import { outcomeOf } from '../../../controller/operation.ts'
 import { ALL_BROKERS, BROKER_RESOURCE } from '../../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import { DELETE_OPERATION } from '../../../metadata/config-codes.ts'
 import { isKeystoreKey } from '../../../metadata/config-keystores.ts'
 import { quote } from '../../../metadata/config-table.ts'
+import type { ConfigEntries } from '../../../metadata/config-table.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { storedKeystores } from '../../config/dynamic-keystores.ts'
+import type { Certificates } from '../../network/certificates.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 
 type Resource = RequestOf<'AlterConfigs' | 'IncrementalAlterConfigs'>['resources'][number]
+type Change = Resource['configs'][number]
+interface Request {
+  readonly resources: readonly Resource[]
+  readonly validateOnly: boolean
+}
 type Response = ResponseInputOf<'AlterConfigs'> | null
 type Alter<R> = (
   services: BrokerServices,
@@ -16,53 +24,79 @@ type Alter<R> = (
   context: RequestContext,
 ) => Response | Promise<Response>
 
-/** Deletions alone are not checked, so that a config can be removed while its broker is down. */
-export function setsKeystore({ resourceType, resourceName, configs }: Resource): boolean {
-  if (resourceType !== BROKER_RESOURCE || resourceName === ALL_BROKERS) return false
-  return configs.some((config) => isKeystoreKey(config.name) && !isDeletion(config))
+/** Each may wait 30 s for a controller, so this also bounds the wait of the last. */
+const WAITING_CHANGES_MAX = 8
+
+/** Whether the named broker must get the request. Any broker accepts deletions, so that they work while that one is down. */
+export function needsKeystoreOwner(image: ClusterImage, resource: Resource): boolean {
+  const isLive = image.brokers.get(Number(resource.resourceName))?.isFenced === false
+  return isLive ? keystoreChanges(resource).length > 0 : setsKeystore(resource)
 }
 
-export function withKeystoreCheck<R extends { readonly resources: readonly Resource[] }>(
-  alter: Alter<R>,
-): Alter<R> {
-  const checked: Alter<R> = async (services, request, context) => {
-    const changes = request.resources.filter(setsKeystore)
+export function withKeystoreCheck<R extends Request>(alter: Alter<R>): Alter<R> {
+  return (services, request, context) => {
+    const { certificates, config, image } = services
+    const changes = request.resources.filter((resource) => keystoreChanges(resource).length > 0)
+    if (changes.length === 0) return alter(services, request, context)
+    const isOwn = ({ resourceName }: Resource): boolean => resourceName === String(config.nodeId)
+    const finish = async (problem: string | null): Promise<Response> => {
+      const rejected = new Set(
+        changes.filter((each) => (isOwn(each) ? problem !== null : setsKeystore(each))),
+      )
+      const resources = request.resources.filter((resource) => !rejected.has(resource))
+      const response =
+        resources.length === 0 ? null : await alter(services, { ...request, resources }, context)
+      const failures = [...rejected].map((resource) => {
+        const { resourceType, resourceName } = resource
+        const cause =
+          (isOwn(resource) ? problem : null) ?? 'only that broker can check them. Send the request to it'
+        const message = `Cannot change the stores of broker ${quote(resourceName)}: ${cause}`
+        return { resourceType, resourceName, ...outcomeOf('INVALID_CONFIG', message) }
+      })
+      return { responses: [...failures, ...(response?.responses ?? [])] }
+    }
     // If there are several, the controller rejects them all.
-    const own = changes.find(({ resourceName }) => resourceName === String(services.config.nodeId))
-    const problem = own === undefined ? null : await findProblem(services, own)
-    const rejected = new Set(
-      changes.filter(({ resourceName }) => problem !== null || resourceName !== own?.resourceName),
-    )
-    const resources = request.resources.filter((resource) => !rejected.has(resource))
-    const response = resources.length === 0 ? null : await alter(services, { ...request, resources }, context)
-    const failures = [...rejected].map(({ resourceType, resourceName }) => {
-      const cause =
-        (resourceName === own?.resourceName ? problem : null) ??
-        'only that broker can check them. Send the request to it'
-      const message = `Cannot change the stores of broker ${quote(resourceName)}: ${cause}`
-      return { resourceType, resourceName, ...outcomeOf('INVALID_CONFIG', message) }
+    const own = changes.find(isOwn)
+    if (own === undefined || certificates === undefined) return finish(null)
+    if (certificates.changes.waitingCount >= WAITING_CHANGES_MAX)
+      return finish(`${WAITING_CHANGES_MAX} other changes are waiting. Retry later`)
+    return certificates.changes.run(async () => {
+      const problem = await findProblem(certificates, storedKeystores(image(), config.nodeId), own)
+      const response = await finish(problem)
+      // As in Kafka, setting the same location again loads a replaced file.
+      if (problem === null && !request.validateOnly) await certificates.reload(image())
+      return response
     })
-    return { responses: [...failures, ...(response?.responses ?? [])] }
   }
-  return (services, request, context) =>
-    (request.resources.some(setsKeystore) ? checked : alter)(services, request, context)
 }
 
 async function findProblem(
-  { certificates, config, image }: BrokerServices,
-  { configs }: Resource,
+  certificates: Certificates,
+  before: ConfigEntries,
+  resource: Resource,
 ): Promise<string | null> {
-  const isIncremental = configs.some((each) => 'configOperation' in each)
-  const after = isIncremental ? storedKeystores(image(), config.nodeId) : new Map<string, string>()
-  const changes = configs.filter(({ name }) => isKeystoreKey(name))
+  const changes = keystoreChanges(resource)
+  const isIncremental = changes.some((each) => 'configOperation' in each)
+  const after = new Map(isIncremental ? before : [])
   for (const change of changes) {
     if (isDeletion(change)) after.delete(change.name)
     else after.set(change.name, change.value ?? '')
   }
   const keys = changes.map(({ name }) => name)
-  return (await certificates?.findProblem(after, keys)) ?? null
+  // Configs that are unusable already can be deleted in any order.
+  if (!setsKeystore(resource) && (await certificates.findProblem(before, keys)) !== null) return null
+  return certificates.findProblem(after, keys)
 }
 
-function isDeletion(config: Resource['configs'][number]): boolean {
-  return 'configOperation' in config && config.configOperation === DELETE_OPERATION
+function keystoreChanges({ resourceType, resourceName, configs }: Resource): Change[] {
+  if (resourceType !== BROKER_RESOURCE || resourceName === ALL_BROKERS) return []
+  return configs.filter(({ name }) => isKeystoreKey(name))
+}
+
+function setsKeystore(resource: Resource): boolean {
+  return !keystoreChanges(resource).every(isDeletion)
+}
+
+function isDeletion(change: Change): boolean {
+  return 'configOperation' in change && change.configOperation === DELETE_OPERATION
 }

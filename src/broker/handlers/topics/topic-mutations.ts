@@ -47,13 +47,20 @@ export const handleCreateTopics: Handler<'CreateTopics'> = async (services, requ
 
 export const handleCreatePartitions: Handler<'CreatePartitions'> = async (services, request, context) => {
   const charges = new Charges(services, context, 'CreatePartitions')
-  const topics = request.topics.filter(
-    ({ name, count }) =>
-      request.validateOnly ||
-      charges.admit(name, count - (services.image().topicsByName.get(name)?.partitions.length ?? count)),
-  )
+  const fixed = await services.findFixedTopics(request.topics.map(({ name }) => name))
+  const refused = Array.from(fixed, ([name, cause]) => ({
+    name,
+    ...outcomeOf('POLICY_VIOLATION', `Cannot add partitions to the topic: ${cause}`),
+  }))
+  const topics = request.topics
+    .filter(({ name }) => !fixed.has(name))
+    .filter(
+      ({ name, count }) =>
+        request.validateOnly ||
+        charges.admit(name, count - (services.image().topicsByName.get(name)?.partitions.length ?? count)),
+    )
   const response = await askControllerToGrow('CreatePartitions')(services, { ...request, topics }, context)
-  return response && { ...response, results: charges.settle(response.results) }
+  return response && { ...response, results: [...charges.settle(response.results), ...refused] }
 }
 
 export const handleDeleteTopics: Handler<'DeleteTopics'> = async (services, request, context) => {

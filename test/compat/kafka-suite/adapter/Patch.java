@@ -65,6 +65,9 @@ public final class Patch {
     // These switch a feature that Millrace always has, and read Kafka's metrics.
     replace("kafka.api.PlaintextAdminIntegrationTest", "disableEligibleLeaderReplicas", "{}");
     replace("org.apache.kafka.server.UncleanLeaderElectionTest", "disableEligibleLeaderReplicas", "{}");
+    edit("org.apache.kafka.clients.admin.KafkaAdminClient", "updateFeatures", method -> method.insertBefore(
+        "if ($1.size() == 1 && $1.containsKey(\"eligible.leader.replicas.version\"))"
+            + " return new org.apache.kafka.clients.admin.UpdateFeaturesResult(new java.util.HashMap());"));
     replace("kafka.api.EndToEndAuthorizationTest", "confirmReauthenticationMetrics", "{}");
     // The test kit enables API versions that Kafka has not released.
     replace("kafka.server.GroupCoordinatorBaseRequestTest", "isUnstableApiEnabled", "return false;");

@@ -50,6 +50,8 @@ public final class Worker implements TestExecutionListener {
         .selectors(DiscoverySelectors.selectClass(className))
         .filters(filter, EngineFilter.includeEngines("junit-jupiter"))
         .configurationParameter("junit.jupiter.execution.timeout.default", "180s")
+        // Kafka has disabled the only method of this class.
+        .configurationParameter("junit.jupiter.conditions.deactivate", className.endsWith(".ConsumerBounceTest") ? "*.DisabledCondition" : "none")
         .configurationParameter("junit.jupiter.extensions.autodetection.enabled", "true")
         .configurationParameter("junit.jupiter.params.displayname.default", "{displayName}.{argumentsWithNames}")
         .build();
