@@ -204,6 +204,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
     'ILLEGAL_SASL_STATE',
     { exitCode: EXIT.notAuthorised, advice: 'Connect without credentials, or to a SASL listener' },
   ],
+  ['SECURITY_DISABLED', { exitCode: EXIT.notAuthorised }],
   ['UNACCEPTABLE_CREDENTIAL', { exitCode: EXIT.usage }],
   ['RESOURCE_NOT_FOUND', { exitCode: EXIT.notFound }],
 
@@ -322,7 +323,7 @@ const RULES: ReadonlyMap<string, Rule> = new Map<string, Rule>([
 ])
 
 /** Codes of the protocol that all mean the same here. */
-const NOT_AUTHORISED = /_AUTHORIZATION_FAILED$|^SECURITY_DISABLED$/
+const NOT_AUTHORISED = /_AUTHORIZATION_FAILED$/
 /** Codes from the error tables of the protocol, the client and the log: failures, but not faults of this program. */
 const KNOWN_CODE = /^[A-Z][A-Z0-9]*(_[A-Z0-9]+)+$/
 /** How deep errors lie in one another. */
@@ -366,11 +367,11 @@ function adviceForCause(error: Error): string | null {
   return null
 }
 
-/** A log or a quorum that fails says so, whatever the reason; where that is a directory that is gone, it says all there is to say. */
+/** A failed log or quorum suggests a disk fault. A removed directory or a newer feature level is reported in its place. */
 function plainestOf(error: Error): Error {
   let cause: unknown = error
   for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; cause = cause.cause, depth++)
-    if (codeOf(cause) === 'FILE_LOCK_LOST') return cause
+    if (codeOf(cause) === 'FILE_LOCK_LOST' || cause.message.endsWith('Run a newer release')) return cause
   return error
 }
 

@@ -5,7 +5,7 @@ import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { counted, humanBytes, isoTime } from '../terminal/format.ts'
+import { counted, humanBytes, isoTime, shellWord } from '../terminal/format.ts'
 import { formatJson, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -112,14 +112,19 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
     for (const note of result.notes) await err.note(note)
     for (const { name } of own.filter(({ isCopied }) => !isCopied))
       await err.note(
-        `${name} has no records: it was neither tiered nor compacted, or none were uploaded. Its offsets continue`,
+        `${name} has no records: it was neither tiered nor compacted, or none were uploaded. Its offsets continue. A backup may have the records`,
       )
+    const skipped = result.positions.filter(({ groupId }) => result.skippedGroups?.includes(groupId) === true)
+    if (skipped.length > 0 && validateOnly !== true) {
+      await err.note('To set the missing positions, stop the consumers of their groups, and run:')
+      for (const position of skipped) await err.line(`  ${printable(seekCommand(position))}`)
+    }
     const size = humanBytes(rows.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
     const internal = result.topics.filter(({ isInternal }) => isInternal).map(({ name }) => name)
     const rest =
       topics === undefined
         ? [counted(result.userCount, 'user'), counted(result.aclCount, 'ACL'), ...internal]
-        : [counted(result.positions.length, 'group position')]
+        : [counted(result.positions.length - skipped.length, 'group position')]
     const verb = validateOnly === true ? 'Dry run: would restore' : 'Restored'
     await err.line(
       printable(
@@ -131,4 +136,14 @@ export function restoreFromBucket(context: Context, options: BucketRestoreOption
         `This cluster only reads the bucket. Keep restore point ${result.pointId} pinned while it runs`,
       )
   })
+}
+
+function seekCommand({
+  groupId,
+  topic,
+  partition,
+  offset,
+}: BucketRestoreResult['positions'][number]): string {
+  const group = `${groupId.startsWith('-') ? '-- ' : ''}${shellWord(groupId)}`
+  return `millrace group seek --create --topic=${topic}:${partition} --to-offset ${offset} ${group}`
 }

@@ -115,6 +115,7 @@ async function facts(context: Context, client: Client): Promise<HealthFacts> {
     ...disks,
     stuckTransactions,
     queues,
+    nowMs: Date.now(),
     mirrors: { statuses: statuses ?? [], nowMs: Date.now() },
   }
 }

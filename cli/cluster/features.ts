@@ -19,7 +19,8 @@ interface UpgradeOptions extends ConnectOptions {
   readonly yes?: boolean
 }
 
-const FINISH_ROLLING = 'Start every node on the new release, then try again'
+const FINISH_ROLLING =
+  'Start every node on the new release, then try again. `millrace broker list` shows the releases'
 
 const COLUMNS: readonly Column<FeatureDescription>[] = [
   { name: 'name', title: 'FEATURE', value: ({ name }) => name },

@@ -99,7 +99,7 @@ async function grow(context: Context, client: Client, options: RunOptions): Prom
 
 /** Adds voters until three stay, in other racks and on other machines where possible. Dedicated controllers are left as they are. */
 async function fillQuorum(
-  { out }: Context,
+  { out, err }: Context,
   client: Client,
   staying: readonly BrokerDescription[],
   leavingIds: readonly number[],
@@ -114,6 +114,7 @@ async function fillQuorum(
   const shared = ({ rack, host }: BrokerDescription): number =>
     2 * kept.filter((voter) => rack !== null && voter.rack === rack).length +
     kept.filter((voter) => voter.host === host).length
+  if (kept.length >= wanted) return
   while (kept.length < wanted) {
     const next = staying.filter(({ id }) => !voterIds.includes(id)).sort((a, b) => shared(a) - shared(b))[0]!
     await admin.addVoter(next.id)
@@ -121,4 +122,5 @@ async function fillQuorum(
     kept.push(next)
     await out.line(`Node ${next.id} is now a voter: ${votersLeft(voterIds.length)}`)
   }
+  await err.note("List the new voters in controller.quorum.voters of every node's file")
 }

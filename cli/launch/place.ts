@@ -6,6 +6,8 @@ export interface Place {
   readonly clusterId: string
   readonly nodeId: number
   readonly isDedicatedController?: true
+  /** The first listener needs TLS or a login. */
+  readonly isSecured?: true
   readonly listeners: readonly {
     readonly name: string
     readonly host: string

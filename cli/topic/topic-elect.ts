@@ -139,19 +139,25 @@ async function describeAll(client: Client, names: readonly string[]): Promise<re
 
 type Target = TopicDescription['partitions'][number] & { readonly topic: string }
 
-/** Says what may be lost, and how to lose nothing; goes on only if somebody wants that. */
+/** Prints what may be lost and how to avoid that, and asks for confirmation. */
 async function warn(context: Context, targets: readonly Target[], { yes }: ElectOptions): Promise<void> {
   const { err } = context
   for (const target of targets) await err.line(describeLoss(target))
   if (yes === true) return
+  const needsElection = targets.some(({ leader }) => leader === null)
   if (!canAsk(context)) {
     throw new CommandError(
       EXIT.failed,
-      'Cannot elect leaders without confirmation: an unclean election loses acknowledged records',
+      needsElection
+        ? 'Cannot elect leaders without confirmation: an unclean election loses acknowledged records'
+        : 'Cannot accept the lost logs without confirmation: health will stop reporting them',
       'Use --yes to accept the loss',
     )
   }
-  const question = `Elect leaders for ${counted(targets.length, 'partition')} and accept the loss?`
+  const partitions = counted(targets.length, 'partition')
+  const question = needsElection
+    ? `Elect leaders for ${partitions} and accept the loss?`
+    : `Accept the loss in ${partitions}?`
   if (!(await confirm(context, question)))
     throw new CommandError(EXIT.failed, 'Cannot elect leaders: not confirmed', 'Enter y, or use --yes')
 }

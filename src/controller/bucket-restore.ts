@@ -30,7 +30,7 @@ import { entityKey } from '../security/quota.ts'
 import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { DecisionContext, Operation, Outcome } from './operation.ts'
 import { getCandidates, LeaderTally, newPartitionRecord, placeReplicas } from './placement.ts'
-import { PARTITION_EPOCH_STEP, PRODUCER_ID_STEP } from './recovered-image.ts'
+import { PARTITION_EPOCH_STEP, skippedProducerIds } from './recovered-image.ts'
 import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
 import type { Configs } from '../metadata/copied-configs.ts'
@@ -126,7 +126,7 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     const existing = image.topicsByName.get(name)
     if (existing === undefined) names.check(name)
     else if (isInternalTopic(name) && request.isForced) yield { kind: 'removeTopic', topicId: existing.id }
-    else throw existsAlready(name, request)
+    else throw existsAlready(existing, request)
     names.add(name)
     const replicationFactor = replicationFactorOf(saved, request)
     const { live, offline } = getCandidates(
@@ -162,12 +162,19 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
   if (eras !== null) yield { kind: 'bucketClaim', ...eras.claim }
 }
 
-function existsAlready(name: string, { isWholeCluster, pointId }: BucketRestore): Rejection {
+function existsAlready(
+  { name, partitions }: TopicImage,
+  { isWholeCluster, pointId }: BucketRestore,
+): Rejection {
+  const forOneTopic =
+    partitions[0]?.origin === undefined
+      ? `Restore it with --prefix. Or stop its producers, delete it with its records, and repeat the restore with --point ${pointId}`
+      : 'It is itself a restored copy or a mirror. To restore another beside it, add --prefix'
   const remedy = isInternalTopic(name)
     ? 'Clients or an earlier restore have used this cluster. Stop the clients; --force replaces the state in internal topics'
     : isWholeCluster
       ? 'Delete it, or restore single topics, if necessary under a prefix'
-      : `Restore it with --prefix. Or stop its producers, delete it, and repeat the restore with --point ${pointId}`
+      : forOneTopic
   return new Rejection('TOPIC_ALREADY_EXISTS', `Cannot restore ${quote(name)}: the topic exists. ${remedy}`)
 }
 
@@ -186,7 +193,7 @@ function* clusterRecords(request: BucketRestore, image: ClusterImage): Iterable<
   const isOwn =
     saved.bucketClaim?.ownerId === image.bucketClaim?.ownerId && saved.nextProducerId <= image.nextProducerId
   const passed = isWholeCluster ? Math.max(saved.nextProducerId, image.nextProducerId) : saved.nextProducerId
-  const nextProducerId = passed + PRODUCER_ID_STEP
+  const nextProducerId = passed + skippedProducerIds(saved)
   if (nextProducerId > image.nextProducerId && (isWholeCluster || !isOwn))
     yield { kind: 'producerIds', brokerId: -1, nextProducerId }
   for (const resourceName of groupIds) {

@@ -210,16 +210,23 @@ export function checkedGrowth(image: ClusterImage, alreadyCount: number, addedCo
   return addedCount
 }
 
-/** The record of a new partition. Its available replicas form the ISR, and the first of them leads. */
+/**
+ * The record of a new partition. Its available replicas form the ISR, and the first of them leads.
+ *
+ * @param restoredEpoch - The leader epoch of a partition that starts with records from the bucket. Any other starts empty.
+ */
 export function newPartitionRecord(
   image: ClusterImage,
   topicId: string,
   partitionId: number,
   replicas: readonly number[],
-  leaderEpoch = firstLeaderEpoch(image),
+  restoredEpoch?: number,
 ): MetadataRecordInput {
+  const leaderEpoch = restoredEpoch ?? firstLeaderEpoch(image)
   const isr = replicas.filter((id) => isAvailable(image, id))
   assert(isr.length > 0, 'A new partition must have a live replica')
+  // A leader without an in-sync follower reports no commit point, and may be dead already (R25).
+  const needsPoint = restoredEpoch === undefined && isr.length === 1 && replicas.length > 1
   return {
     kind: 'partition',
     partitionId,
@@ -234,6 +241,9 @@ export function newPartitionRecord(
       : {}),
     ...(leaderEpoch > 0 && isVersionFinalized(image, VersionLevel.ACCEPTED_LOSS)
       ? { lossEpoch: leaderEpoch }
+      : {}),
+    ...(needsPoint && isVersionFinalized(image, VersionLevel.COMMIT_POINTS)
+      ? { commitPoints: [{ endOffset: 0, epoch: -1, startOffset: 0 }] }
       : {}),
     leader: isr[0]!,
     leaderEpoch,

@@ -22,12 +22,20 @@ const FIRST_EPOCH_STEPS_MAX = 1000
  * How often the cluster has continued from a state that may lack acknowledged writes. Every service that issues numbers skips a
  * range when this grows.
  *
- * A quorum recovery and a restore from a bucket each advance the producer IDs by a step, which works at every feature level and
+ * A quorum recovery and a restore from a bucket each advance the producer IDs by whole steps, which works at every feature level and
  * whether or not the service's topic existed. The bucket's generation also covers a second restore of the same point.
  */
 export function countRecoveries({ nextProducerId, bucketClaim }: ClusterImage): number {
   const generation = (bucketClaim?.generation ?? 0) - (bucketClaim?.chosenCount ?? 0)
   return Math.floor(nextProducerId / PRODUCER_ID_STEP) + Math.max(0, generation - 1)
+}
+
+/**
+ * What a recovery or a restore adds to the producer IDs of `image`. With a bucket, the lost metadata may have begun one more
+ * generation, which counts as a recovery. A restore skips as many, so that it passes a recovery which its point precedes.
+ */
+export function skippedProducerIds({ bucketClaim }: ClusterImage): number {
+  return (bucketClaim === null ? 1 : 2) * PRODUCER_ID_STEP
 }
 
 /** The producer IDs below it were issued before the last recovery, so their later epochs may have been lost. */
@@ -51,7 +59,7 @@ export function* recoveredRecords(
   image: ClusterImage,
   survivor: QuorumSurvivor,
 ): IterableIterator<MetadataRecordInput> {
-  const advanced = { ...image, nextProducerId: image.nextProducerId + PRODUCER_ID_STEP }
+  const advanced = { ...image, nextProducerId: image.nextProducerId + skippedProducerIds(image) }
   for (const record of snapshotRecords(advanced)) {
     if (record.kind === 'registerBroker') {
       yield {

@@ -16,7 +16,7 @@ import type {
   TopicDescription,
   TopicPartition,
 } from '../client.ts'
-import { findDeadLetterFailures } from './queue-findings.ts'
+import { findDeadLetterFailures, findQueueNotes } from './queue-findings.ts'
 import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems, findKeptData } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
@@ -65,6 +65,8 @@ export interface HealthFacts {
   readonly stuckTransactions?: readonly StuckTransaction[] | undefined
   /** Absent if the brokers could not report them. */
   readonly queues?: readonly QueueDescription[] | undefined
+  /** Wall clock, for the age of a queue's losses. */
+  readonly nowMs?: number
   /** Absent if they could not be read. */
   readonly mirrors?: MirrorFacts | undefined
 }
@@ -156,6 +158,7 @@ export function assessHealth(facts: HealthFacts): Health {
     movingCount: reassignments.length,
     findings,
     notes: [
+      ...findQueueNotes(facts.queues ?? [], facts.nowMs),
       ...lowMinIsr(partitions),
       ...cappedMinIsr(partitions, facts),
       ...findSingleFailures(cluster.brokers, exposed, quorum),

@@ -24,13 +24,18 @@ export function findBucketProblems(logDirs: readonly LogDir[]): Finding[] {
   const problems = logDirs.flatMap(
     ({ brokerId, bucket }) => bucket?.problems.map((problem) => ({ ...problem, brokerId })) ?? [],
   )
+  const unconfigured = logDirs.find(({ bucket }) => bucket === undefined)
+  const adviceFor = (kind: string): string =>
+    kind === 'restore-point' && unconfigured !== undefined
+      ? `Broker ${unconfigured.brokerId} has no bucket. Restart it with the remote.log.storage settings of the others, which is safe if this is the only finding`
+      : (ADVICE[kind] ?? 'See remote.operation_failed in the broker log')
   const findings = Array.from(
     groupBy(problems, ({ kind }) => kind),
     ([kind, found]): Finding => ({
       status: 'degraded',
       name: 'remote-storage',
       message: `Tiered storage fails on broker${found.length === 1 ? '' : 's'} ${found.map(({ brokerId }) => brokerId).join(', ')}: ${found[0]!.message}`,
-      advice: ADVICE[kind] ?? 'See remote.operation_failed in the broker log',
+      advice: adviceFor(kind),
       partitions: [],
     }),
   )

@@ -75,7 +75,7 @@ function findLowDisks(logDirs: readonly LogDir[]): Finding[] {
       name: 'disk-low',
       message: `Disk space is low in ${where}: records are rejected when only the reserve is left`,
       advice:
-        'Add disk space, delete topics, or reduce retention; `millrace broker list` shows the free space',
+        'Add disk space, delete topics, or reduce retention; `millrace broker describe ID` shows the free space',
       partitions: [],
     },
   ]

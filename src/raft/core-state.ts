@@ -51,6 +51,8 @@ export interface RaftSettings {
   readonly fetchBytesMax: number
   /** How long an empty voter listens for nodes that hold metadata before it founds a quorum. Default: 0. */
   readonly foundingDelayMs?: number
+  /** How long after its first pre-vote a new process needs that of every voter. Default: a majority always suffices. */
+  readonly unanimousStartMs?: number
   /** Found a quorum even though other nodes hold metadata. */
   readonly forcesFounding?: boolean
 }
@@ -173,6 +175,8 @@ type Unaddressed<M> = M extends RaftMessage ? Omit<M, keyof Envelope> : never
 export type Body = Unaddressed<RaftMessage>
 
 export class CoreState {
+  /** Until then, a pre-vote needs every voter. */
+  unanimousUntilMs = -Infinity
   readonly self: Voter
   readonly log: LogView
   readonly voters: VoterHistory

@@ -13,6 +13,9 @@
  * lost their disks cannot form a second quorum without one that kept its disk. The cost is that a new quorum needs all
  * its voters once. After the first `Leader` has written the voter set, a majority suffices. Empty voters also wait while
  * any node that fetches from them holds metadata.
+ *
+ * A node that has just started also needs every pre-vote, until it has seen a leader. When all voters start together, the newest
+ * log then wins, even if one that was rolled back and one that had stopped early would be a majority.
  */
 import type { CoreState } from './core-state.ts'
 import { LeaderSearch } from './leader-search.ts'
@@ -59,6 +62,8 @@ class VoteRound {
     const { latest } = this.#state.voters
     if (this.#isPreVote && !this.#state.mayStand) return false
     if (this.#isPreVote && this.#state.isBootstrapping) return this.#granted.size === latest.voters.length
+    if (this.#isPreVote && this.#state.nowMs < this.#state.unanimousUntilMs)
+      return latest.voters.every(({ id }) => this.#granted.has(id))
     return latest.isMajority(new Set(this.#granted.keys()))
   }
 
@@ -85,7 +90,12 @@ export class Prospective extends BaseRole {
   }
 
   get deadlineMs(): number {
-    return Math.min(this.#roundEndMs, this.#search.deadlineMs)
+    const { nowMs, unanimousUntilMs } = this.#state
+    return Math.min(
+      this.#roundEndMs,
+      this.#search.deadlineMs,
+      nowMs < unanimousUntilMs ? unanimousUntilMs : Infinity,
+    )
   }
 
   onTick(): void {

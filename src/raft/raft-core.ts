@@ -66,6 +66,8 @@ export class RaftCore {
     // A node that has just started waits briefly for an existing leader, but not so long that it delays a new cluster.
     const firstMs =
       state.nowMs + state.random.below(Math.max(1, Math.floor(state.settings.electionTimeoutMs)))
+    // From a random time, so that voters which started together do not split the vote.
+    state.unanimousUntilMs = firstMs + (state.settings.unanimousStartMs ?? -Infinity)
     this.#role = new Unattached(state, this.#to, null, firstMs)
     if (state.isVoter && state.peers.length === 0) this.#toCandidate()
   }
@@ -445,6 +447,7 @@ export class RaftCore {
   #become(role: Role): void {
     const { epoch, leaderId } = this.state
     this.#role = role
+    if (role.kind === 'follower' || role.kind === 'leader') this.state.unanimousUntilMs = -Infinity
     this.state.effect({ kind: 'role', role: role.kind, epoch, leaderId })
   }
 }

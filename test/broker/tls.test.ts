@@ -331,3 +331,49 @@ it.each([
     'keystore',
   )
 })
+
+it('checks concurrent changes of a store one after the other', async () => {
+  const { connect } = await start(DYNAMIC)
+  const [first, second] = [await connect(), await connect()]
+  await alterStores(first, { 'key.password': 'hunter2' })
+
+  const errors = await Promise.all([
+    alterStores(first, { 'keystore.location': file(encryptedKey + own.cert) }),
+    alterStores(second, { 'key.password': 'wrong' }),
+  ])
+
+  expect(errors.filter((error) => error === null)).toHaveLength(1)
+})
+
+it('rejects a deletion that breaks a store, unless the store is broken already', async () => {
+  const client = await (await start(DYNAMIC)).connect()
+  const path = file(encryptedKey + own.cert)
+  await alterStores(client, { 'keystore.location': path, 'key.password': 'hunter2' })
+
+  expect(await alterStores(client, { 'key.password': null })).toMatch('ssl.key.password')
+  writeFileSync(path, '')
+  expect(await alterStores(client, { 'key.password': null })).toBeNull()
+})
+
+it('loads a replaced store before it confirms the same location again', async () => {
+  const { connect } = await start({ ...DYNAMIC, 'ssl.reload.interval.ms': 3_600_000 })
+  const client = await connect()
+  const path = file(other.key + other.cert)
+  await alterStores(client, { 'keystore.location': path })
+  await expect.poll(() => connect({ tls: { ca: stranger.cert } }), LONG).toBeDefined()
+
+  writeFileSync(path, own.key + own.cert)
+  await alterStores(client, { 'keystore.location': path })
+
+  await expect(connect()).resolves.toBeDefined()
+})
+
+it('warns of a dynamic store that names no TLS listener', async () => {
+  const { connect, log } = await start({
+    ...DYNAMIC,
+    listeners: 'OUTSIDE://127.0.0.1:0',
+    'listener.security.protocol.map': 'OUTSIDE:SSL',
+  })
+  expect(await alterStores(await connect(), { 'truststore.location': file(ca) })).toBeNull()
+  expect(log.join()).toContain('tls.store_unused')
+})

@@ -29,6 +29,21 @@ describe('describeError()', () => {
     expect(describeError(new CodedError(code, message)).advice).toContain(advice)
   })
 
+  it('does not advise asking for permission if the broker has no authorizer', () => {
+    const error = new CodedError('SECURITY_DISABLED', 'Set authorizer.class.name')
+    expect(describeError(error)).toMatchObject({ advice: null, exitCode: EXIT.notAuthorised })
+  })
+
+  it('does not blame the disk for a feature level of a newer release', () => {
+    const cause = new CodedError('METADATA_RECORD_INVALID', 'the level is 6. Run a newer release')
+    const error = Object.assign(new CodedError('QUORUM_FAILED', 'Metadata quorum stopped'), { cause })
+    expect(describeError(error)).toMatchObject({
+      message: cause.message,
+      advice: null,
+      exitCode: EXIT.failed,
+    })
+  })
+
   it('keeps the message of a known error', () => {
     const error = Object.assign(new Error('Cannot lock /data: process 7 on here holds it'), {
       code: 'FILE_LOCKED',

@@ -1,5 +1,6 @@
 /** Group positions between two clusters. */
 import { expect, it, onTestFinished } from 'vitest'
+import { partitionOfKey } from '../../src/broker/coordinator/partition-of-key.ts'
 import {
   comparePositions,
   findActiveGroups,
@@ -129,11 +130,12 @@ it('reads a thousand groups in a few requests, and those of the other brokers wh
       .join(),
   ).toBe('ListGroups,ListGroups,ListGroups,OffsetFetch,OffsetFetch,OffsetFetch')
 
+  const [{ partitions }] = await world.run(client.admin().describeTopics(['__consumer_offsets']))
   world.partition(['mirror'], ['b2'])
   const some = await world.run(readPositions(client, TOPICS, { timeoutMs: 5000 }))
   expect([codesOf(some.findings), some.isComplete]).toEqual([['error position-unreadable broker 2'], false])
-  // Broker 2 leads one or two of the four partitions.
-  expect([500, 750]).toContain(some.groups.length)
+  const reachable = groupIds.filter((id) => partitions[partitionOfKey(id, partitions.length)].leader !== 2)
+  expect(some.groups.map(({ groupId }) => groupId)).toEqual(reachable.sort())
 })
 
 it('keeps copied positions from expiring, also while the source is unreachable', async () => {

@@ -50,6 +50,20 @@ describe('Cluster.start()', () => {
     expect([...leaders].sort()).toEqual([1, 2, 3])
   })
 
+  it('keeps its controller through a series of slow event loop turns', async () => {
+    await using client = (await start()).client()
+    const admin = client.admin()
+    const { leaderEpoch } = await admin.describeQuorum()
+
+    for (let turn = 0; turn < 60; turn++) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 60 + turn)
+      await new Promise((resolve) => realClock.nextTurn(resolve))
+    }
+    await admin.createTopics([{ name: 'next' }])
+
+    expect(await admin.describeQuorum()).toMatchObject({ leaderEpoch })
+  })
+
   it('gives clients that are those of the package, with all their options', async () => {
     const heard: string[] = []
     const logger = {

@@ -19,6 +19,8 @@ import { BrokerError } from '../broker-error.ts'
 
 /** What of the controller this needs; rejects when no controller could be asked in time. */
 export interface MembershipGateway {
+  /** The leader of the metadata quorum, as far as this node knows. */
+  readonly leaderId?: number | null
   call<A extends 'BrokerRegistration' | 'BrokerHeartbeat'>(
     api: A,
     request: RequestOf<A>,
@@ -108,6 +110,7 @@ export class Membership {
   #shouldProbe = false
   /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
   #heardAtMs = 0
+  #isHeardByItself = false
   /** Counts calls of `revokeLease`. */
   #revocationCount = 0
   /** `#revocationCount` when the last acknowledged heartbeat was sent. */
@@ -154,7 +157,13 @@ export class Membership {
 
   /** Whether the controller cannot have fenced this broker unnoticed, by a timeout or because it seemed to have exited. */
   get hasLease(): boolean {
+    // A controller that is cut off renews its own session until it resigns, which can be after its successor began to count.
+    if (this.#isHeardByItself && !this.#isController) return false
     return this.isHeard && this.#confirmedRevocationCount === this.#revocationCount
+  }
+
+  get #isController(): boolean {
+    return this.#gateway.leaderId === this.#options.registration.brokerId
   }
 
   /** All connections to a node were lost, so that node may take this one for exited. The next heartbeat renews the lease. */
@@ -195,6 +204,7 @@ export class Membership {
           this.#brokerEpoch = found.brokerEpoch
           this.#obstacle = null
           this.#heardAtMs = sentMs
+          this.#isHeardByItself = this.#isController
           return
         }
         // The session of a dead process with this ID must expire first, and every new controller restarts it.
@@ -327,6 +337,7 @@ export class Membership {
     }
     if (found.errorCode !== errorCode('NONE')) return
     this.#heardAtMs = sentMs
+    this.#isHeardByItself = this.#isController
     this.#confirmedRevocationCount = revocationCount
     this.#isCaughtUp = found.isCaughtUp
     this.#shouldProbe = found.shouldProbe

@@ -6,6 +6,7 @@ import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { MetadataRecordKind } from '../../metadata/records.ts'
 import { snapshotRecords } from '../../metadata/snapshot.ts'
 import type { ClusterFacts } from '../../raft/core-state.ts'
+import { RAFT_SETTINGS } from '../../raft/raft-options.ts'
 import type { RaftQuorumOptions } from '../../raft/raft-options.ts'
 import type { Peers } from '../../rpc/peers.ts'
 import type { BrokerConfig } from '../config/broker-config.ts'
@@ -16,6 +17,8 @@ import { endpointsOf } from './registration.ts'
 const FOUNDING_DELAY_MS = 2000
 /** Voters that are brokers listen only for a recovered leader, which announces itself every 100 ms. */
 const BROKER_FOUNDING_DELAY_MS = 500
+/** Bounds the delay of a start with one voter down. */
+const UNANIMOUS_START_MS_MAX = 3000
 
 /** What a cluster records without any client, beside its `min.insync.replicas`. */
 const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
@@ -25,6 +28,16 @@ const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
   'producerIds',
   'bucketClaim',
 ])
+
+/**
+ * An idle leader must answer a fetch before the follower gives up on it. Brokers in one process delay each other, so they also
+ * need time for a repeated fetch.
+ */
+function fetchWaitMs(fetchTimeoutMs: number, isInProcess: boolean): number {
+  const { fetchWaitMs: defaultMs, retryMs } = RAFT_SETTINGS
+  if (!isInProcess && defaultMs + retryMs <= fetchTimeoutMs) return defaultMs
+  return Math.min(defaultMs, Math.floor(fetchTimeoutMs / 4))
+}
 
 export function quorumOptions(
   config: BrokerConfig,
@@ -38,7 +51,10 @@ export function quorumOptions(
     voters: config.quorumVoters.map(({ nodeId }) => ({ id: nodeId, directoryId: ZERO_UUID })),
     settings: {
       electionTimeoutMs: config.quorumElectionTimeoutMs,
+      // Enough for two pre-votes of each voter.
+      unanimousStartMs: Math.min(3 * config.quorumElectionTimeoutMs, UNANIMOUS_START_MS_MAX),
       fetchTimeoutMs: config.quorumFetchTimeoutMs,
+      fetchWaitMs: fetchWaitMs(config.quorumFetchTimeoutMs, isInProcess),
       // The brokers of dedicated controllers are always other nodes.
       foundingDelayMs:
         config.isDedicatedController === true

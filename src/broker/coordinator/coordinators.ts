@@ -23,7 +23,7 @@ export interface CoordinatorsPorts {
 
 export interface CoordinatorsOptions<R, S extends Shard<R>> extends RuntimeOptions<R, S> {
   readonly image: () => ClusterImage
-  readonly partitions: Pick<PartitionRegistry, 'lookup' | 'topicConfig' | 'watchLateRoles'>
+  readonly partitions: PartitionRegistry
 }
 
 export class Coordinators<R, S extends Shard<R>> {
@@ -41,7 +41,9 @@ export class Coordinators<R, S extends Shard<R>> {
 
   /** Shards led here that do not answer yet. */
   get loadingCount(): number {
-    return this.#runtime.loadingCount
+    const { image, partitions, topic } = this.#options
+    const found = image().topicsByName.get(topic)
+    return this.#runtime.loadingCount + (found === undefined ? 0 : partitions.countOpeningLeaders(found))
   }
 
   /** Follows a change of metadata, in order, once the partitions served here have taken it and it is in effect. */

@@ -52,7 +52,8 @@ interface Waiting {
 
 export class IsrChanges implements IsrPort {
   readonly #options: IsrChangesOptions
-  #waiting: Waiting[] = []
+  /** By partition, oldest first. */
+  readonly #waiting = new Map<string, Waiting>()
   #isSending = false
 
   constructor(options: IsrChangesOptions) {
@@ -60,13 +61,11 @@ export class IsrChanges implements IsrPort {
   }
 
   alterPartition(change: IsrChange): Promise<AlterOutcome> {
-    const old = this.#waiting.findIndex(
-      (each) => each.change.topicId === change.topicId && each.change.index === change.index,
-    )
-    for (const { settle } of old < 0 ? [] : this.#waiting.splice(old, 1))
-      settle({ kind: 'rejected', error: 'INVALID_UPDATE_VERSION' })
+    const key = `${change.topicId} ${change.index}`
+    this.#waiting.get(key)?.settle({ kind: 'rejected', error: 'INVALID_UPDATE_VERSION' })
+    this.#waiting.delete(key)
     return new Promise((settle) => {
-      this.#waiting.push({ change, settle })
+      this.#waiting.set(key, { change, settle })
       if (this.#isSending) return
       this.#isSending = true
       // At the end of the turn: a fetch of a follower may bring a thousand partitions up to date at once.
@@ -75,7 +74,14 @@ export class IsrChanges implements IsrPort {
   }
 
   async #sendAll(): Promise<void> {
-    while (this.#waiting.length > 0) await this.#send(this.#waiting.splice(0, CHANGES_PER_REQUEST_MAX))
+    while (this.#waiting.size > 0) {
+      const changes: Waiting[] = []
+      for (const [key, waiting] of this.#waiting) {
+        this.#waiting.delete(key)
+        if (changes.push(waiting) === CHANGES_PER_REQUEST_MAX) break
+      }
+      await this.#send(changes)
+    }
     this.#isSending = false
   }
 

@@ -147,6 +147,17 @@ export class PartitionRegistry {
     return typeof found === 'string' ? found : (found.stopped ?? found)
   }
 
+  /** Partitions that this broker must lead, and whose logs it is still opening or downloading. @internal */
+  countOpeningLeaders({ name, partitions }: TopicImage): number {
+    const served = this.#topics.get(name)?.partitions
+    return partitions.filter(({ leader }, index) => {
+      const found = served?.[index]
+      if (leader !== this.#options.nodeId || found === undefined) return false
+      if (typeof found === 'string') return found === 'NOT_LEADER_OR_FOLLOWER'
+      return !found.isLeader && !found.isIncomplete && found.stopped === null
+    }).length
+  }
+
   /** The high watermark of a log: for its checkpoint, and the bound of retention (docs/development/faults.md R12). */
   highWatermarkOf(log: PartitionLog): number {
     const found = this.#topics.get(log.topic)?.partitions[log.partition]
@@ -160,6 +171,11 @@ export class PartitionRegistry {
    */
   findTopicName(topicId: string): string | undefined {
     return this.#namesById.get(topicId)
+  }
+
+  /** @internal */
+  servesTopic(topic: string): boolean {
+    return this.#topics.has(topic)
   }
 
   /** The settings in force for a topic that is served here; a topic found by `lookup` always is. */
@@ -395,24 +411,32 @@ export class PartitionRegistry {
     return topic.partitions[index]!.replicas.includes(this.#options.nodeId) ? topic : null
   }
 
-  #openReplicas(served: ServedTopic, indexes: readonly number[]): Promise<void> {
-    return inGroups(indexes, OPENINGS_MAX, async (index) => {
-      const log = await this.#openLog(served, index)
-      const topic = this.#assigned(served, index)
-      if (topic === null) served.faults.delete(index)
-      else if (log === 'failed') {
-        served.partitions[index] = 'KAFKA_STORAGE_ERROR'
-        this.#options.onReplicaFailed?.()
-      } else if (log !== 'unchanged') {
-        log.updateConfig(this.#options.toLogConfig(served.config))
-        const partition = this.#newPartition(topic, index, log)
-        partition.remoteLog = this.#image.remoteLogs.get(remoteLogKey(topic.id, index)) ?? null
-        partition.mirror = mirrorRulesOf(this.#image.mirrors.get(topic.id), index)
-        served.partitions[index] = partition
-        this.#update(partition, topic.partitions[index]!, served)
-        for (const watcher of this.#lateWatchers) watcher(topic.name, index)
-      }
-    })
+  /** A group takes its roles in one turn, so that it shares fetch requests. */
+  async #openReplicas(served: ServedTopic, indexes: readonly number[]): Promise<void> {
+    for (let start = 0; start < indexes.length; start += OPENINGS_MAX) {
+      const group = indexes.slice(start, start + OPENINGS_MAX)
+      const logs = await Promise.all(group.map((index) => this.#openLog(served, index)))
+      for (const [at, log] of logs.entries()) this.#serve(served, group[at]!, log)
+    }
+  }
+
+  #serve(served: ServedTopic, index: number, log: PartitionLog | 'unchanged' | 'failed'): void {
+    const topic = this.#assigned(served, index)
+    if (topic === null) served.faults.delete(index)
+    else if (log === 'failed' || (log !== 'unchanged' && log.failure !== null)) {
+      // A log can fail while it waits for its group.
+      if (log !== 'failed') served.faults.set(index, log.failure!)
+      served.partitions[index] = 'KAFKA_STORAGE_ERROR'
+      this.#options.onReplicaFailed?.()
+    } else if (log !== 'unchanged') {
+      log.updateConfig(this.#options.toLogConfig(served.config))
+      const partition = this.#newPartition(topic, index, log)
+      partition.remoteLog = this.#image.remoteLogs.get(remoteLogKey(topic.id, index)) ?? null
+      partition.mirror = mirrorRulesOf(this.#image.mirrors.get(topic.id), index)
+      served.partitions[index] = partition
+      this.#update(partition, topic.partitions[index]!, served)
+      for (const watcher of this.#lateWatchers) watcher(topic.name, index)
+    }
   }
 
   async #openLog(served: ServedTopic, index: number): Promise<PartitionLog | 'unchanged' | 'failed'> {

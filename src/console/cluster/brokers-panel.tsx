@@ -24,7 +24,7 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
   const columns: Column<BrokerDescription>[] = [
     {
       title: 'Broker',
-      width: '180px',
+      width: '170px',
       cell: ({ id }) => (
         <>
           <Name text={`Broker ${id}`} to={['brokers', id]} />
@@ -34,19 +34,24 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
     },
     {
       title: 'Status',
-      width: '90px',
+      width: '76px',
       cell: ({ isFenced }) => <Status tone={isFenced ? 'bad' : 'good'}>{isFenced ? 'Down' : 'Up'}</Status>,
     },
     nameColumn('Address', ({ host, port, rack }) => `${host}:${port}${rack === null ? '' : ` (${rack})`}`),
-    nameColumn('Version', ({ id }) => {
-      const build = disks?.get(id)?.build
-      return build === undefined ? 'Unknown' : `${build.version} (${build.commit})`
-    }),
-    numberColumn('Leaders', ({ id }) => partitions.filter(({ leader }) => leader === id).length),
-    numberColumn('Replicas', ({ id }) => partitions.filter(({ replicas }) => replicas.includes(id)).length),
+    {
+      ...nameColumn<BrokerDescription>('Version', ({ id }) => {
+        const build = disks?.get(id)?.build
+        return build === undefined ? 'Unknown' : `${build.version} (${build.commit})`
+      }),
+      width: 'minmax(112px, 2fr)',
+    },
+    narrow(numberColumn('Leaders', ({ id }) => partitions.filter(({ leader }) => leader === id).length)),
+    narrow(
+      numberColumn('Replicas', ({ id }) => partitions.filter(({ replicas }) => replicas.includes(id)).length),
+    ),
     numberColumn('Lag', ({ id }) => sumOf(partitions.map((row) => replicaLag(row, id)))),
-    numberColumn('Stored', ({ id }) => disks?.get(id)?.logBytes ?? null, formatBytes),
-    { title: 'Disk', width: 'minmax(200px, 1.6fr)', cell: ({ id }) => <DiskBar disk={disks?.get(id)} /> },
+    narrow(numberColumn('Stored', ({ id }) => disks?.get(id)?.logBytes ?? null, formatBytes)),
+    { title: 'Disk', width: 'minmax(166px, 1.6fr)', cell: ({ id }) => <DiskBar disk={disks?.get(id)} /> },
   ]
   return (
     <Panel title="Brokers">
@@ -61,6 +66,11 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
   )
 }
 
+/** All columns must fit a window of 1280 px. */
+function narrow(column: Column<BrokerDescription>): Column<BrokerDescription> {
+  return { ...column, width: 'minmax(72px, 0.9fr)' }
+}
+
 function DiskBar({ disk }: { readonly disk: Disk | undefined }): ReactNode {
   const { totalBytes = null, usableBytes = null } = disk ?? {}
   if (totalBytes === null || usableBytes === null || totalBytes === 0) return formatBytes(null)
@@ -71,7 +81,8 @@ function DiskBar({ disk }: { readonly disk: Disk | undefined }): ReactNode {
         value={percent}
         color={percent >= NEARLY_FULL_PERCENT ? 'red' : 'blue'}
         size="sm"
-        w={70}
+        flex={1}
+        maw={70}
         aria-label="Disk used"
       />
       <span className="dimmed">{formatBytes(usableBytes)} free</span>

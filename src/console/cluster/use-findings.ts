@@ -77,6 +77,7 @@ export function useFindings(
     balancerMoves: balance.data?.moves,
     ...(useLogDirs() ?? { logDirs: [] }),
     queues: queues.data,
+    nowMs: queues.dataUpdatedAt,
     mirrors: mirrors.data,
     stuckTransactions: stuckTransactions.data,
   }

@@ -1,26 +1,29 @@
 /**
  * A clock whose monotonic time leaves out the pauses of the process, for brokers that share one.
  *
- * When a test blocks the event loop, all embedded brokers stall together. None of them has failed, but with real
+ * When a test or a broker blocks the event loop, all embedded brokers stall together. None of them has failed, but with real
  * time each would find the others' sessions expired. Wall time stays real.
  */
 import type { Cancel, Clock } from '../clock.ts'
 
 /** How often the time is read while a timer is pending, so that an idle process does not look paused. */
 const SAMPLE_INTERVAL_MS = 25
-/** The most that one gap between two readings counts. Well below any timeout between brokers. */
+/** The most that one gap between two samples counts, however often the time is read in it. Well below any timeout between brokers. */
 const GAP_MS_MAX = 100
 
 export class RunningClock implements Clock {
   readonly #base: Clock
   #readAtMs: number
-  #pausedMs = 0
+  #runningMs: number
+  /** The time stops here until the next sample. */
+  #limitMs = Infinity
   #timerCount = 0
   #cancelSample: Cancel | null = null
 
   constructor(base: Clock) {
     this.#base = base
     this.#readAtMs = base.monotonicMs()
+    this.#runningMs = this.#readAtMs
   }
 
   wallTimeMs(): number {
@@ -29,9 +32,10 @@ export class RunningClock implements Clock {
 
   monotonicMs(): number {
     const nowMs = this.#base.monotonicMs()
-    this.#pausedMs += Math.max(0, nowMs - this.#readAtMs - GAP_MS_MAX)
+    const limitMs = this.#timerCount === 0 ? this.#runningMs + GAP_MS_MAX : this.#limitMs
+    this.#runningMs = Math.min(this.#runningMs + (nowMs - this.#readAtMs), limitMs)
     this.#readAtMs = nowMs
-    return nowMs - this.#pausedMs
+    return this.#runningMs
   }
 
   after(delayMs: number, task: () => void): Cancel {
@@ -53,7 +57,8 @@ export class RunningClock implements Clock {
       task()
     }
     let cancel = this.#base.after(delayMs, onTimer)
-    if (this.#timerCount++ === 0) this.#sample()
+    if (this.#timerCount === 0) this.#sample()
+    this.#timerCount++
     return end
   }
 
@@ -62,7 +67,7 @@ export class RunningClock implements Clock {
   }
 
   #sample(): void {
-    this.monotonicMs()
+    this.#limitMs = this.monotonicMs() + GAP_MS_MAX
     this.#cancelSample = this.#base.after(SAMPLE_INTERVAL_MS, () => this.#sample())
   }
 }

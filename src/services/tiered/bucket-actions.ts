@@ -63,9 +63,7 @@ async function change(parts: ActionParts, { action, pointId }: Request): Promise
   const { standing } = bucket
   if (action === BucketAction.CLAIM && ['conflict', 'displaced', 'ahead', 'behind'].includes(standing)) {
     if (await keeper.claimant.branch(owner!, true)) return []
-    throw invalid(
-      'Cannot claim the bucket: another cluster has just claimed it, or the controller has changed',
-    )
+    throw keeper.rejectClaim('claim the bucket')
   }
   if (standing === 'rehearsal') throw invalid(REHEARSAL)
   if (standing !== 'owner')

@@ -110,6 +110,16 @@ export class BucketKeeper {
     return { error: 'UNSUPPORTED_VERSION', message: `Cannot use the bucket: ${cause}` }
   }
 
+  /** The rejection for a claim that failed. After NOT_CONTROLLER, the broker sends the request to the next controller. */
+  rejectClaim(attempted: string): Rejection {
+    if (!this.#parts.controller.isActive)
+      return new Rejection('NOT_CONTROLLER', `Cannot ${attempted}: the controller has changed. Try again`)
+    return new Rejection(
+      'INVALID_REQUEST',
+      `Cannot ${attempted}: another cluster has just claimed the bucket, or the metadata quorum cannot commit. See "millrace cluster health"`,
+    )
+  }
+
   /** Call after each read of the owner object. */
   onView(view: TimedView): void {
     if (this.findRefusal() === null) this.#inBackground('bucket', () => this.claimant.review(view))

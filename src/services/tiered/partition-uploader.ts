@@ -256,6 +256,7 @@ export class PartitionUploader {
     const { manifests, retention } = this.#ports
     const { partition } = this
     const totalBytes = totalOf(partsOf(manifest)).sizeBytes + partition.log.export.bytesFrom(log.endOffset)
+    let heldOffset = Infinity
     const endBy = async (opinions: readonly TopicOpinion[], delayMs = 0): Promise<number> => {
       let endOffset = log.startOffset
       for (const { nowMs, config } of opinions) {
@@ -265,14 +266,18 @@ export class PartitionUploader {
           retentionMs: config.retentionMs >= 0 ? config.retentionMs : Infinity,
         }
         const excessBytes = config.retentionBytes >= 0 ? totalBytes - config.retentionBytes : -Infinity
-        endOffset = Math.max(
-          endOffset,
-          await manifests.findExpiredEnd(log.directory, manifest, expiry, excessBytes),
-        )
+        const find = (retentionMs: number): Promise<number> =>
+          manifests.findExpiredEnd(log.directory, manifest, { ...expiry, retentionMs }, excessBytes)
+        const expiredEnd = await find(expiry.retentionMs)
+        // Only retention by size passes a hold.
+        const allowedEnd = expiredEnd > heldOffset ? Math.max(heldOffset, await find(Infinity)) : expiredEnd
+        endOffset = Math.max(endOffset, allowedEnd)
       }
       return endOffset
     }
-    const ownEnd = await endBy([{ nowMs: this.#ports.nowMs(), config: ownConfig }])
+    const own = [{ nowMs: this.#ports.nowMs(), config: ownConfig }]
+    heldOffset = await retention.holds.restrict(partition, await endBy(own))
+    const ownEnd = await endBy(own)
     const opinions = ownEnd > log.startOffset ? await retention.opinionsOn(partition.topic) : null
     retention.noteBucketCheck(
       partition.log,
@@ -300,6 +305,7 @@ export class PartitionUploader {
     const read = this.#isManifestLost
       ? null
       : await unlessLost(manifests.read(remote.directory, remote.manifest))
+    if (!this.isLeading) return
     const manifest = read ?? EMPTY_MANIFEST
     const startsOver =
       read === null || (!marked.hasStarted && this.#mustStartOver(remote, manifest, mark, config))

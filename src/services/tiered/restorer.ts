@@ -111,8 +111,10 @@ export class Restorer {
     await this.#decide(source, plan, { ...request, validateOnly: true })
     const isProbe = request.validateOnly && request.withSchemas
     if (!isOwner && !request.isRehearsal && !request.isForced && !isProbe) await this.#checkStopped(owner)
-    if (!request.validateOnly && !isOwner) {
-      await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
+    if (!request.validateOnly && (!isOwner || (request.isForced && !source.isOwn))) {
+      // An earlier attempt may have taken the bucket without waiting for the previous owner's lease.
+      if (isOwner) await pause(clock, silenceMsFor(await readHeartbeat(bucket.store)))
+      else await (request.isRehearsal ? this.#beginRehearsal() : this.#takeOver(owner, request.isForced))
       // The previous owner may have stored a newer restore point, and deleted what the older one used.
       const checked = source
       source = await choose(source)
@@ -187,15 +189,12 @@ export class Restorer {
 
   /** From this record on, the cluster never writes to the bucket, whatever its credentials allow. */
   async #beginRehearsal(): Promise<void> {
-    const { controller, random } = this.#parts
+    const { controller, keeper, random } = this.#parts
     const from = controller.image.bucketClaim
     if (from?.isRehearsal === true) return
     const to = { ...newClaim(random.uuid()), isRehearsal: true }
     if ((await controller.decide(changeClaim, { from, to })) === null)
-      throw new Rejection(
-        'INVALID_REQUEST',
-        'Cannot begin the rehearsal: the controller has changed. Try again',
-      )
+      throw keeper.rejectClaim('begin the rehearsal')
   }
 
   async #plan(source: RestoreSource, request: Request): Promise<Plan> {
@@ -268,11 +267,7 @@ export class Restorer {
     const leaseMs = isForced ? silenceMsFor(await readHeartbeat(bucket.store)) : 0
     // Without an owner object, the restore points still show which generations were used.
     const generation = Math.max(owner?.generation ?? 0, await keeper.claimant.lastGeneration()) + 1
-    if (!(await keeper.claimant.takeOver(generation)))
-      throw new Rejection(
-        'INVALID_REQUEST',
-        `Cannot restore from ${url}: another cluster has just taken it over, or the controller has changed`,
-      )
+    if (!(await keeper.claimant.takeOver(generation))) throw keeper.rejectClaim(`restore from ${url}`)
     if (isForced) await pause(clock, leaseMs)
   }
 

@@ -16,12 +16,14 @@ export async function restoreBucket(
   const { signal } = options
   const schemas = skipsSchemas !== true
   const result = await restoreWithSchemas(requestsOf(client), { schemas, ...options }, explainRefusal)
-  const notes: string[] = []
-  if (options.validateOnly === true && result.positions.length > 0) {
-    const groupIds = new Set(result.positions.map(({ groupId }) => groupId))
-    for (const { groupId, state } of await client.admin().listGroups({ signal }))
-      if (groupIds.has(groupId) && state !== 'Empty' && state !== 'Dead')
-        notes.push(`Cannot restore the positions of group ${JSON.stringify(groupId)} while it has members`)
-  }
-  return { ...result, notes: [...result.notes, ...notes] }
+  if (options.validateOnly !== true || result.positions.length === 0) return result
+  const groupIds = new Set(result.positions.map(({ groupId }) => groupId))
+  const skippedGroups = (await client.admin().listGroups({ signal }))
+    .filter(({ groupId, state }) => groupIds.has(groupId) && state !== 'Empty' && state !== 'Dead')
+    .map(({ groupId }) => groupId)
+  const notes = skippedGroups.map(
+    (groupId) =>
+      `Cannot restore the positions of group ${JSON.stringify(groupId)} while it has members. Stop all its consumers first`,
+  )
+  return notes.length === 0 ? result : { ...result, skippedGroups, notes: [...result.notes, ...notes] }
 }

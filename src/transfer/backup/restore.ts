@@ -155,6 +155,10 @@ async function restoreClusterConfigs(
   const changes = Object.entries(clusterConfigs).filter(([key, value]) => current?.[key] !== value)
   if (changes.length === 0) return
   if (options.clusterConfigs === true) {
+    for (const [key, value] of changes) {
+      const from = current === null ? '' : ` from ${current[key] ?? 'its default'}`
+      await reporter.note(`The restore changes the cluster-wide ${key}${from} to ${value}`)
+    }
     const change = { type: 'broker', name: '', set: Object.fromEntries(changes) } as const
     await client.admin().alterConfigs([change], { validateOnly: options.dryRun ?? false, signal })
   } else {

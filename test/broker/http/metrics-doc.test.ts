@@ -13,6 +13,7 @@ it('docs/reference/metrics.md gives the type, labels and meaning of every metric
   const settings = {
     'default.replication.factor': '1',
     'min.insync.replicas': '1',
+    'http.gateway.enable': 'true',
     'offsets.topic.num.partitions': '1',
     'remote.log.storage.system.enable': 'true',
     'remote.log.storage.url': 's3://bucket/prefix',

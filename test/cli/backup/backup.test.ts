@@ -210,7 +210,10 @@ describe('A restore', () => {
       topic.configs = { 'min.insync.replicas': '2', 'leader.replication.throttled.replicas': '0:7' }
     })
     expect((await restore('wide')).err).toMatch(/needs 3 replicas.*--replication-factor/s)
-    expect(await restore('wide', '-r 1 --cluster-configs --dry-run')).toMatchObject({ code: 0 })
+    expect(await restore('wide', '-r 1 --cluster-configs --dry-run')).toMatchObject({
+      code: 0,
+      err: expect.stringMatching(/changes the cluster-wide [\w.]+ from its default to \w+/),
+    })
     expect(await topicNames()).not.toContain('wide')
     expect((await restore('wide', '-r 1')).err).toContain('Skipping 1 cluster-wide config')
     expect(await overridesOf(target, 'wide')).toEqual({ ...INHERITED, 'min.insync.replicas': '1' })

@@ -44,6 +44,21 @@ it('does not let a blocked event loop expire a timeout', () => {
   expect(fired).toEqual([[800, 5701]])
 })
 
+it('does not count a long turn in which the clock is read all the time', () => {
+  const { clock, block, run } = setUp()
+  const fired = []
+  clock.after(800, () => fired.push([clock.monotonicMs(), clock.wallTimeMs()]))
+  const readings = Array.from({ length: 500 }, () => block(10) && clock.monotonicMs())
+  expect(readings).toEqual(readings.map((_, index) => Math.min(10 * (index + 1), 100)))
+  run(800)
+  expect(fired).toEqual([[800, 5701]])
+})
+
+it('advances while no timer is pending', () => {
+  const { clock, block } = setUp()
+  expect([80, 80, 5000, 80].map((ms) => block(ms) && clock.monotonicMs())).toEqual([80, 160, 260, 340])
+})
+
 it('leaves no timer behind after the last one has fired or was cancelled', () => {
   const { clock, timers, run } = setUp()
   const cancel = clock.after(800, () => expect.unreachable())

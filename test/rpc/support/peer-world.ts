@@ -7,6 +7,7 @@ import type { Simulation } from '../../../src/env/sim/simulation.ts'
 import { decodeRequest, encodeResponse } from '../../../src/protocol/frame.ts'
 import type { PeerError } from '../../../src/rpc/peer-error.ts'
 import type { PeerLimits } from '../../../src/rpc/peer-limits.ts'
+import { decodePeerMessage } from '../../../src/rpc/peer-messages.ts'
 import { Peers } from '../../../src/rpc/peers.ts'
 import type { PeersOptions, RequestPurpose } from '../../../src/rpc/peers.ts'
 import type { Exchange } from '../../../src/rpc/server-channel.ts'
@@ -107,6 +108,8 @@ export class PeerNode {
     this.log = log
     this.attempts = attempts
     peers.onRequest = (exchange, from, purpose) => {
+      // A dialler that times out just before the welcome sends a refusal, and closes the connection.
+      if (isRefusal(exchange.frame)) return
       const request = decodeRequest(exchange.frame)
       if (request.kind !== 'served' || request.name !== 'InitProducerId') throw new Error('Not asked here')
       const number = request.body.transactionTimeoutMs
@@ -225,4 +228,12 @@ function recordingLogger(log: Log): Logger {
       log.onLine()
     }
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
+}
+
+function isRefusal(frame: Uint8Array): boolean {
+  try {
+    return decodePeerMessage(frame).kind === 'PeerRefusal'
+  } catch {
+    return false
+  }
 }

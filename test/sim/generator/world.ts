@@ -38,7 +38,9 @@ export function shuffled({ cluster, random }: World): Host[] {
 export function aLeader(world: World): Host {
   const { cluster, random, places } = world
   const { topic, partition } = anyOf(random, places)
-  const leader = cluster.hasImage ? cluster.leader(topic, partition) : null
+  // Voters that boot empty can found a cluster without the topic.
+  const exists = cluster.hasImage && cluster.image.topicsByName.has(topic)
+  const leader = exists ? cluster.leader(topic, partition) : null
   return leader !== null && cluster.hosts.includes(leader) ? leader : anyHost(world)
 }
 

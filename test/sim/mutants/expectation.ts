@@ -16,7 +16,7 @@ const WORDS: readonly (readonly [words: RegExp, invariants: readonly string[]])[
 
 /** Invariants and scenarios that a message is about, by name or in words. */
 export function namedIn(message: string): ReadonlySet<string> {
-  const named = new Set(message.match(/\b(?:[ABRDMOPGKQSTW]|SR|MR|CP|[A-Z]{2}-)\d{1,2}\b/g) ?? [])
+  const named = new Set(message.match(/\b(?:[ABRDJMOPGKQSTW]|HG|SR|MR|CP|[A-Z]{2}-)\d{1,2}\b/g) ?? [])
   for (const [words, invariants] of WORDS)
     if (words.test(message)) for (const invariant of invariants) named.add(invariant)
   return named

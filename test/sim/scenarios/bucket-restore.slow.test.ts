@@ -1,6 +1,7 @@
 /** Restores from the bucket. The invariants are O1 to O7 of docs/development/faults.md. */
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
+import { findBucketProblems } from '../../../src/health/bucket-findings.ts'
 import { GROUP_RESOURCE } from '../../../src/metadata/cluster-image.ts'
 import { encodeMetadataRecord } from '../../../src/metadata/records.ts'
 import { readRestorePoint, writeRestorePoint } from '../../../src/services/tiered/store/restore-points.ts'
@@ -373,4 +374,86 @@ it('restores through a broker while a dedicated controller waits 15 seconds for 
   await cluster.pass(5000)
   await restore(world)
   expect(await world.offsetsIn('t')).toEqual(range(0, 3))
+})
+
+it.each([
+  ['before it takes the bucket over', {}, ({ bucket }, gets) => bucket.counters.gets > gets + 10],
+  ['as it takes the bucket over', {}, ({ bucket }) => bucket.keys(BUCKET, 'owners/').length > 1],
+  ['before a rehearsal begins', { rehearse: true }, ({ bucket }, gets) => bucket.counters.gets > gets + 5],
+])('restores although the controller loses its quorum %s', async (name, options, isDue) => {
+  const world = await filledWorld(name)
+  const { cluster } = world
+  if (options.rehearse) await world.run(world.admin.pinRestorePoint())
+  await world.loseAllDisks()
+  await cluster.pass(5 * DELAY_MS)
+  const deposed = cluster.controller
+  const { gets } = world.bucket.counters
+  const restoring = world.admin.restoreFromBucket(options).catch((error) => error.message)
+  await world.run(() => isDue(world, gets))
+  const others = cluster.hosts.filter((host) => host !== deposed).map((host) => host.name)
+  cluster.simulation.network.partition([deposed.name], others)
+  await world.run(() => ![null, deposed].includes(cluster.controller))
+  cluster.simulation.network.heal()
+
+  expect(await world.run(restoring)).toMatchObject({ topics: { length: 3 } })
+  expect(await world.offsetsIn('t')).toEqual(range(0, 30))
+  expect(await positionsOf(world, 'g')).toEqual({ t: 12, other: 3 })
+  world.check()
+})
+
+it('does not advise deleting a topic that was already restored', async () => {
+  const world = await filledWorld('twice', {
+    settings: { 'remote.log.restore.point.retention.ms': 3_600_000 },
+  })
+  await world.run(world.admin.deleteTopics(['t']))
+  const { pointId } = await restore(world, { topics: ['t'] })
+  await expect(restore(world, { topics: ['t'], point: pointId })).rejects.toThrow('is itself a restored copy')
+})
+
+it('names the broker to restart next while the brokers get their first bucket', async () => {
+  const KEY = 'remote.log.storage.system.enable'
+  const world = await TieredWorld.start('first bucket', {
+    settings: { [KEY]: false, 'offsets.topic.num.partitions': 3 },
+  })
+  const { cluster, admin } = world
+  await cluster.createTopic('t')
+  await world.run(admin.alterGroupOffsets('g', at('t', 0)))
+  const restart = async (id, isEnabled) => {
+    await cluster.restart(cluster.host(id), 'close', { [KEY]: isEnabled })
+    await cluster.untilWhole()
+  }
+  const describe = async () => {
+    await world.run(
+      admin.electLeaders(range(0, 3).map((partition) => ({ topic: '__consumer_offsets', partition }))),
+    )
+    await cluster.pass(10 * DELAY_MS)
+    return world.run(admin.describeLogDirs())
+  }
+  for (const id of [1, 2]) await restart(id, true)
+  await restart(3, false)
+  expect(findBucketProblems(await describe())).toMatchObject([
+    { advice: expect.stringContaining('Broker 3 has no bucket') },
+  ])
+  await restart(3, true)
+  expect(findBucketProblems(await describe())).toEqual([])
+})
+
+it("O6: a forced restore that moves to the next controller still waits for the previous owner's lease", async () => {
+  const world = await filledWorld('forced', { settings: { 'remote.log.upload.max.delay.ms': 5000 } })
+  const { cluster } = world
+  const { simulation } = cluster
+  await world.loseAllDisks()
+  await cluster.pass(3000)
+  const deposed = cluster.controller
+  const restoring = world.admin.restoreFromBucket({ force: true })
+  await world.run(() => world.bucket.keys(BUCKET, 'owners/').length > 1)
+  const takenMs = simulation.nowMs
+  simulation.network.partition(
+    [deposed.name],
+    cluster.hosts.filter((host) => host !== deposed).map(({ name }) => name),
+  )
+  await cluster.pass(8000)
+  simulation.network.heal()
+  await world.run(restoring)
+  expect(simulation.nowMs - takenMs).toBeGreaterThanOrEqual(15_000)
 })

@@ -61,6 +61,47 @@ async function expectServed(cluster, ids = SENT) {
 }
 
 describe('A commit point', () => {
+  it('R25: replaces the only replica that was running when the partition was created', async () => {
+    const cluster = await SimCluster.start({ seed: 'created alone', brokers: 5 })
+    await stop(cluster, 4, 5)
+    await operate(cluster, (admin) => admin.createTopics([{ name: 'orders', assignments: [[3, 4, 5]] }]))
+    await cluster.pass(500)
+    expect(cluster.partition('orders').isr).toEqual([3])
+    cluster.kill(cluster.host(3), 'power cut')
+    await revive(cluster, 4, 5)
+    expect(cluster.partition('orders').leader).not.toBeNull()
+    await expectServed(cluster, [])
+  })
+
+  it('R25: replaces a first leader that had died before its partitions were created', async () => {
+    const cluster = await SimCluster.start({ seed: 'created on a dead broker', brokers: 7 })
+    await stop(cluster, 5, 6)
+    await operate(cluster, async (admin) => {
+      await admin.listTopics()
+      cluster.kill(cluster.host(4), 'power cut')
+      await admin.createTopics([{ name: 'orders', assignments: [[4, 5, 6]] }])
+    })
+    await revive(cluster, 5, 6)
+    expect(cluster.partition('orders').leader).not.toBeNull()
+    await expectServed(cluster, [])
+  })
+
+  it.each(['disk', 'memory'])(
+    'R25: lets a first leader commit alone if min.insync.replicas is 1, with durability=%s',
+    async (durability) => {
+      const cluster = await SimCluster.start({ seed: 'commits alone', brokers: 5 })
+      await stop(cluster, 4, 5)
+      const configs = { 'min.insync.replicas': '1', durability }
+      await operate(cluster, (admin) =>
+        admin.createTopics([{ name: 'orders', assignments: [[3, 4, 5]], configs }]),
+      )
+      await sendEach(cluster, 'orders', SENT)
+      cluster.kill(cluster.host(3), 'power cut')
+      await revive(cluster, 4, 5)
+      expect(cluster.partition('orders').leader).toBeNull()
+    },
+  )
+
   it.each(['disk', 'os'])(
     'R25: replaces the machine that stopped last, with durability=%s',
     async (durability) => {

@@ -115,6 +115,36 @@ describe.each(SEEDS)('seed %i', (seed) => {
     })
 })
 
+it.each(['backup', 'bucket', 'switch'])(
+  'J1, J2: a copy by %s knows the IDs of a queue, and spares its jobs',
+  async (path) => {
+    const world = await CopyWorld.filled({ hasBucket: path === 'bucket' })
+    const topicConfigs = { 'retention.ms': 1000, 'remote.storage.enable': path === 'bucket' }
+    const create = (queue) => world.run(world.admin(world.east).createQueue('mail', queue))
+    const send = (cluster) =>
+      world.run(world.client(cluster).producer().send({ topic: 'mail', value: '' }, { id: 'a' }))
+    await create({ partitions: 1, topicConfigs, deduplicationWindowMs: 1000 })
+    await send(world.east)
+    await world.pass(2000)
+    const second = await send(world.east)
+    await create({ deduplicationWindowMs: 600_000 })
+    if (path === 'backup') await world.run(load(world, await world.run(save(world))))
+    else if (path === 'bucket') await loseEast(world).then(() => fromBucket(world))
+    else await (await follow(world)).stop().then(() => takeOver(world, 'switch'))
+    await world.pass(3000)
+    expect(await send(world.west)).toEqual({ ...second, offset: 1, duplicate: true })
+    await world.run(
+      world
+        .admin(world.west)
+        .alterConfigs([{ type: 'topic', name: 'mail', set: { 'deduplication.window.ms': 0 } }]),
+    )
+    await world.pass(4000)
+    expect(
+      await world.run(world.admin(world.west).listOffsets([{ topic: 'mail', partition: 0, at: 'earliest' }])),
+    ).toMatchObject([{ offset: 0 }])
+  },
+)
+
 describe('a restore', () => {
   it.each(['backup', 'bucket'])('CP1: from a %s works with a broker of the target down', async (path) => {
     const world = await CopyWorld.filled({ brokers: 3, hasBucket: path === 'bucket' })

@@ -122,12 +122,18 @@ describe('A cut', () => {
   })
 
   it('T7: takes no mark from a leader that may have been replaced', async () => {
-    const { cluster, cutsOf, second } = await start()
-    isolate(cluster, second)
-    await cluster.run(() => cluster.partition('t', 1).leader !== second)
-    const partitions = [{ topicId: cluster.image.topicsByName.get('t').id, partition: 1 }]
-    const request = { cutId: 'cut', step: MarkStep.MARK, uploads: false, owner: 'me', partitions }
-    expect(cutsOf(second).participant.markPartitions(request).marks, 'T7').toEqual([])
+    // One of them is the controller. It resigns after 3 s, which the session must exceed.
+    for (const id of [1, 2, 3]) {
+      const { cluster, cutsOf } = await start({
+        'broker.session.timeout.ms': '3100',
+      })
+      await cluster.createTopic('led', { assignments: [[id, 1 + (id % 3), 1 + ((id + 1) % 3)]] })
+      isolate(cluster, id)
+      await cluster.run(() => cluster.partition('led').leader !== id)
+      const partitions = [{ topicId: cluster.image.topicsByName.get('led').id, partition: 0 }]
+      const request = { cutId: 'cut', step: MarkStep.MARK, uploads: false, owner: 'me', partitions }
+      expect(cutsOf(id).participant.markPartitions(request).marks, 'T7').toEqual([])
+    }
   })
 
   it('delays commits for a bounded share of the time, and lets none time out meanwhile', async () => {

@@ -228,3 +228,12 @@ describe('False suspicion', () => {
     await cluster.run(() => cluster.image.brokers.get(victim.id)!.isFenced, 0.1 * SESSION_MS)
   })
 })
+
+it.each([200, 500])('keeps the controller of an idle cluster with a fetch timeout of %d ms', async (ms) => {
+  const settings = { ...DEFAULT_TIMEOUTS, 'controller.quorum.fetch.timeout.ms': String(ms) }
+  const cluster = await SimCluster.start({ seed: 'short fetch timeout', settings })
+  const admin = cluster.client('admin').admin()
+  const { leaderEpoch } = await cluster.run(admin.describeQuorum())
+  await cluster.pass(20_000)
+  expect(await cluster.run(admin.describeQuorum())).toMatchObject({ leaderEpoch })
+})

@@ -64,7 +64,7 @@ describe('A topic acknowledged from memory', () => {
     await isolate(cluster, cluster.host(2))
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: 1, isr: [1], eligibleLeaderReplicas: [2] })
     // The last one standing loses what it had in memory, and is back long before anybody has missed it.
-    cluster.kill(cluster.host(1), 'power cut')
+    cluster.kill(cluster.host(1), 'power cut', { data: 'lost' })
     await cluster.run(cluster.revive(cluster.host(1)))
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: null, isr: [] })
     cluster.simulation.network.heal()

@@ -253,6 +253,7 @@ describe('a partition that is behind', () => {
     await world.produce('down', 0, 5)
     await point(world)
     world.cluster.kill(world.cluster.host(3), 'crash')
+    await world.cluster.pass(100) // A deletion that is sent to the dead broker has an unknown outcome, and is not repeated.
     await world.run(world.admin.deleteTopics(['t']))
     await world.run(() => keysOf(world, '').length === 0)
     await world.loseAllDisks()

@@ -29,12 +29,12 @@ it('SR1: schemas survive two restores, which skip the IDs that were issued after
     await loseAndRestore(world)
     expect(await world.run(world.client.schemas().export())).toMatchObject(saved)
     expect(await register(world, 0)).toBe(1)
-    expect(await register(world, round), 'SR1').toBe(highestId + 200_001)
+    expect(await register(world, round), 'SR1').toBe(highestId + 300_001)
   }
   const leader = world.cluster.leader('__millrace_schemas')
   world.cluster.kill(leader, 'crash')
   await world.run(world.cluster.revive(leader))
-  expect(await register(world, 3), 'a failover skips no IDs').toBe(400_004)
+  expect(await register(world, 3), 'a failover skips no IDs').toBe(600_004)
   world.check()
 })
 
@@ -43,5 +43,5 @@ it('SR1: a restore skips IDs if the first schema came after the restore point', 
   await savePoint(world)
   expect(await register(world, 0)).toBe(1)
   await loseAndRestore(world)
-  expect(await register(world, 1), 'SR1').toBe(200_001)
+  expect(await register(world, 1), 'SR1').toBe(300_001)
 })

@@ -1,5 +1,5 @@
 /** A part of the sweep over a stopped cluster. The seed chooses which. */
-import { it } from 'vitest'
+import { expect, it } from 'vitest'
 import { seedFromEnv } from '../../support/seed.ts'
 import { listSweepCases, runSweepCase } from '../support/stopped-sweep.ts'
 
@@ -16,3 +16,9 @@ for (let sample = 0; sample * STRIDE < CASES.length; sample++) {
     return runSweepCase(sweepCase, SEED)
   })
 }
+
+it('R20: elects the newest metadata when all brokers start together, although one was rolled back', async () => {
+  const cases = CASES.filter(({ name }) => /^close, old copy of the data directory .* together$/.test(name))
+  expect(cases).toHaveLength(3)
+  for (const sweepCase of cases) for (let seed = 1; seed <= 12; seed++) await runSweepCase(sweepCase, seed)
+})

@@ -120,6 +120,19 @@ async function useQueues(scene) {
   expect(await admin.discardDeadLetters('workers')).toBe(1)
   await admin.alterQueueOffsets('workers', [{ ...partition, offset: 0 }])
   await admin.deleteQueueOffsets('workers', ['jobs'])
+  await admin.createQueue('reports', { partitions: 1 })
+  const job = await client.producer().send({ topic: 'reports', value: 'a' }, { id: 'a' })
+  expect(await admin.listJobs('reports')).toHaveLength(1)
+  expect(await admin.cancelJob('reports', job)).toBe(true)
+}
+
+async function useSchedules({ admin, client, until }) {
+  await admin.createTopics([{ name: 'ticks', partitions: 1, configs: { 'deduplication.window.ms': 60_000 } }])
+  const schedule = await client.schedule('tick', { cron: '*/5 * * * * *' }, { topic: 'ticks', value: 'a' })
+  await until(
+    async () => (await admin.listOffsets([{ topic: 'ticks', partition: 0, at: 'latest' }]))[0].offset > 0,
+  )
+  await schedule.close()
 }
 
 async function useKeys({ admin, client, pass }) {
@@ -233,6 +246,7 @@ export const OPERATIONS = [
   [useGroups, OFFSETS],
   [useTransactions, OFFSETS, TRANSACTIONS],
   [useQueues, OFFSETS],
+  [useSchedules, KEYS_TOPIC],
   [useKeys, KEYS_TOPIC],
   [useSchemas, SCHEMAS_TOPIC],
   [useSecurity],

@@ -73,8 +73,8 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
   {
     id: 'leader-epoch-reused-after-recovery',
     file: 'src/controller/placement.ts',
-    find: 'leaderEpoch = firstLeaderEpoch(image)',
-    replace: 'leaderEpoch = 0',
+    find: 'restoredEpoch ?? firstLeaderEpoch(image)',
+    replace: 'restoredEpoch ?? 0',
     what: 'a partition that is created again after a recovery starts in leader epoch 0',
     breaks: ['M13'],
     ...by('quorum-recovery', 'M13: a partition that is created again'),

@@ -13,6 +13,7 @@ import { FAILOVER_BUGS } from './failover.ts'
 import { FOUNDING_BUGS } from './founding.ts'
 import { GROUP_BUGS } from './groups.ts'
 import { KEY_BUGS } from './keys.ts'
+import { JOB_TOPIC_BUGS } from './job-topics.ts'
 import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
@@ -22,6 +23,7 @@ import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
 import { KEPT_DATA_BUGS } from './kept-data.ts'
 import { SCHEMA_BUGS } from './schemas.ts'
+import { GATEWAY_BUGS } from './gateway.ts'
 import { RETENTION_BUGS } from './retention.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
@@ -40,6 +42,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOG_CONTENT_BUGS,
   ...LOG_TRANSACTION_BUGS,
   ...RETENTION_BUGS,
+  ...GATEWAY_BUGS,
   ...SCRUB_BUGS,
   ...CUT_BUGS,
   ...TIERED_BUGS,
@@ -60,6 +63,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TRANSACTION_COORDINATOR_BUGS,
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,
+  ...JOB_TOPIC_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
