@@ -1,5 +1,5 @@
 /** Selects the charts of a report. `core/svg-charts.ts` draws them. */
-import { contestsOf, type Contest } from './compare/contests.ts'
+import { cpuBars } from './compare/sustained-table.ts'
 import { drawBars, drawLatency, LINES_MAX } from './core/svg-charts.ts'
 import type { Report } from './report.ts'
 import type { MetricResult } from './runner.ts'
@@ -14,13 +14,14 @@ export interface Chart {
 const THROUGHPUT_WORKLOADS = ['produce', 'consume-tail', 'consume-cold']
 
 /**
- * The pictures that say most: how much goes through, and how long a record takes; of a comparison, one for each thing that
- * was measured.
+ * The pictures that say most: how much goes through, and how long a record takes; of the sustained comparison, its
+ * CPU time.
  */
 export function drawPictures(report: Report): Chart[] {
   const foot = footOf(report)
-  const contests = contestsOf(report.cases)
-  if (contests.length > 0) return contests.flatMap((contest) => drawContest(contest, foot))
+  const costs = cpuBars(report.cases)
+  if (costs.length > 0)
+    return [{ name: 'cpu', svg: drawBars('CPU time of three brokers, µs per record', costs, foot) }]
   const rows = report.cases
     .filter(({ workload }) => THROUGHPUT_WORKLOADS.includes(workload))
     .flatMap(({ workload, name, conditions, metrics }) =>
@@ -43,18 +44,6 @@ export function drawPictures(report: Report): Chart[] {
           },
         ]),
   ]
-}
-
-function drawContest({ what, results }: Contest, foot: string): Chart[] {
-  const rows = results.flatMap(({ system, result }) =>
-    result.metrics.filter(({ name }) => name === 'throughput').map((metric) => ({ name: system, metric })),
-  )
-  const name = slug(`compare ${what}`)
-  if (rows.length > 0) return [{ name, svg: drawBars(`${what}: MB/s of values`, rows, foot) }]
-  const timed = results.flatMap(({ system, result }) =>
-    result.latency === null ? [] : [{ ...result, name: system }],
-  )
-  return timed.length === 0 ? [] : [{ name, svg: drawLatency(what, timed.slice(0, LINES_MAX), foot) }]
 }
 
 /** Every chart that a report gives: one per workload and kind of rate, and the latencies of each workload. */

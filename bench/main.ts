@@ -16,9 +16,9 @@ import type { CompareOptions } from './compare/arena.ts'
 import { kafkaSuite } from './compare/kafka-suite.ts'
 import { mixedSuite } from './compare/mixed-suite.ts'
 import { SUITES, SUSTAINED_WORKLOAD, type SuiteName } from './compare/names.ts'
+import { partitionsSuite } from './compare/partitions-suite.ts'
 import { HEADLINE_CASES, SUSTAINED_CASES } from './compare/sustained-cases.ts'
 import { DEFAULT_ENTRANTS, SUSTAINED_ENTRANTS, sustainedSuite } from './compare/sustained-suite.ts'
-import { SYSTEMS, systemsSuite } from './compare/systems-suite.ts'
 import { diffReports } from './diff.ts'
 import { describeEnvironment } from './environment.ts'
 import { CLIENTS, type ClientName } from './load/generator.ts'
@@ -26,7 +26,6 @@ import { formatMarkdown, writeDocument } from './markdown.ts'
 import { installPeers } from './peers/install.ts'
 import { formatProfiles } from './profile/profile.ts'
 import { formatReport, readReport, writeReport, type Absence, type Report } from './report.ts'
-import { formatTargets } from './targets.ts'
 import { runWorkload, type CaseResult } from './runner.ts'
 import type { Durability, Workload } from './workload.ts'
 import { workloads } from './workloads.ts'
@@ -80,21 +79,13 @@ program
 program
   .command('compare')
   .description('measures Millrace and other systems side by side, those whose packages are installed')
-  .argument(
-    '[system...]',
-    `parts of names of: ${SYSTEMS.map(({ name }) => name).join('; ')}; all when none is given`,
-  )
+  .argument('[system...]', 'millrace or kafka; both by default')
   .option('--toy', 'small sizes, one repetition: shows that the systems can be driven', false)
   .option('--repeat <count>', `repetitions of every case (${REPETITIONS_DEFAULT}; 1 at toy size)`, parseCount)
   .addOption(
-    new Option('--durability <name>', 'what a replica has done when it confirms, in the systems suite')
-      .choices(['disk', 'os'])
-      .default('os'),
-  )
-  .addOption(
     new Option(
       '--suite <name>',
-      'kafka: with fsync beside Kafka without; mixed: further loads beside Kafka; systems: all systems on one partition; all by default',
+      'kafka: with fsync beside Kafka without; mixed: further loads beside Kafka; all by default',
     ).choices(SUITES),
   )
   .addOption(
@@ -149,6 +140,19 @@ program
   .action(sustained)
 
 program
+  .command('partitions')
+  .description('measures creation, idle cost, failover and restart with many partitions, beside Kafka')
+  .argument('[count...]', 'of partitions (1000 and 10000; 100 at toy size)')
+  .option('--toy', 'short pauses: shows that the systems can be driven', false)
+  .option('--timeout <seconds>', 'after which a step has failed', parseDuration, 180)
+  .option('--baseline <path>', 'a built checkout of another commit, as a further entrant')
+  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
+  .option('--data-dir <path>', 'where measured files go', RESULTS_DIRECTORY)
+  .option('--results <path>', 'where the report goes', RESULTS_DIRECTORY)
+  .option('--packages <path>', 'where install-peers has put packages', PACKAGES_DIRECTORY)
+  .action(partitions)
+
+program
   .command('install-peers')
   .description('installs what compare needs and Debian does not package')
   .option('--packages <path>', 'where to', PACKAGES_DIRECTORY)
@@ -185,12 +189,12 @@ program
     const report = readReport(path)
     if (write !== undefined) console.log(writeDocument(report, write, note).join('\n'))
     else if (report.cases[0]?.workload === SUSTAINED_WORKLOAD) console.log(formatMarkdown(report, [], note))
-    else console.log(`${formatReport(report)}\n\n${formatTargets(report)}`)
+    else console.log(formatReport(report))
   })
 
 const interruption = new AbortController()
 
-interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile'> {
+interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile' | 'durability'> {
   readonly packages: string
   readonly suite?: SuiteName
   readonly client: ClientName
@@ -216,7 +220,6 @@ async function run(wanted: readonly string[], options: RunCommandOptions): Promi
   const chosen = workloads.filter(({ name }) => wanted.length === 0 || wanted.includes(name))
   const { report, path } = await measure(chosen, options, profileDirectory, [])
   console.log(formatReport(report))
-  if (!options.toy) console.log(`\n${formatTargets(report)}`)
   if (profileDirectory !== null) console.log(`\n${formatProfiles(profileDirectory)}`)
   tellFiles(report, path)
 }
@@ -235,6 +238,21 @@ function compareOptionsOf(
     durationMs: 1e3 * (options.seconds ?? (options.toy ? TOY_SECONDS : SECONDS_DEFAULT)),
     warmUpMs: 1e3 * (options.warmUp ?? (options.toy ? 0 : WARM_UP_SECONDS_DEFAULT)),
   }
+}
+
+async function partitions(
+  given: readonly string[],
+  options: CompareCommandOptions & { readonly timeout: number },
+): Promise<void> {
+  const absent: Absence[] = []
+  const preset = options.toy ? [100] : [1000, 10_000]
+  const counts = given.length > 0 ? [...new Set(given.map(parseCount))] : preset
+  const shared = compareOptionsOf([], options, absent)
+  const suite = partitionsSuite({ ...shared, counts, stepMsMax: 1e3 * options.timeout })
+  const run = { ...options, repeat: 1, durability: 'disk', profile: false } as const
+  const { report, path } = await measure([suite], run, null, absent)
+  console.log(formatReport(report))
+  tellFiles(report, path)
 }
 
 async function sustained(options: SustainedCommandOptions): Promise<void> {
@@ -257,21 +275,17 @@ async function sustained(options: SustainedCommandOptions): Promise<void> {
 async function compare(wanted: readonly string[], options: CompareCommandOptions): Promise<void> {
   const absent: Absence[] = []
   const shared = compareOptionsOf(wanted, options, absent)
-  const suites = { kafka: kafkaSuite, mixed: mixedSuite, systems: systemsSuite }
+  const suites = { kafka: kafkaSuite, mixed: mixedSuite }
   const chosen = options.suite === undefined ? SUITES : [options.suite]
   const { report, path } = await measure(
     chosen.map((name) => suites[name](shared)),
-    { ...options, profile: false },
+    { ...options, durability: 'disk', profile: false },
     null,
     absent,
   )
   const markdownPath = path.replace(/\.json$/, '.md')
   writeFileSync(markdownPath, `${formatMarkdown(report, [])}\n`)
   console.log(formatMarkdown({ ...report, absent: [] }, []))
-  if (chosen.includes('systems')) {
-    for (const { name, settings } of SYSTEMS) console.log(`\n${name}: ${settings}`)
-    if (!options.toy) console.log(`\n${formatTargets(report)}`)
-  }
   tellFiles(report, path)
   console.log(markdownPath)
 }

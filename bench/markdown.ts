@@ -7,7 +7,7 @@ import { basename, dirname, join } from 'node:path'
 import { drawPictures } from './chart.ts'
 import { comparisonTable, TABLE_LEGEND } from './compare/comparison-table.ts'
 import { SUITE_WORKLOADS, SUSTAINED_WORKLOAD } from './compare/names.ts'
-import { sustainedNotes, sustainedTable } from './compare/sustained-table.ts'
+import { RATIO_LEGEND, sustainedNotes, sustainedRatios, sustainedTable } from './compare/sustained-table.ts'
 import { formatNumber, formatSpread } from './core/format.ts'
 import { formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
@@ -101,7 +101,12 @@ function formatComparison(cases: readonly CaseResult[]): string[] {
 function formatSustained(cases: readonly CaseResult[]): string[] {
   if (cases.length === 0) return []
   const { header, rows } = sustainedTable(cases)
-  return [markdownTable(header, rows), ...sustainedNotes(cases)]
+  const ratios = sustainedRatios(cases)
+  return [
+    markdownTable(header, rows),
+    ...sustainedNotes(cases),
+    ...(ratios.rows.length === 0 ? [] : [RATIO_LEGEND, markdownTable(ratios.header, ratios.rows)]),
+  ]
 }
 
 /** One row per case. The JSON report has the metrics that are left out. */

@@ -9,7 +9,9 @@ import { compression } from './workloads/compression.ts'
 import { consumeCold, consumeTail } from './workloads/consume.ts'
 import { endToEnd } from './workloads/end-to-end.ts'
 import { failOver } from './workloads/fail-over.ts'
+import { gateway } from './workloads/gateway.ts'
 import { groups } from './workloads/groups.ts'
+import { jobs } from './workloads/jobs.ts'
 import { keys } from './workloads/keys.ts'
 import { memory } from './workloads/memory.ts'
 import { mirror } from './workloads/mirror.ts'
@@ -45,9 +47,11 @@ export const workloads: readonly Workload[] = [
   clusterIdle,
   transactions,
   queues,
+  jobs,
   keys,
   schemas,
   tiered,
   groups,
   mirror,
+  gateway,
 ]

@@ -60,13 +60,13 @@ const COLUMNS: readonly Column[] = [
   { title: 'Client cores', cell: (result) => median(find(result, 'client cores')) },
 ]
 
-/** Columns without a figure are left out. @throws {UnlikeError} See `contestsOf`. */
+/** Columns without a figure are left out. */
 export function comparisonTable(cases: readonly CaseResult[]): { header: string[]; rows: string[][] } {
   const contests = Object.values(SUITE_WORKLOADS).flatMap((workload) => contestsOf(cases, workload))
   const rows = contests.flatMap(({ what, results }) =>
     results.map(({ system, result }, index) => [
       index === 0 ? what : '',
-      result.conditions.acks === 'majority' ? `${system} (acks majority)` : system,
+      system,
       ...COLUMNS.map(({ cell }) => cell(result, results[0]!.result)),
     ]),
   )

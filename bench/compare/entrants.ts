@@ -6,9 +6,9 @@ import { ClusterProcess } from '../cluster-process.ts'
 import type { ClientName, Generator } from '../load/generator.ts'
 import { findGenerator } from '../generators/open-generator.ts'
 import { kafka, startServingKafka } from '../peers/kafka.ts'
-import { millrace } from '../peers/millrace.ts'
 import { isWanted } from '../peers/system.ts'
 import { once, type Arena } from './arena.ts'
+import type { ClusterTls } from './cluster-tls.ts'
 import { SYSTEM, type SystemName } from './names.ts'
 import { TopicCluster, type Servers, type TopicSettings, type Write } from './topic-cluster.ts'
 
@@ -63,15 +63,19 @@ const KAFKA_FLUSH: TopicSettings = { durability: 'disk', configs: { 'flush.messa
  * @param settings - Of every broker.
  * @throws {Error} If the baseline is not built.
  */
-export async function findEntrants(arena: Arena, settings: Settings = {}): Promise<Entrants> {
+export async function findEntrants(
+  arena: Arena,
+  settings: Settings = {},
+  tls?: ClusterTls,
+): Promise<Entrants> {
   const { context, options } = arena
   const builds = [
-    ...(isWanted(millrace, options.wanted)
-      ? buildEntrants(arena, null, settings, [SYSTEM.disk, SYSTEM.os])
+    ...(isWanted({ name: 'Millrace' }, options.wanted)
+      ? buildEntrants(arena, null, settings, [SYSTEM.disk, SYSTEM.os], tls)
       : []),
     ...(options.baseline === null
       ? []
-      : buildEntrants(arena, options.baseline, settings, [SYSTEM.baselineDisk, SYSTEM.baselineOs])),
+      : buildEntrants(arena, options.baseline, settings, [SYSTEM.baselineDisk, SYSTEM.baselineOs], tls)),
   ]
   if (!isWanted(kafka, options.wanted)) return { builds, all: builds }
   const why = await kafka.findObstacle(context)
@@ -79,8 +83,13 @@ export async function findEntrants(arena: Arena, settings: Settings = {}): Promi
     options.onAbsent({ system: kafka.name, why })
     return { builds, all: builds }
   }
-  const cluster = enter(arena, null, KAFKA_DEFAULT, () =>
-    startServingKafka(context, join(context.directory, 'kafka'), settings),
+  const cluster = enter(arena, null, KAFKA_DEFAULT, tls, () =>
+    startServingKafka(
+      context,
+      join(context.directory, tls ? 'kafka-tls' : 'kafka'),
+      { ...settings, ...tls?.kafka },
+      tls?.ca,
+    ),
   )
   const kafkas = [
     { ...cluster, name: SYSTEM.kafka, settings: KAFKA_DEFAULT },
@@ -95,15 +104,16 @@ export function buildEntrants(
   checkout: string | null,
   settings: Settings,
   names: readonly [disk: SystemName, os?: SystemName],
+  tls?: ClusterTls,
 ): MillraceEntrant[] {
   const { context } = arena
   if (checkout !== null && !existsSync(join(checkout, 'dist/lib/index.js')))
     throw new Error(`Cannot use the baseline ${checkout}: it has no build; run npm run build there`)
   const main = checkout === null ? undefined : join(checkout, 'dist/cli/main.js')
   const library = checkout === null ? null : join(checkout, 'dist/src/index.js')
-  const directory = join(context.directory, names[0].toLowerCase().replace(' ', '-'))
-  const cluster = enter(arena, library, DISK, () =>
-    ClusterProcess.start(context, { directory, main, settings }),
+  const directory = join(context.directory, names[0].toLowerCase().replace(' ', '-') + (tls ? '-tls' : ''))
+  const cluster = enter(arena, library, DISK, tls, () =>
+    ClusterProcess.start(context, { directory, main, settings: { ...settings, ...tls?.millrace } }),
   )
   return names.map((name, index) => ({ ...cluster, main, name: name!, settings: index === 0 ? DISK : OS }))
 }
@@ -112,6 +122,7 @@ function enter<S extends Servers>(
   arena: Arena,
   library: string | null,
   settings: TopicSettings,
+  tls: ClusterTls | undefined,
   start: () => Promise<S>,
 ): Pick<Entrant<S>, 'open' | 'findGenerator'> {
   const generators = new Map<ClientName, Generator | null>()
@@ -119,7 +130,7 @@ function enter<S extends Servers>(
     if (!generators.has(client)) generators.set(client, findGenerator(arena.context, client, library))
     return generators.get(client)!
   }
-  const started = arena.enter(async () => new TopicCluster(arena.context, await start()))
+  const started = arena.enter(async () => new TopicCluster(arena.context, await start(), tls?.ca))
   const open = once(async () => {
     const cluster = await started()
     await arena.warmUp(async (turn) => {

@@ -58,7 +58,7 @@ export function kafkaSuite(options: CompareOptions): Workload {
 function diskCase(arena: Arena, plan: Plan, run: () => Promise<Measurement>): Case {
   const conditions = { ...NO_CONDITIONS, durability: 'disk' as const }
   return arena.caseOf({
-    system: 'Disk alone',
+    system: SYSTEM.diskAlone,
     what: nameOf(arena, plan),
     conditions,
     open: async () => null,

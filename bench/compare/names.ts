@@ -1,13 +1,12 @@
 /** The names of a comparison. A case is named `<system>: <what>`. */
 
-export const SUITES = ['kafka', 'mixed', 'systems'] as const
+export const SUITES = ['kafka', 'mixed'] as const
 export type SuiteName = (typeof SUITES)[number]
 
 /** The `workload` of each suite's results. */
 export const SUITE_WORKLOADS: Readonly<Record<SuiteName, string>> = {
   kafka: 'versus-kafka',
   mixed: 'mixed',
-  systems: 'compare',
 }
 
 /** The `workload` of the sustained comparison, which has a table of its own. */
@@ -21,6 +20,7 @@ export const SYSTEM = {
   os: 'Millrace os',
   again: 'Millrace again',
   rabbitmq: 'RabbitMQ Streams',
+  diskAlone: 'Disk alone',
   kafka: 'Kafka',
   kafkaFlush: 'Kafka flush.messages=1',
   baselineDisk: 'Baseline disk',

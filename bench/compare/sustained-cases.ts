@@ -11,6 +11,10 @@ export interface SustainedCase {
   readonly load: Write
   /** Default: franz-go. */
   readonly tool?: ToolName
+  /** TLS between clients and brokers, and between brokers. Such cases have their own clusters. */
+  readonly hasTls?: true
+  /** The load fills the topic once, and the rounds read it from the page cache. */
+  readonly isRead?: true
   /** Retention keeps this much of the whole topic. */
   readonly retainedBytes: number
 }
@@ -33,6 +37,13 @@ export const SUSTAINED_CASES: Readonly<Record<string, SustainedCase>> = {
   // Retention counts compressed bytes.
   lz4: { ...caseOf('franz-go, lz4 JSON', 16, { compression: 'lz4' }), retainedBytes: RETAINED_BYTES / 2 },
   zstd: { ...caseOf('franz-go, zstd JSON', 16, { compression: 'zstd' }), retainedBytes: RETAINED_BYTES / 2 },
+  tls: { ...caseOf('franz-go, TLS', 1), hasTls: true },
+  'tls-lz4': {
+    ...caseOf('franz-go, TLS and lz4', 16, { compression: 'lz4' }),
+    hasTls: true,
+    retainedBytes: RETAINED_BYTES / 2,
+  },
+  read128: { ...caseOf('franz-go, read a backlog', 128), isRead: true, retainedBytes: 4 * RETAINED_BYTES },
   producers: caseOf('franz-go, 100 producers', 16, { producers: 100 }),
   paced: {
     ...caseOf('franz-go at 2,000/s', 1, { ratePerSecond: 2000 }),
@@ -43,4 +54,14 @@ export const SUSTAINED_CASES: Readonly<Record<string, SustainedCase>> = {
   e2e: { ...caseOf('kafka-e2e-latency', 1), tool: 'EndToEndLatency', retainedBytes: SLOW_RETAINED_BYTES / 4 },
 }
 
-export const HEADLINE_CASES: readonly string[] = ['p1', 'perf12', 'e2e', 'p128']
+export const HEADLINE_CASES: readonly string[] = [
+  'p1',
+  'p128',
+  'read128',
+  'lz4',
+  'zstd',
+  'perf12',
+  'e2e',
+  'tls',
+  'tls-lz4',
+]

@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { KafkaTools, type ToolName } from '../generators/kafka-tools.ts'
 import { findProgram } from '../generators/open-generator.ts'
 import type { ProgramGenerator } from '../generators/program.ts'
+import { measureSharedDisk } from '../limits/disk.ts'
 import type { Outcome } from '../load/generator.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
@@ -17,7 +18,8 @@ import type { RabbitStream } from '../peers/rabbitmq-sustained-load.ts'
 import { REPLICAS } from '../peers/system.ts'
 import { NO_CONDITIONS, type Case, type Conditions, type Measurement, type Workload } from '../workload.ts'
 import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
-import { buildEntrants, findEntrants, type Entrant } from './entrants.ts'
+import { prepareClusterTls, type ClusterTls } from './cluster-tls.ts'
+import { buildEntrants, BULK, findEntrants, type Entrant } from './entrants.ts'
 import { SUSTAINED_WORKLOAD, SYSTEM, type SystemName } from './names.ts'
 import { SUSTAINED_CASES, type SustainedCase } from './sustained-cases.ts'
 import { measureOutcome, withDeleted, type TopicCluster } from './topic-cluster.ts'
@@ -85,15 +87,18 @@ export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions
     watchFreeSpace(arena, chosen.interruption)
     const clients = { franzGo, tools: new KafkaTools(context) }
     const settings = { 'log.retention.check.interval.ms': String(RETENTION_CHECK_MS) }
-    const clusters = [
-      ...(await findEntrants(arena, settings)).all,
-      ...buildEntrants(arena, null, settings, [SYSTEM.again]),
+    const clustersOf = async (tls?: ClusterTls): Promise<Entrant[]> => [
+      ...(await findEntrants(arena, settings, tls)).all,
+      ...buildEntrants(arena, null, settings, [SYSTEM.again], tls),
     ]
+    const plain = await clustersOf()
+    const encrypted = await clustersOf(await prepareClusterTls(join(context.directory, 'tls')))
     const names = [
       ...Object.entries(SUSTAINED_ENTRANTS).flatMap(([key, name]) =>
         chosen.entrants.includes(key) ? [name] : [],
       ),
       SYSTEM.baselineDisk,
+      SYSTEM.diskAlone,
     ]
     const openStream = names.includes(SYSTEM.rabbitmq) ? await findRabbitmq(arena) : null
     const whyNoTools = await clients.tools.findObstacle()
@@ -104,12 +109,25 @@ export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions
         return []
       }
       const entries = names.flatMap((name): Entry[] => {
-        const entrant = clusters.find((each) => each.name === name)
+        // Flushing changes only the writes.
+        if (plan.isRead && name === SYSTEM.kafkaFlush) return []
+        const entrant = (plan.hasTls ? encrypted : plain).find((each) => each.name === name)
         if (entrant !== undefined) {
           const { durability } = entrant.settings
           return [
-            { name, durability, acks: 'all', open: once(() => openTopic(arena, clients, entrant, plan)) },
+            {
+              name,
+              durability,
+              acks: 'all',
+              open: once(() => (plan.isRead ? openBacklog : openTopic)(arena, clients, entrant, plan)),
+            },
           ]
+        }
+        if (plan.hasTls) return []
+        if (name === SYSTEM.diskAlone && key === 'p1') {
+          const measure = (): Promise<Measurement> =>
+            measureSharedDisk(join(context.directory, 'disk-alone'), REPLICAS, context.isToy)
+          return [{ name, durability: 'disk', acks: null, open: async () => ({ measure }) }]
         }
         // A stream has one partition, and Kafka's tools cannot drive it.
         if (name !== SYSTEM.rabbitmq || openStream === null || plan.partitions > 1 || plan.tool !== undefined)
@@ -208,6 +226,20 @@ async function openTopic(
   await fill(arena, subject)
   await cluster.configure(spec, { 'segment.ms': segmentMs })
   return subject
+}
+
+async function openBacklog(
+  arena: Arena,
+  { franzGo }: Clients,
+  entrant: Entrant,
+  plan: SustainedCase,
+): Promise<Subject> {
+  const cluster = await entrant.open()
+  const spec = await cluster.createTopic(entrant.settings, plan.partitions)
+  arena.atSectionEnd(() => cluster.deleteTopic(spec))
+  const load = { ...BULK, recordsMax: plan.retainedBytes / BULK.recordBytes }
+  await cluster.write(franzGo, spec, load, { leadInMs: 0, durationMs: FILL_MS_MAX })
+  return { measure: async (durationMs) => (await cluster.prepareRead(franzGo, spec, durationMs))() }
 }
 
 /** `kafka-e2e-latency` has its own consumer. franz-go reads beside the other tool. */

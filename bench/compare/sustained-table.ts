@@ -1,6 +1,6 @@
-/** The results of the sustained comparison as one table: a column for each entrant, and a few rows for each case. */
+/** The results of the sustained comparison as a table of figures, a table of ratios and the bars of a chart. */
 import { formatNumber } from '../core/format.ts'
-import type { CaseResult } from '../runner.ts'
+import type { CaseResult, MetricResult } from '../runner.ts'
 import { contestsOf } from './contests.ts'
 import { splitName, SUSTAINED_WORKLOAD, SYSTEM } from './names.ts'
 import { findPairedRatio, geometricMean } from './paired-ratio.ts'
@@ -14,18 +14,20 @@ interface Row {
 }
 
 const isPaced = ({ conditions }: CaseResult): boolean => conditions.ratePerSecond !== null
+const isAtFullSpeed = (result: CaseResult): boolean =>
+  !isPaced(result) && valuesOf(result, 'mean').length === 0
 
 const ROWS: readonly Row[] = [
   {
     title: 'MB/s',
     metric: 'throughput',
-    isShown: (result) => !isPaced(result) && valuesOf(result, 'mean').length === 0,
+    isShown: isAtFullSpeed,
   },
   { title: 'End to end, mean ms', metric: 'mean', divisor: 1e3 },
   { title: 'End to end, p50 ms', metric: 'p50', divisor: 1e3, isShown: isPaced },
   { title: 'End to end, p99 ms', metric: 'p99', divisor: 1e3 },
-  { title: 'User CPU, µs/record', metric: 'brokers user CPU' },
-  { title: 'All CPU, µs/record', metric: 'brokers CPU' },
+  { title: 'CPU, µs/record', metric: 'brokers CPU' },
+  { title: 'Peak RSS, MB', metric: 'brokers RSS peak' },
 ]
 
 /** In the order of the columns. */
@@ -36,6 +38,7 @@ const TITLES: ReadonlyMap<string, string> = new Map([
   [SYSTEM.kafka, 'Kafka, no fsync'],
   [SYSTEM.kafkaFlush, 'Kafka, flush.messages=1'],
   [SYSTEM.rabbitmq, SYSTEM.rabbitmq],
+  [SYSTEM.diskAlone, SYSTEM.diskAlone],
 ])
 
 /** By round. CPU time is also measured per GB, which the table leaves out. */
@@ -59,41 +62,68 @@ export function sustainedTable(cases: readonly CaseResult[]): { header: string[]
     return shown.map((row, index) => [
       index === 0 ? what : '',
       row.title,
-      ...systems.map((system) =>
-        cellOf(row, find(system), system === SYSTEM.disk ? undefined : find(SYSTEM.disk)),
-      ),
+      ...systems.map((system) => cellOf(row, find(system))),
     ])
-  })
-  const peaks = systems.map((system) => {
-    const values = resultsOf(system).flatMap((result) => valuesOf(result, 'brokers RSS peak'))
-    return values.length === 0 ? '' : formatNumber(Math.max(...values))
   })
   return {
     header: ['Case', 'Measure', ...systems.map((system) => TITLES.get(system)!)],
-    rows: [...rows, ['All cases', 'Peak RSS, MB', ...peaks]],
+    rows,
   }
 }
 
-function cellOf({ metric, divisor = 1 }: Row, result?: CaseResult, millrace?: CaseResult): string {
+function cellOf({ metric, divisor = 1 }: Row, result?: CaseResult): string {
   const values = valuesOf(result, metric)
-  if (values.length === 0) return ''
-  const figure = formatNumber(geometricMean(values) / divisor)
-  const paired = findPairedRatio(valuesOf(millrace, metric), values)
-  if (paired === null) return figure
-  const interval =
-    paired.interval === null ? '' : ` (${paired.interval.map((end) => end.toFixed(2)).join('–')})`
-  return `${figure}; ${paired.ratio.toFixed(2)}${interval}`
+  return values.length === 0 ? '' : formatNumber(geometricMean(values) / divisor)
+}
+
+export const RATIO_LEGEND =
+  'The next table divides Millrace’s figure by the other’s. Low and high are the ends of the 95 % confidence interval of the paired rounds.'
+
+export function sustainedRatios(cases: readonly CaseResult[]): { header: string[]; rows: string[][] } {
+  const rows = contestsOf(cases, SUSTAINED_WORKLOAD).flatMap(({ what, results }) => {
+    const millrace = results.find(({ system }) => system === SYSTEM.disk)?.result
+    if (millrace === undefined) return []
+    return results
+      .filter(({ result }) => result !== millrace)
+      .map(({ system, result }, index) => [
+        index === 0 ? what : '',
+        TITLES.get(system)!,
+        ...['throughput', 'brokers CPU'].flatMap((metric) => {
+          const paired = findPairedRatio(valuesOf(millrace, metric), valuesOf(result, metric))
+          return [paired?.ratio, paired?.interval?.[0], paired?.interval?.[1]].map(
+            (value) => value?.toFixed(2) ?? '',
+          )
+        }),
+      ])
+  })
+  return { header: ['Case', 'Other', 'Throughput', 'Low', 'High', 'CPU', 'Low', 'High'], rows }
+}
+
+/** Millrace beside Kafka, in the cases that run at full speed. Single records cost a hundred times as much. */
+export function cpuBars(cases: readonly CaseResult[]): { name: string; metric: MetricResult }[] {
+  return contestsOf(cases, SUSTAINED_WORKLOAD).flatMap(({ what, results }) =>
+    results.flatMap(({ system, result }) => {
+      const metric = result.metrics.find(({ name, unit }) => name === 'brokers CPU' && unit !== 's/GB')
+      if (metric === undefined || !isAtFullSpeed(result)) return []
+      if (system === SYSTEM.disk)
+        return [{ name: `${what.replace(/^franz-go, (read a )?|^kafka-producer-/, '')}: Millrace`, metric }]
+      return system === SYSTEM.kafka ? [{ name: TITLES.get(system)!, metric }] : []
+    }),
+  )
 }
 
 /** How to read the table, how long the load lasted, and whether retention deleted meanwhile. */
-export function sustainedNotes(cases: readonly CaseResult[]): string[] {
+export function sustainedNotes(all: readonly CaseResult[]): string[] {
+  const cases = all.filter((result) => valuesOf(result, 'load').length > 0)
   const seconds = Math.min(...cases.map((result) => sumOf(valuesOf(result, 'load'))))
   const rounds = Math.min(...cases.map(({ repetitions }) => repetitions))
   const deleted = cases.flatMap((result) => valuesOf(result, 'deleted'))
-  const without = cases.filter((result) => sumOf(valuesOf(result, 'deleted')) === 0).map(({ name }) => name)
+  const without = cases
+    .filter((result) => Math.max(...valuesOf(result, 'deleted')) === 0)
+    .map(({ name }) => name)
   return [
-    'A cell has the geometric mean of the rounds; then Millrace’s figure divided by it, with the 95 % confidence interval of the paired rounds. ' +
-      `CPU and RSS are the sums of three brokers. Every figure covers at least ${Math.floor(seconds)} s of load in ${rounds} ${rounds === 1 ? 'round' : 'rounds'}. ` +
+    'A cell has the geometric mean of the rounds. ' +
+      `CPU and RSS are the sums of three brokers. Every figure of a cluster covers at least ${Math.floor(seconds)} s of load in ${rounds} ${rounds === 1 ? 'round' : 'rounds'}. ` +
       `Retention deleted records during ${deleted.filter((records) => records > 0).length} of ${deleted.length} measurements.`,
     ...(without.length === 0
       ? []

@@ -32,13 +32,17 @@ let topicCount = 0
 export class TopicCluster<S extends Servers = Servers> {
   readonly servers: S
   readonly #admin: Client
+  readonly #ca: string | undefined
 
-  constructor(context: Pick<WorkloadContext, 'onClose'>, servers: S) {
+  /** @param ca - PEM, if the cluster has TLS. */
+  constructor(context: Pick<WorkloadContext, 'onClose'>, servers: S, ca?: string) {
+    this.#ca = ca
     this.servers = servers
     this.#admin = new Client({
       bootstrap: servers.bootstrap,
       bootstrapTimeoutMs: BOOTSTRAP_MS_MAX,
       logger: silentLogger,
+      ...(ca !== undefined && { tls: { ca } }),
     })
     context.onClose(() => this.#admin.close())
   }
@@ -88,7 +92,7 @@ export class TopicCluster<S extends Servers = Servers> {
     const order = { ...load, ...timing, ...follower, bootstrap, topic, partitions }
     return this.measureWrites(
       spec,
-      await generator.prepare({ kind: 'write', ...order }),
+      await generator.prepare({ kind: 'write', ca: this.#ca, ...order }),
       timing,
       load.consumers,
     )
@@ -128,7 +132,7 @@ export class TopicCluster<S extends Servers = Servers> {
     const { topic, partitions } = spec
     const records = (await this.#sumOffsets(spec)).endOffset
     const order = { bootstrap: this.servers.bootstrap, topic, partitions, records, leadInMs: 0, durationMs }
-    const run = await generator.prepare({ kind: 'read', ...order })
+    const run = await generator.prepare({ kind: 'read', ca: this.#ca, ...order })
     return async () => {
       const { outcome, measurement } = await measureOutcome(this.servers, run, order)
       if (outcome.records % records !== 0)

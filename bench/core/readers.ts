@@ -11,6 +11,8 @@ export interface Team {
   readonly group: string | null
   /** One per member. */
   readonly clients: readonly Client[]
+  /** Without a group. Default: the consumer's. */
+  readonly isolation?: 'read_uncommitted' | 'read_committed'
 }
 
 /** By partition. `endOffset` is `Infinity` to follow the partition. */
@@ -149,7 +151,7 @@ export class Readers {
     await Promise.allSettled(this.#members.map(({ consumer }) => consumer.close()))
   }
 
-  async #addTeam({ group, clients }: Team, signal: AbortSignal): Promise<void> {
+  async #addTeam({ group, clients, isolation }: Team, signal: AbortSignal): Promise<void> {
     const topic = this.#topic
     const positions = this.#ranges.map(({ startOffset }) => startOffset)
     if (group === null) {
@@ -157,7 +159,7 @@ export class Readers {
         const own = positions
           .map((from, partition) => ({ topic, partition, from }))
           .filter(({ partition }) => partition % clients.length === index)
-        const consumer = client.consumer({ onOutOfRange: 'beginning' })
+        const consumer = client.consumer({ onOutOfRange: 'beginning', ...(isolation && { isolation }) })
         this.#members.push({ consumer, positions, begin: () => consumer.assign(own) })
       }
       return

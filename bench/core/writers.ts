@@ -16,7 +16,10 @@ export interface WritersOptions {
   readonly values: ValueKind
   /** Distinct keys, which choose the partitions. With 0, records have no key and go to the partitions in turn. */
   readonly keys: number
-  readonly producer: Pick<ProducerOptions, 'acks' | 'compression' | 'batchBytesMax'>
+  readonly producer: Pick<
+    ProducerOptions,
+    'acks' | 'compression' | 'batchBytesMax' | 'idempotent' | 'inFlightMax'
+  >
 }
 
 /** Writing ends at the first of the two limits. */
@@ -27,6 +30,8 @@ export interface WriteWork {
   readonly ratePerSecond: number | null
   /** Unacknowledged bytes of all producers together, without a rate. Each producer may always have four records in flight. */
   readonly inFlightBytes: number
+  /** Without a rate: the calls that each producer has in flight. Default: four. */
+  readonly lanes?: number
   /** With a rate: the key of a header that carries the time a record was due, for `findDueMs`. */
   readonly stamp?: string
 }
@@ -34,7 +39,7 @@ export interface WriteWork {
 export const IN_FLIGHT_BYTES_DEFAULT = 4 * 2 ** 20
 
 /** Calls of `sendAll` that each producer has in flight. */
-const LANES = 4
+export const LANES = 4
 /** Keeps the event loop responsive when records are tiny. */
 const CHUNK_RECORDS_MAX = 2 ** 14
 /** An open loop that the cluster cannot follow waits at either bound. The wait counts as latency. */
@@ -82,9 +87,12 @@ export class Writers {
     await Promise.all(this.#producers.map((producer) => producer.abort()))
   }
 
-  async #writeUnpaced({ records, durationMs, inFlightBytes }: WriteWork, meter: Meter): Promise<void> {
+  async #writeUnpaced(
+    { records, durationMs, inFlightBytes, lanes = LANES }: WriteWork,
+    meter: Meter,
+  ): Promise<void> {
     const { recordBytes } = this.#options
-    const laneBytes = inFlightBytes / this.#producers.length / LANES
+    const laneBytes = inFlightBytes / this.#producers.length / lanes
     const chunkRecords = Math.max(1, Math.min(CHUNK_RECORDS_MAX, Math.floor(laneBytes / recordBytes)))
     let left = records
     meter.start()
@@ -99,7 +107,7 @@ export class Writers {
         meter.add(count, count * recordBytes, sentMs)
       }
     }
-    await Promise.all(Array.from({ length: LANES }, () => this.#producers.map(runLane)).flat())
+    await Promise.all(Array.from({ length: lanes }, () => this.#producers.map(runLane)).flat())
   }
 
   async #writePaced(

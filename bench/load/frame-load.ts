@@ -7,7 +7,12 @@ import { connect, type Socket } from 'node:net'
 import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
 import { produceFrame, recordBatch, SIZE_BYTES } from './frames.ts'
-import type { RequestWork } from './request-load.ts'
+
+interface RequestWork {
+  readonly recordBytes: number
+  readonly records: number
+  readonly inFlightMax: number
+}
 
 /** Where the error code of the only partition stands in an answer of Produce version 7, after the topic's name. */
 const ERROR_CODE_OFFSET = SIZE_BYTES + 4 + 4 + 2 + 4 + 4

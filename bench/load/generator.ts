@@ -7,6 +7,8 @@ export type ClientName = (typeof CLIENTS)[number]
 interface TopicOrder {
   /** `host:port,…`; Millrace's client also takes WebSocket URLs. */
   readonly bootstrap: string
+  /** PEM: connect with TLS. Not for librdkafka. */
+  readonly ca?: string | undefined
   readonly topic: string
   readonly partitions: number
   /** The same load runs unmeasured for this long first. */

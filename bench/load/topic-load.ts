@@ -29,7 +29,12 @@ export async function topicLoad(library: string | null): Promise<{
       await close()
       const connect: Connect = async (count) => {
         for (let index = 0; index < count; index++) {
-          clients.push(new Client({ bootstrap: order.bootstrap }))
+          clients.push(
+            new Client({
+              bootstrap: order.bootstrap,
+              ...(order.ca !== undefined && { tls: { ca: order.ca } }),
+            }),
+          )
           await clients.at(-1)!.connect()
         }
         return clients.slice(clients.length - count)

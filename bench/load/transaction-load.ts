@@ -3,7 +3,7 @@ import { Client, type Transaction } from '../../src/index.ts'
 import { Histogram, type HistogramData } from '../core/histogram.ts'
 import { patternedBytes } from '../core/pattern.ts'
 import { timed, type LoadResult } from '../usage.ts'
-import { CHUNKS_IN_FLIGHT } from './producer-load.ts'
+import { LANES } from '../core/writers.ts'
 import { createTopic, deleteTopic, requireInSync, type TopicSpec } from './topics.ts'
 
 export const RECORD_BYTES = 1024
@@ -83,9 +83,7 @@ async function write(client: Client, { spec, chunks, commitIntervalMs }: WriteWo
           for (const { count } of await target.sendAll(chunk)) records += count
         }
       }
-      await round((target) =>
-        Promise.all(Array.from({ length: CHUNKS_IN_FLIGHT }, () => sendUntilEnd(target))),
-      )
+      await round((target) => Promise.all(Array.from({ length: LANES }, () => sendUntilEnd(target))))
     }
   })
   await producer.close()

@@ -1,6 +1,6 @@
 /**
  * Installs what `compare` needs and no package manager of the system has: Kafka's jars from Maven Central, librdkafka's
- * Python package from PyPI, etcd and MinIO from conda-forge, and the load generators in Go, which it builds.
+ * Python package from PyPI, BullMQ from npm, etcd and MinIO from conda-forge, and the load generators in Go, which it builds.
  * Servers that Debian packages are left to `apt-get`, and named.
  */
 import { execFileSync } from 'node:child_process'
@@ -10,16 +10,18 @@ import { fileURLToPath } from 'node:url'
 import { findCommand } from './server-process.ts'
 
 const KAFKA_VERSION = '4.3.0'
+const BULLMQ_VERSION = '5.81.6'
 
 /** In the folder of packages. */
 export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
 export const FRANZ_GO_PROGRAM = 'franz-go-load'
 export const ETCD_FOLDER = 'etcd'
+export const BULLMQ_FOLDER = 'bullmq'
 export const MINIO_FOLDER = 'minio'
 export const ETCD_LOAD_PROGRAM = 'etcd-load'
 
-const DEBIAN_PACKAGES = ['redis-server', 'nats-server', 'rabbitmq-server'] as const
+const DEBIAN_PACKAGES = ['redis-server', 'rabbitmq-server'] as const
 const INSTALL_MS_MAX = 600_000
 
 /** A project of Maven that needs Kafka's server, its tools and MirrorMaker. */
@@ -103,6 +105,15 @@ export function installPeers(packages: string, say: (text: string) => void): voi
     installConda(join(packages, ETCD_FOLDER), 'etcd')
   })
   attempt('MinIO', () => installConda(join(packages, MINIO_FOLDER), 'minio-server'))
+  attempt('BullMQ', () =>
+    run('npm', [
+      'install',
+      '--ignore-scripts',
+      '--prefix',
+      join(packages, BULLMQ_FOLDER),
+      `bullmq@${BULLMQ_VERSION}`,
+    ]),
+  )
   const missing = DEBIAN_PACKAGES.filter((name) => findCommand(name) === null)
   if (missing.length > 0) say(`Still to be installed, as root: apt-get install ${missing.join(' ')}`)
 }

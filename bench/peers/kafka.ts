@@ -7,12 +7,12 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { newClusterId } from '../../cli/launch/cluster-settings.ts'
 import { freePorts } from '../../cli/launch/free-ports.ts'
+import { Client, silentLogger, type NodeClientOptions } from '../../src/index.ts'
+import { createTopic, deleteTopic } from '../load/topics.ts'
 import { awaitServing } from './await-serving.ts'
 import { KAFKA_JARS } from './install.ts'
-import type { KafkaLoadParameters } from './kafka-load.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { ENCODED_ONCE, REPLICAS, type PeerContext, type PeerLoad, type System } from './system.ts'
-import { connectWorker } from './worker-load.ts'
+import { REPLICAS, type PeerContext, type System } from './system.ts'
 
 /** Those of Kafka's start scripts, for brokers and tools alike. */
 export const JVM_FLAGS = [
@@ -30,39 +30,39 @@ export const jarsOf = ({ packages }: PeerContext): string =>
 
 export const kafka: System = {
   name: 'Apache Kafka',
-  acks: 'all',
-  settings:
-    'three KRaft nodes with 1 GiB of heap each; acks=all, min.insync.replicas=2; flush.messages=1 where durability is disk; driven by Millrace’s own client',
-  clients: ['', ENCODED_ONCE],
   findObstacle: async (context) => {
     if (findCommand('java') === null) return 'there is no java: install a Java 17 runtime'
     return existsSync(jarsOf(context)) ? null : 'its jars are missing: npm run bench -- install-peers'
   },
-  start: async (context, directory) => {
-    const servers = await startServingKafka(context, directory)
-    const { durability } = context
-    const configs = { ...(durability === 'disk' && { 'flush.messages': 1 }), 'retention.ms': -1 }
-    const spec = { partitions: 1, durability, replicas: REPLICAS, configs }
-    const parameters: KafkaLoadParameters = { bootstrap: servers.bootstrap, spec }
-    const connect = (client: string): Promise<PeerLoad> =>
-      connectWorker(context, 'kafka-load', { ...parameters, isEncodedOnce: client === ENCODED_ONCE })
-    return { servers, connect, stop: () => servers.stop() }
-  },
 }
 
-/** Starts three nodes, and waits until they replicate a topic. */
+/** Starts three nodes, and waits until they replicate a topic. @param ca - Turns TLS on, with the stores in `settings`. */
 export async function startServingKafka(
   context: PeerContext,
   directory: string,
   settings: KafkaOptions['settings'] = {},
+  ca?: string,
 ): Promise<ServerGroup & { readonly bootstrap: string }> {
-  const { servers, bootstrap } = await startKafka(context, directory, { settings })
-  const parameters: KafkaLoadParameters = {
-    bootstrap,
-    spec: { partitions: 1, durability: 'os', replicas: REPLICAS, configs: {} },
-  }
-  await awaitServing(servers, () => connectWorker(context, 'kafka-load', parameters))
+  const { servers, bootstrap } = await startKafka(context, directory, {
+    settings,
+    protocol: ca === undefined ? 'PLAINTEXT' : 'SSL',
+  })
+  await awaitKafka(servers, { bootstrap, ...(ca !== undefined && { tls: { ca } }) })
   return Object.assign(servers, { bootstrap })
+}
+
+export function awaitKafka(servers: ServerGroup, options: NodeClientOptions): Promise<void> {
+  return awaitServing(servers, async (topic) => {
+    await using client = new Client({ ...options, logger: silentLogger })
+    await createTopic(client, {
+      topic,
+      partitions: 1,
+      durability: 'os',
+      replicas: servers.pids.length,
+      configs: {},
+    })
+    await deleteTopic(client, topic)
+  })
 }
 
 export interface KafkaOptions {

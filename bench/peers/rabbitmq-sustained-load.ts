@@ -1,5 +1,5 @@
 /**
- * Sustained load on RabbitMQ Streams: one connection publishes to the leader as rabbitmq-load.ts does, and another reads there
+ * Sustained load on RabbitMQ Streams: one connection publishes to the leader, and another reads there
  * meanwhile. Latency ends at the reader.
  */
 import { Histogram } from '../core/histogram.ts'
@@ -9,7 +9,7 @@ import type { Outcome, WriteLoad } from '../load/generator.ts'
 import { timed } from '../usage.ts'
 import { FROM, PUBLISHER, RabbitConnection } from './rabbitmq-connection.ts'
 import { encodeEntry, encodePublish, readConfirm, readDelivery } from './rabbitmq-frames.ts'
-import { awaitReplicas, framesOf } from './rabbitmq-load.ts'
+import { awaitReplicas, framesOf } from './rabbitmq-streams.ts'
 import { REPLICAS } from './system.ts'
 
 export interface RabbitStream {
@@ -43,8 +43,7 @@ export async function rabbitmqSustainedLoad({ port, stream, retainedBytes, load 
   await writer.declarePublisher(stream)
   let onDelivery: (body: Buffer) => void = () => undefined
   await reader.subscribe(stream, FROM.next, (body) => onDelivery(body))
-  const frames =
-    load.ratePerSecond === null ? framesOf(load.recordBytes, true) : [singleFrame(load.recordBytes)]
+  const frames = load.ratePerSecond === null ? framesOf(load.recordBytes) : [singleFrame(load.recordBytes)]
   const counts = { sent: 0, confirmed: 0, read: 0 }
 
   const run = async (durationMs: number): Promise<Outcome> => {

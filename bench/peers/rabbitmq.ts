@@ -11,13 +11,11 @@ import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../cli/launch/free-ports.ts'
 import { awaitServing } from './await-serving.ts'
-import type { RabbitLoadParameters } from './rabbitmq-load.ts'
+import { RabbitConnection } from './rabbitmq-connection.ts'
+import { awaitReplicas } from './rabbitmq-streams.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { REPLICAS, type PeerContext, type RunningSystem, type System } from './system.ts'
-import { connectWorker } from './worker-load.ts'
+import { REPLICAS, type PeerContext, type System } from './system.ts'
 
-/** The client that does not use sub-entries. */
-const PLAIN = 'plain publishes'
 /** Packages have the server's own script here. The one on the path runs as another user, and drops its environment. */
 const SCRIPT = '/usr/lib/rabbitmq/bin/rabbitmq-server'
 const PLUGIN = 'rabbitmq_stream'
@@ -28,22 +26,17 @@ const RETRY_MS = 100
 
 export const rabbitmq: System = {
   name: 'RabbitMQ Streams',
-  acks: 'majority',
-  settings:
-    'three nodes, defaults; sub-entries of some 700 records (100 B) or 512 (1 KiB), uncompressed, or plain entries where “by plain publishes” is said, encoded once, 20 frames unconfirmed at the leader; at a fixed rate each record is a publish of its own either way; reads from the leader with 20 credits',
-  clients: ['', PLAIN],
   findObstacle: async ({ durability }) => {
     if (durability === 'disk') return 'it acknowledges before it syncs'
     return findMissing(SCRIPT)
   },
-  start: startRabbitmq,
 }
 
 /** Resolves when the nodes replicate a stream. `port` is that of the first. */
 export async function startRabbitmq(
   context: PeerContext,
   directory: string,
-): Promise<RunningSystem & { readonly servers: ServerGroup; readonly port: number }> {
+): Promise<{ stop(): Promise<void>; readonly servers: ServerGroup; readonly port: number }> {
   const [epmdPort, ...ports] = await freePorts(1 + 2 * REPLICAS)
   mkdirSync(directory, { recursive: true })
   const plugins = join(directory, 'enabled_plugins')
@@ -92,17 +85,21 @@ export async function startRabbitmq(
   await awaitListening(ports[0]!, [epmd, first])
   const others = Array.from({ length: REPLICAS - 1 }, (_, index) => startNode(index + 1))
   const servers = new ServerGroup([first, ...others])
-  const connectLoad = (client: string) => {
-    const parameters: RabbitLoadParameters = { port: ports[0]!, hasSubEntries: client !== PLAIN }
-    return connectWorker(context, 'rabbitmq-load', parameters)
-  }
   await Promise.all(others.map((node, index) => awaitListening(ports[index + 1]!, [epmd, node])))
-  await awaitServing(servers, connectLoad)
+  await awaitServing(servers, async (stream) => {
+    const admin = await RabbitConnection.open(ports[0]!)
+    try {
+      await admin.create(stream, { 'initial-cluster-size': String(REPLICAS) })
+      await awaitReplicas(admin, stream).finally(() => admin.delete(stream))
+    } finally {
+      admin.close()
+    }
+  })
   const stop = async (): Promise<void> => {
     await servers.stop()
     await epmd.stop()
   }
-  return { servers, port: ports[0]!, connect: connectLoad, stop }
+  return { servers, port: ports[0]!, stop }
 }
 
 /** @param script - Path of the server's script. @returns What is missing, and how to get it; null if nothing is. */

@@ -25,7 +25,9 @@ export interface ServerCommand {
 
 export class ServerProcess {
   readonly pid: number
-  readonly #stop: () => Promise<void>
+  /** Runs the same command in a new process. */
+  readonly startAgain: () => ServerProcess
+  readonly #stop: (signal: NodeJS.Signals) => Promise<void>
   readonly #logPath: string
   #hasEnded = false
 
@@ -39,14 +41,15 @@ export class ServerProcess {
     const ended = once(child, 'exit').finally(() => (this.#hasEnded = true))
     ended.catch(() => undefined) // a command that cannot be run: `requireRunning` tells
     this.pid = child.pid ?? -1
-    this.#stop = async () => {
+    this.startAgain = () => new ServerProcess(context, options)
+    this.#stop = async (signal) => {
       if (this.#hasEnded) return
-      child.kill('SIGTERM')
+      child.kill(signal)
       const killer = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX)
       await ended
       clearTimeout(killer)
     }
-    context.onClose(this.#stop)
+    context.onClose(() => this.stop())
   }
 
   /** @throws {Error} With the end of its log, if the server has ended. */
@@ -56,18 +59,18 @@ export class ServerProcess {
     throw new Error(`Cannot run a server of another system: it ended\n${log}`)
   }
 
-  stop(): Promise<void> {
-    return this.#stop()
+  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
+    return this.#stop(signal)
   }
 }
 
 /** Several servers as one. */
 export class ServerGroup extends ProcessGroup {
-  readonly #servers: readonly ServerProcess[]
+  readonly #servers: ServerProcess[]
 
   constructor(servers: readonly ServerProcess[]) {
     super()
-    this.#servers = servers
+    this.#servers = [...servers]
   }
 
   get pids(): readonly number[] {
@@ -76,6 +79,16 @@ export class ServerGroup extends ProcessGroup {
 
   requireRunning(): void {
     for (const server of this.#servers) server.requireRunning()
+  }
+
+  /** @param nodeId - The server's place in the group, from 1. */
+  kill(nodeId: number): Promise<void> {
+    return this.#servers[nodeId - 1]!.stop('SIGKILL')
+  }
+
+  /** Starts a server that has exited. It does not wait until that serves. */
+  restart(nodeId: number): void {
+    this.#servers[nodeId - 1] = this.#servers[nodeId - 1]!.startAgain()
   }
 
   async stop(): Promise<void> {

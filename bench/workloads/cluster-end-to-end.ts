@@ -7,9 +7,7 @@
 import { join } from 'node:path'
 import { CLUSTER_SIZE } from '../cluster-process.ts'
 import { skeletonCases } from '../limits/skeleton.ts'
-import type { OpenLoopWork } from '../load/open-loop-load.ts'
 import { startLoad } from '../load/start-load.ts'
-import type { TopicSpec } from '../load/topics.ts'
 import type { Workload } from '../workload.ts'
 import { startHeatedCluster } from './heating.ts'
 import { openLoopCase } from './open-loop-case.ts'
@@ -26,23 +24,21 @@ export const clusterEndToEnd: Workload = {
   summary: 'three brokers, three replicas: latency at a fixed rate, beside bare replication',
   open: async (context) => {
     const cluster = await startHeatedCluster(context, join(context.directory, 'cluster'))
-    const load = await startLoad(context, 'open-loop-load', cluster.url)
+    const load = await startLoad(context, 'client-load', cluster.url)
     const seconds = context.isToy ? TOY_SECONDS : SECONDS
     const os = { partitions: 1, durability: 'os' as const, replicas: CLUSTER_SIZE }
     const disk = { partitions: 1, durability: 'disk' as const, replicas: CLUSTER_SIZE }
     const slow = { seconds, recordBytes: 100, ratePerSecond: 1000, isUnbatched: true }
     const fast = { seconds, recordBytes: 1024, ratePerSecond: 5000, isUnbatched: true }
     if (!context.isToy) {
-      const spec = { ...os, topic: 'heating' }
-      const heating = {
-        recordBytes: 100,
-        isUnbatched: true,
-        until: 'acknowledged' as const,
+      await openLoopCase(cluster, load, {
+        ...slow,
+        name: 'warm-up',
+        spec: os,
+        until: 'acknowledged',
         ratePerSecond: HEATING_RATE_PER_SECOND,
-      }
-      await load.call('run', { ...heating, records: HEATING_RECORDS, spec } satisfies OpenLoopWork & {
-        readonly spec: TopicSpec
-      })
+        seconds: HEATING_RECORDS / HEATING_RATE_PER_SECOND,
+      }).run()
     }
     const cases =
       [

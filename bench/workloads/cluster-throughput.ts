@@ -8,11 +8,9 @@ import { join } from 'node:path'
 import { CLUSTER_SIZE, type ClusterProcess } from '../cluster-process.ts'
 import { formatBytes } from '../core/format.ts'
 import { skeletonCases } from '../limits/skeleton.ts'
-import type { ConsumeWork } from '../load/consumer-load.ts'
-import { CHUNKS_IN_FLIGHT, type ProduceWork } from '../load/producer-load.ts'
-import type { RequestProducer, RequestWork } from '../load/request-load.ts'
+import { IN_FLIGHT_BYTES_DEFAULT } from '../core/writers.ts'
+import { UNBATCHED, type ConsumeWork, type ProducerSpec, type ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
-import type { TopicSpec } from '../load/topics.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import type { Worker } from '../worker.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
@@ -56,21 +54,27 @@ export const clusterProduce: Workload = {
   fillsMemory: true,
   open: async (context) => {
     const cluster = await startCluster(context)
-    const load = await startLoad(context, 'producer-load', cluster.url)
+    const load = await startLoad(context, 'client-load', cluster.url)
     const cases = DURABILITIES.flatMap((durability) =>
       RECORD_BYTES.map((recordBytes): Case => {
         const chunks = context.isToy ? TOY_CHUNKS : CHUNKS.get(recordBytes)!
-        const work: ProduceWork = { recordBytes, records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
+        const work: ProduceWork = { records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
         return {
           name: `${formatBytes(recordBytes)}, ${durability}`,
           conditions: {
             ...conditions,
             durability,
             recordBytes,
-            inFlightBytesMax: CHUNKS_IN_FLIGHT * CHUNK_BYTES,
+            inFlightBytesMax: IN_FLIGHT_BYTES_DEFAULT,
           },
           run: () => {
-            const spec: TopicSpec = { topic: nextTopic(), partitions: 1, durability, replicas: CLUSTER_SIZE }
+            const spec: ProducerSpec = {
+              topic: nextTopic(),
+              recordBytes,
+              partitions: 1,
+              durability,
+              replicas: CLUSTER_SIZE,
+            }
             return measureOn(load, spec, () =>
               measureUsage(cluster, () => load.call('run', work) as Promise<LoadResult>),
             )
@@ -88,24 +92,29 @@ export const clusterConsume: Workload = {
   fillsMemory: true,
   open: async (context) => {
     const cluster = await startCluster(context)
-    const writer = await startLoad(context, 'producer-load', cluster.url)
-    const reader = await startLoad(context, 'consumer-load', cluster.url)
+    const writer = await startLoad(context, 'client-load', cluster.url)
+    const reader = await startLoad(context, 'client-load', cluster.url)
     const durability = 'os'
     const consumeCase = (recordBytes: number, isGroup: boolean): Case => {
       const chunks = context.isToy ? TOY_CONSUME_CHUNKS : CONSUME_CHUNKS
-      const fill: ProduceWork = { recordBytes, records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
+      const fill: ProduceWork = { records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
       return {
         name: `${isGroup ? 'by a group of one, ' : ''}${formatBytes(recordBytes)}`,
         conditions: { ...conditions, acks: null, durability, recordBytes },
         run: () => {
-          const spec: TopicSpec = { topic: nextTopic(), partitions: 1, durability, replicas: CLUSTER_SIZE }
-          // The partition has one more record, with which its producer's connection was opened.
+          const spec: ProducerSpec = {
+            topic: nextTopic(),
+            recordBytes,
+            partitions: 1,
+            durability,
+            replicas: CLUSTER_SIZE,
+          }
           const passes = context.isToy ? 1 : CONSUME_PASSES
           const group = isGroup ? `reads ${spec.topic}` : null
-          const work: ConsumeWork = { topic: spec.topic, records: fill.records + 1, passes, group }
+          const work: ConsumeWork = { topic: spec.topic, passes, group }
           return measureOn(writer, spec, async () => {
             await writer.call('run', fill)
-            return await measureUsage(cluster, () => reader.call('run', work) as Promise<LoadResult>)
+            return await measureUsage(cluster, () => reader.call('read', work) as Promise<LoadResult>)
           })
         },
       }
@@ -123,39 +132,45 @@ export const clusterRequests: Workload = {
     'three brokers, three replicas: single records, 256 in flight on one connection, each a request or batched as they come',
   open: async (context) => {
     const cluster = await startCluster(context)
-    const load = await startLoad(context, 'request-load', cluster.url)
-    const work: RequestWork = {
-      recordBytes: 100,
+    const load = await startLoad(context, 'client-load', cluster.url)
+    const recordBytes = 100
+    const work: ProduceWork = {
       records: context.isToy ? TOY_REQUESTS : REQUESTS,
       inFlightMax: IN_FLIGHT_MAX,
     }
     const caseOf = (
       way: string,
-      unbatched: RequestProducer['unbatched'],
+      producer: NonNullable<ProducerSpec['producer']>,
       durability: (typeof DURABILITIES)[number],
     ): Case => ({
       name: `${way}, ${durability}`,
-      conditions: { ...conditions, durability, recordBytes: work.recordBytes, inFlightMax: IN_FLIGHT_MAX },
+      conditions: { ...conditions, durability, recordBytes, inFlightMax: IN_FLIGHT_MAX },
       run: () => {
-        const spec: TopicSpec = { topic: nextTopic(), partitions: 1, durability, replicas: CLUSTER_SIZE }
-        return measureOn(load, { spec, unbatched }, () =>
+        const spec: ProducerSpec = {
+          topic: nextTopic(),
+          recordBytes,
+          partitions: 1,
+          durability,
+          replicas: CLUSTER_SIZE,
+        }
+        return measureOn(load, { ...spec, producer }, () =>
           measureUsage(cluster, () => load.call('run', work) as Promise<LoadResult>),
         )
       },
     })
     return DURABILITIES.flatMap((durability) => [
-      caseOf('a record a request', { idempotent: false, requestsMax: IN_FLIGHT_MAX }, durability),
-      caseOf('batched as they come', null, durability),
+      caseOf(
+        'a record a request',
+        { ...UNBATCHED, idempotent: false, inFlightMax: IN_FLIGHT_MAX },
+        durability,
+      ),
+      caseOf('batched as they come', {}, durability),
     ])
   },
 }
 
 /** Makes the topic, measures, and removes the topic. */
-async function measureOn<T>(
-  load: Worker,
-  preparation: TopicSpec | RequestProducer,
-  measure: () => Promise<T>,
-): Promise<T> {
+async function measureOn<T>(load: Worker, preparation: ProducerSpec, measure: () => Promise<T>): Promise<T> {
   await load.call('prepare', preparation)
   try {
     return await measure()

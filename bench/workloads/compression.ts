@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
-import type { ProduceWork, ProducerSpec } from '../load/producer-load.ts'
+import type { ProducerSpec, ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import { NO_CONDITIONS, type Case, type Workload } from '../workload.ts'
@@ -31,8 +31,8 @@ export const compression: Workload = {
   open: async (context) => {
     const { durability, isToy } = context
     const broker = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
-    const load = await startLoad(context, 'producer-load', broker.bootstrap)
-    const work: ProduceWork = { recordBytes: RECORD_BYTES, records: isToy ? TOY_RECORDS : RECORDS }
+    const load = await startLoad(context, 'client-load', broker.bootstrap)
+    const work: ProduceWork = { records: isToy ? TOY_RECORDS : RECORDS }
     let topicCount = 0
     return CODECS.map(([sent, stored]): Case => ({
       name: stored === 'producer' ? sent : `${sent}, stored as ${stored}`,
@@ -50,7 +50,8 @@ export const compression: Workload = {
           topic: `compression-${topicCount++}`,
           partitions: 1,
           durability,
-          compression: sent,
+          recordBytes: RECORD_BYTES,
+          producer: { compression: sent },
           configs: { durability, 'file.delete.delay.ms': 0, 'compression.type': stored },
         }
         await load.call('prepare', spec)

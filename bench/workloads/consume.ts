@@ -6,10 +6,9 @@
  */
 import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
-import type { ConsumeWork } from '../load/consumer-load.ts'
+import type { ConsumeWork, ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
-import type { ProduceWork } from '../load/producer-load.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
 
@@ -48,16 +47,15 @@ async function openConsume(context: WorkloadContext, placement: Placement): Prom
   const { durability } = context
   const { partitions, passes } = placement
   const broker = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
-  const writer = await startLoad(context, 'producer-load', broker.bootstrap)
-  const reader = await startLoad(context, 'consumer-load', broker.url)
+  const writer = await startLoad(context, 'client-load', broker.bootstrap)
+  const reader = await startLoad(context, 'client-load', broker.url)
   return RECORD_BYTES.map((recordBytes) => {
     const records = placement.size * Math.floor(CHUNK_BYTES / recordBytes)
-    // Each partition has one more record, with which its producer's connection was opened.
-    const work: Omit<ConsumeWork, 'topic'> = { records: records + partitions, passes, group: null }
+    const work: Omit<ConsumeWork, 'topic'> = { passes, group: null }
     const fill = async (topic: string): Promise<void> => {
       const spec: TopicSpec = { topic, partitions, durability }
-      const produceWork: ProduceWork = { recordBytes, records }
-      await writer.call('prepare', spec)
+      const produceWork: ProduceWork = { records }
+      await writer.call('prepare', { ...spec, recordBytes })
       await writer.call('run', produceWork)
     }
     return {
@@ -77,7 +75,7 @@ async function openConsume(context: WorkloadContext, placement: Placement): Prom
         try {
           return await measureUsage(
             broker,
-            () => reader.call('run', { ...work, topic }) as Promise<LoadResult>,
+            () => reader.call('read', { ...work, topic }) as Promise<LoadResult>,
           )
         } finally {
           await writer.call('remove')

@@ -17,7 +17,7 @@ export const endToEnd: Workload = {
   summary: 'latency at a fixed rate: until acknowledged, and until consumed',
   open: async (context) => {
     const broker = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
-    const load = await startLoad(context, 'open-loop-load', broker.url)
+    const load = await startLoad(context, 'client-load', broker.url)
     const common = {
       seconds: context.isToy ? TOY_SECONDS : SECONDS,
       spec: { partitions: 1, durability: context.durability },

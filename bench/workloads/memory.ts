@@ -9,7 +9,7 @@ import { Client } from '../../src/index.ts'
 import { BrokerProcess } from '../broker-process.ts'
 import { Histogram } from '../core/histogram.ts'
 import type { ConnectionCounts, HostileWork } from '../load/connection-load.ts'
-import type { ProduceWork } from '../load/producer-load.ts'
+import type { ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { memoryMetrics } from '../usage.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
@@ -68,9 +68,9 @@ function hostileCase(context: WorkloadContext): Case {
       const broker = await BrokerProcess.start(context, {
         directory: join(context.directory, `hostile-${startCount++}`),
       })
-      const writer = await startLoad(context, 'producer-load', broker.bootstrap)
-      await writer.call('prepare', { topic: 'target', partitions: 1, durability })
-      const fill: ProduceWork = { recordBytes: 1024, records: TARGET_MEBIBYTES * 1024 }
+      const writer = await startLoad(context, 'client-load', broker.bootstrap)
+      await writer.call('prepare', { topic: 'target', partitions: 1, durability, recordBytes: 1024 })
+      const fill: ProduceWork = { records: TARGET_MEBIBYTES * 1024 }
       await writer.call('run', fill)
       const connections = await startLoad(context, 'connection-load', broker.bootstrap)
       await connections.call('openIdle', idle)

@@ -1,12 +1,16 @@
-/** A case of latency at a fixed rate, against one broker or a cluster (load/open-loop-load.ts). */
+/** A case of latency at a fixed rate, against one broker or a cluster. */
 import { Histogram } from '../core/histogram.ts'
-import type { OpenLoopResult, OpenLoopWork } from '../load/open-loop-load.ts'
+import type { Reading } from '../core/meter.ts'
+import { UNBATCHED, type PacedWork } from '../load/client-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { memoryMetrics, type Measured } from '../usage.ts'
 import type { Worker } from '../worker.ts'
 import { NO_CONDITIONS, type Case } from '../workload.ts'
 
-export interface OpenLoopCase extends Omit<OpenLoopWork, 'records'> {
+export interface OpenLoopCase extends Omit<PacedWork, 'records'> {
+  readonly recordBytes: number
+  /** One record in each batch. */
+  readonly isUnbatched: boolean
   readonly name: string
   readonly seconds: number
   readonly spec: Omit<TopicSpec, 'topic'>
@@ -14,7 +18,7 @@ export interface OpenLoopCase extends Omit<OpenLoopWork, 'records'> {
 
 let topicCount = 0
 
-/** @param measured - What serves; its CPU and memory are told. @param load - An `open-loop-load` connected to it. */
+/** @param measured - What serves; its CPU and memory are told. @param load - A `client-load` connected to it. */
 export function openLoopCase(measured: Measured, load: Worker, wanted: OpenLoopCase): Case {
   const { name, seconds, spec: wantedSpec, ...rate } = wanted
   const { recordBytes, ratePerSecond } = rate
@@ -33,22 +37,19 @@ export function openLoopCase(measured: Measured, load: Worker, wanted: OpenLoopC
     },
     run: async () => {
       const spec: TopicSpec = { ...wantedSpec, topic: `open-loop-${topicCount++}` }
+      await load.call('prepare', { ...spec, recordBytes, producer: rate.isUnbatched ? UNBATCHED : {} })
       measured.resetPeak()
       const cpuBeforeMs = measured.findCpuMs()
-      const result = (await load.call('run', { ...rate, records, spec })) as OpenLoopResult
+      const result = (await load.call('pace', { ...rate, records })) as Reading
       const cpuAfterMs = measured.findCpuMs()
-      const latency = Histogram.fromData(result.latency)
-      const lateness = Histogram.fromData(result.lateness)
+      await load.call('remove')
+      const latency = Histogram.fromData(result.latency!)
       const cpu =
         cpuBeforeMs === null || cpuAfterMs === null
           ? []
           : [{ name: `${measured.who} cores`, unit: 'cores', value: (cpuAfterMs - cpuBeforeMs) / result.elapsedMs, better: 'lower' as const }] // prettier-ignore
       return {
-        metrics: [
-          { name: 'generator late, p99', unit: 'µs', value: lateness.percentile(99) / 1e3, better: 'lower' },
-          ...cpu,
-          ...memoryMetrics(measured),
-        ],
+        metrics: [...cpu, ...memoryMetrics(measured)],
         latency,
         work: `${latency.count} records of ${recordBytes} bytes ${rate.until}`,
       }

@@ -8,7 +8,7 @@ import { rmSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
 import { formatBytes } from '../core/format.ts'
-import type { ProduceWork } from '../load/producer-load.ts'
+import type { ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { memoryMetrics } from '../usage.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
@@ -72,8 +72,13 @@ function requireSpace(directory: string, bytes: number): void {
 async function writeLog(context: WorkloadContext, partitions: number, mebibytes: number): Promise<string> {
   const directory = join(context.directory, `log-${partitions}`)
   const broker = await BrokerProcess.start(context, { directory })
-  const writer = await startLoad(context, 'producer-load', broker.url)
-  await writer.call('prepare', { topic: TOPIC, partitions, durability: context.durability })
+  const writer = await startLoad(context, 'client-load', broker.url)
+  await writer.call('prepare', {
+    topic: TOPIC,
+    recordBytes: RECORD_BYTES,
+    partitions,
+    durability: context.durability,
+  })
   await writer.call('run', workOf(mebibytes))
   await writer.stop()
   await broker.stop()
@@ -81,15 +86,19 @@ async function writeLog(context: WorkloadContext, partitions: number, mebibytes:
 }
 
 const workOf = (mebibytes: number): ProduceWork => ({
-  recordBytes: RECORD_BYTES,
   records: (mebibytes * MIB) / RECORD_BYTES,
 })
 
 /** Writes on, over all partitions, and kills the broker while more is on its way. */
 async function killWhileWriting(context: WorkloadContext, directory: string): Promise<void> {
   const broker = await BrokerProcess.start(context, { directory })
-  const writer = await startLoad(context, 'producer-load', broker.url)
-  await writer.call('attach', { topic: TOPIC, partitions: MANY_PARTITIONS, durability: context.durability })
+  const writer = await startLoad(context, 'client-load', broker.url)
+  await writer.call('attach', {
+    topic: TOPIC,
+    recordBytes: RECORD_BYTES,
+    partitions: MANY_PARTITIONS,
+    durability: context.durability,
+  })
   const mebibytes = context.isToy ? TOY_BEFORE_KILL_MEBIBYTES : BEFORE_KILL_MEBIBYTES
   await writer.call('run', workOf(mebibytes))
   const unfinished = writer.call('run', workOf(mebibytes)).catch(() => undefined)

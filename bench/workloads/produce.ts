@@ -7,14 +7,15 @@ import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
 import { diskCases } from '../limits/disk.ts'
 import { wireCases } from '../limits/wire.ts'
-import { CHUNKS_IN_FLIGHT, type ProduceWork } from '../load/producer-load.ts'
+import { IN_FLIGHT_BYTES_DEFAULT } from '../core/writers.ts'
+import type { ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
-import { LIMIT_CASES } from '../targets.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import type { Worker } from '../worker.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
 
+const LIMIT_CASES = ['WebSocket one way, 64 KiB', 'append, group commit'] as const
 const CHUNK_BYTES = 2 ** 20
 const RECORD_BYTES = [1024, 100] as const
 /** Megabytes per repetition, by record size: some seconds each. */
@@ -34,7 +35,7 @@ export const produce: Workload = {
       ['WebSocket', broker.url],
       ['TCP', broker.bootstrap],
     ] as const) {
-      const load = await startLoad(context, 'producer-load', address)
+      const load = await startLoad(context, 'client-load', address)
       for (const recordBytes of RECORD_BYTES) {
         cases.push(produceCase(context, broker, load, transport, recordBytes))
       }
@@ -55,7 +56,7 @@ function produceCase(
 ): Case {
   const { isToy, durability } = context
   const chunks = isToy ? TOY_CHUNKS : CHUNKS.get(recordBytes)!
-  const work: ProduceWork = { recordBytes, records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
+  const work: ProduceWork = { records: chunks * Math.floor(CHUNK_BYTES / recordBytes) }
   return {
     name: `${transport}, ${recordBytes === 1024 ? '1 KiB' : `${recordBytes} B`}`,
     conditions: {
@@ -63,14 +64,14 @@ function produceCase(
       durability,
       acks: 'all',
       recordBytes,
-      inFlightBytesMax: CHUNKS_IN_FLIGHT * CHUNK_BYTES,
+      inFlightBytesMax: IN_FLIGHT_BYTES_DEFAULT,
       replicas: 1,
       partitions: 1,
       transport,
     },
     run: async () => {
       const spec: TopicSpec = { topic: `produce-${topicCount++}`, partitions: 1, durability }
-      await load.call('prepare', spec)
+      await load.call('prepare', { ...spec, recordBytes })
       try {
         return await measureUsage(broker, () => load.call('run', work) as Promise<LoadResult>)
       } finally {

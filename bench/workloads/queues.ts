@@ -8,9 +8,7 @@ import { QUEUE_CONCURRENCY, QUEUE_RECORD_BYTES } from '../load/queue-load.ts'
 import type { FillWork, QueueWork } from '../load/queue-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
-import { awaitServing } from '../peers/await-serving.ts'
-import { kafka, startKafka } from '../peers/kafka.ts'
-import { connectWorker } from '../peers/worker-load.ts'
+import { awaitKafka, kafka, startKafka } from '../peers/kafka.ts'
 import type { LoadResult } from '../usage.ts'
 import type { Worker } from '../worker.ts'
 import { NO_CONDITIONS } from '../workload.ts'
@@ -107,7 +105,7 @@ async function kafkaCases(context: WorkloadContext): Promise<Case[]> {
     },
   })
   const spec = { ...specOf(context), configs: {} }
-  await awaitServing(servers, () => connectWorker(peerContext, 'kafka-load', { bootstrap, spec }))
+  await awaitKafka(servers, { bootstrap })
   return throughputCases(context, 'Apache Kafka', await startLoad(context, 'queue-load', bootstrap), spec)
 }
 

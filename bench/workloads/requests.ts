@@ -7,7 +7,7 @@
  */
 import { join } from 'node:path'
 import { BrokerProcess } from '../broker-process.ts'
-import type { RequestProducer, RequestWork } from '../load/request-load.ts'
+import { UNBATCHED, type ProducerSpec } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import type { Worker } from '../worker.ts'
@@ -26,8 +26,8 @@ export const requests: Workload = {
   summary: 'one record a batch, 256 in flight on one connection',
   open: async (context) => {
     const broker = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
-    const overWebSocket = await startLoad(context, 'request-load', broker.url)
-    const overTcp = await startLoad(context, 'request-load', broker.bootstrap)
+    const overWebSocket = await startLoad(context, 'client-load', broker.url)
+    const overTcp = await startLoad(context, 'client-load', broker.bootstrap)
     const frames = await startLoad(context, 'frame-load', broker.bootstrap)
     const single = { partitions: 1, idempotent: false, requestsMax: IN_FLIGHT_MAX }
     const many = { partitions: MANY_PARTITIONS, idempotent: true, requestsMax: IDEMPOTENT_REQUESTS_MAX }
@@ -57,7 +57,7 @@ let topicCount = 0
 function requestCase(context: WorkloadContext, broker: BrokerProcess, wanted: RequestCase): Case {
   const { isToy, durability } = context
   const { name, transport, load, frames, partitions, idempotent, requestsMax } = wanted
-  const work: RequestWork = {
+  const work = {
     recordBytes: RECORD_BYTES,
     records: isToy ? TOY_RECORDS : RECORDS,
     inFlightMax: IN_FLIGHT_MAX,
@@ -76,9 +76,12 @@ function requestCase(context: WorkloadContext, broker: BrokerProcess, wanted: Re
     },
     run: async () => {
       const topic = `requests-${topicCount++}`
-      const producer: RequestProducer = {
-        spec: { topic, partitions, durability },
-        unbatched: { idempotent, requestsMax },
+      const producer: ProducerSpec = {
+        topic,
+        partitions,
+        durability,
+        recordBytes: RECORD_BYTES,
+        producer: { ...UNBATCHED, idempotent, inFlightMax: requestsMax },
       }
       await load.call('prepare', producer)
       try {

@@ -122,8 +122,8 @@ async function throughputCase(
 ): Promise<Case> {
   const { durability } = context
   const { records } = sizeOf(context)
-  const producer = await startLoad(context, 'producer-load', options)
-  const consumer = await startLoad(context, 'consumer-load', options)
+  const producer = await startLoad(context, 'client-load', options)
+  const consumer = await startLoad(context, 'client-load', options)
   let topicCount = 0
   return {
     name,
@@ -138,15 +138,13 @@ async function throughputCase(
     },
     run: async () => {
       const topic = `security-${topicCount++}`
-      await producer.call('prepare', { topic, partitions: 1, durability, configs })
+      await producer.call('prepare', { topic, partitions: 1, durability, configs, recordBytes: RECORD_BYTES })
       const written = await measureUsage(
         server,
-        () => producer.call('run', { recordBytes: RECORD_BYTES, records }) as Promise<LoadResult>,
+        () => producer.call('run', { records }) as Promise<LoadResult>,
       )
-      // `prepare` has written one more record.
-      const read = (await consumer.call('run', {
+      const read = (await consumer.call('read', {
         topic,
-        records: records + 1,
         passes: 1,
         group: null,
       })) as LoadResult

@@ -7,8 +7,7 @@ import { join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Client } from '../../src/index.ts'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
-import type { ConsumeWork } from '../load/consumer-load.ts'
-import type { ProduceWork } from '../load/producer-load.ts'
+import type { ConsumeWork, ProduceWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { awaitInSync } from '../load/topics.ts'
 import type { TopicSpec } from '../load/topics.ts'
@@ -64,9 +63,9 @@ export const tiered: Workload = {
     const cluster = await ClusterProcess.start(context, { directory, settings })
     const client = new Client({ bootstrap: cluster.bootstrap })
     context.onClose(() => client.close())
-    const writer = await startLoad(context, 'producer-load', cluster.bootstrap)
-    const reader = await startLoad(context, 'consumer-load', cluster.bootstrap)
-    const work = { recordBytes: RECORD_BYTES, records: ((context.isToy ? 20 : 320) * MIB) / RECORD_BYTES }
+    const writer = await startLoad(context, 'client-load', cluster.bootstrap)
+    const reader = await startLoad(context, 'client-load', cluster.bootstrap)
+    const work = { records: ((context.isToy ? 20 : 320) * MIB) / RECORD_BYTES }
     const bench = { directory, cluster, minio, client, writer, reader, work }
     let history: Promise<void> | null = null
     const withHistory = (each: Case): Case => ({
@@ -84,7 +83,7 @@ export const tiered: Workload = {
 
 /** The log has twenty segments, of which about two stay on the disks if it is tiered. */
 function specOf({ work }: Bench, topic: string, isTiered: boolean): TopicSpec {
-  const segmentBytes = (work.records * work.recordBytes) / 20
+  const segmentBytes = (work.records * RECORD_BYTES) / 20
   const tiering = { 'remote.storage.enable': 'true', 'local.retention.bytes': segmentBytes }
   const configs = { 'segment.bytes': segmentBytes, 'file.delete.delay.ms': 0, ...(isTiered ? tiering : {}) }
   return {
@@ -106,10 +105,10 @@ function produceCase(bench: Bench, uploads: boolean): Case {
     conditions: { ...CONDITIONS, acks: 'all' },
     run: async () => {
       const topic = `${uploads ? 'tiered' : 'local'}-${count++}`
-      await writer.call('prepare', specOf(bench, topic, uploads))
+      await writer.call('prepare', { ...specOf(bench, topic, uploads), recordBytes: RECORD_BYTES })
       const storeMs = minio?.servers.findCpuMs() ?? null
       const usage = await measureUsage(cluster, () => writer.call('run', work) as Promise<LoadResult>)
-      const bytes = work.records * work.recordBytes
+      const bytes = work.records * RECORD_BYTES
       const metrics: Metric[] = [...usage.metrics]
       if (uploads) {
         const { remoteBytes } = await storageOf(client, topic)
@@ -134,7 +133,7 @@ function produceCase(bench: Bench, uploads: boolean): Case {
 
 async function writeHistory(bench: Bench): Promise<void> {
   const { client, writer, work } = bench
-  await writer.call('prepare', specOf(bench, HISTORY, true))
+  await writer.call('prepare', { ...specOf(bench, HISTORY, true), recordBytes: RECORD_BYTES })
   await writer.call('run', work)
   await client.admin().createRestorePoint()
   await awaitStorage(client, HISTORY, ({ localBytes, remoteBytes }) => localBytes <= 0.101 * remoteBytes)
@@ -149,7 +148,7 @@ function readCase({ cluster, reader, work }: Bench): Case {
     section: 'read',
     conditions: CONDITIONS,
     run: async () => {
-      const usage = await measureUsage(cluster, () => reader.call('run', consume) as Promise<LoadResult>)
+      const usage = await measureUsage(cluster, () => reader.call('read', consume) as Promise<LoadResult>)
       return { ...usage, work: `at least ${records} records` }
     },
   }

@@ -5,14 +5,12 @@
 import { join, resolve } from 'node:path'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
 import { Histogram } from '../core/histogram.ts'
-import type { ConsumeWork } from '../load/consumer-load.ts'
+import type { ConsumeWork } from '../load/client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { CHUNK_RECORDS, RECORD_BYTES } from '../load/transaction-load.ts'
 import type { CommitResult, CommitWork, WriteWork } from '../load/transaction-load.ts'
-import { awaitServing } from '../peers/await-serving.ts'
-import { kafka, startKafka } from '../peers/kafka.ts'
-import { connectWorker } from '../peers/worker-load.ts'
+import { awaitKafka, kafka, startKafka } from '../peers/kafka.ts'
 import { measureUsage, type LoadResult } from '../usage.ts'
 import { warmMemory } from '../warm-memory.ts'
 import type { Worker } from '../worker.ts'
@@ -103,14 +101,14 @@ async function readCases(context: WorkloadContext, cluster: ClusterProcess, writ
   const spec = newTopic(context)
   await writer.call('prepare', spec)
   await writer.call('write', { spec, chunks: readChunks, commitIntervalMs: 10 } satisfies WriteWork)
-  const reader = await startLoad(context, 'consumer-load', cluster.bootstrap)
+  const reader = await startLoad(context, 'client-load', cluster.bootstrap)
   const records = readChunks * CHUNK_RECORDS + 1 // The writer's first record opens its connection.
   return (['read_uncommitted', 'read_committed'] as const).map((isolation) => {
     const work: ConsumeWork = { topic: spec.topic, records, passes, group: null, isolation }
     return {
       name: `consume, ${isolation}`,
       conditions: { ...conditionsOf(context), acks: null },
-      run: () => measureUsage(cluster, () => reader.call('run', work) as Promise<LoadResult>),
+      run: () => measureUsage(cluster, () => reader.call('read', work) as Promise<LoadResult>),
     }
   })
 }
@@ -152,7 +150,7 @@ async function kafkaCases(context: WorkloadContext): Promise<Case[]> {
     settings: { ...SETTINGS, ...flush },
   })
   const spec = { ...newTopic(context), configs: {} }
-  await awaitServing(servers, () => connectWorker(peerContext, 'kafka-load', { bootstrap, spec }))
+  await awaitKafka(servers, { bootstrap })
   const load = await startLoad(context, 'transaction-load', bootstrap)
   return [await commitCase(context, 'Apache Kafka', load, spec)]
 }

@@ -13,7 +13,6 @@ import {
   writeDocument,
 } from '../../bench/markdown.ts'
 import { type Report } from '../../bench/report.ts'
-import { formatTargets } from '../../bench/targets.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
 let directory = ''
@@ -83,21 +82,10 @@ describe('writeDocument()', () => {
     expect(await format(text, { ...style, parser: 'markdown' })).toBe(text)
   })
 
-  it('writes figures without targets or verdicts', () => {
-    const path = join(directory, 'performance.md')
-    writeFileSync(path, `${BEGIN_MARKER}\n${END_MARKER}\n`)
-    const targeted = { ...report, cases: [{ ...report.cases[0]!, name: 'acknowledged, 100 B' }] }
-    expect(formatTargets(targeted)).toContain('yes')
-
-    writeDocument(targeted, path)
-
-    expect(readFileSync(path, 'utf8')).not.toMatch(/target|reached|\byes\b/i)
-  })
-
   it('says which systems are missing in a comparison', () => {
     const path = join(directory, 'performance.md')
     writeFileSync(path, `${COMPARED_BEGIN_MARKER}\n${COMPARED_END_MARKER}\n`)
-    const compared = { ...report.cases[0]!, workload: 'compare', name: 'Millrace: at a rate' }
+    const compared = { ...report.cases[0]!, workload: 'mixed', name: 'Millrace: at a rate' }
     const absent = [{ system: 'Another', why: 'its package is not installed' }]
 
     writeDocument({ ...report, cases: [compared], absent }, path)

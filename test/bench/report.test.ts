@@ -119,15 +119,21 @@ describe('drawCharts()', () => {
     }
   })
 
-  it('draws every system of a comparison into one picture', () => {
-    const systems = Array.from({ length: 8 }, (_, index) => `System ${index}`)
-    const cases = systems.map((system) => caseResult({ workload: 'compare', name: `${system}: at a rate`, metrics: [] })) // prettier-ignore
+  it('draws the CPU time per record of Millrace beside Kafka', () => {
+    const cpu = (unit, median) => ({ name: 'brokers CPU', unit, median, min: median, max: median })
+    const cases = ['Millrace disk', 'Kafka', 'Baseline disk'].map((system, index) =>
+      caseResult({
+        workload: 'sustained',
+        name: `${system}: bulk`,
+        metrics: [cpu('s/GB', 1), cpu('s/M records', 701 + index)],
+      }),
+    )
 
     const [picture, ...others] = drawPictures({ ...before, cases })
 
     expect(others).toEqual([])
-    for (const system of systems) expect(picture!.svg).toContain(`${system}: p50`)
-    expect(new Set(picture!.svg.match(/class="line l\d"/g)).size).toBe(systems.length)
+    expect(picture!.svg).toMatch(/bulk: Millrace.*>701\b.*\n.*Kafka, no fsync.*>702\b/)
+    expect(picture!.svg.match(/class="bar"/g)).toHaveLength(2)
   })
 
   it('draws a case of a single operation', () => {

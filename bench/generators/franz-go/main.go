@@ -4,6 +4,8 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"log"
@@ -20,7 +22,7 @@ import (
 )
 
 type order struct {
-	Kind, Bootstrap, Topic, Compression                        string
+	Kind, Bootstrap, Topic, Compression, CA                    string
 	Partitions, RecordBytes, InFlightBytes, Producers, Records int
 	RatePerSecond, RecordsMax                                  int
 	DurationMs, LeadInMs                                       float64
@@ -56,6 +58,11 @@ func check(err error) {
 }
 
 func (o order) client(options ...kgo.Opt) *kgo.Client {
+	if o.CA != "" {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(o.CA))
+		options = append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}))
+	}
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(o.Bootstrap, ",")...), kgo.DisableClientMetrics())...)
 	check(err)
 	return client

@@ -1,13 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { comparisonTable } from '../../../bench/compare/comparison-table.ts'
-import { contestsOf, requireAlike } from '../../../bench/compare/contests.ts'
+import { contestsOf } from '../../../bench/compare/contests.ts'
 import { SEPARATOR } from '../../../bench/compare/names.ts'
-import { UnlikeError } from '../../../bench/diff.ts'
 import type { CaseResult } from '../../../bench/runner.ts'
 import { NO_CONDITIONS, type Conditions } from '../../../bench/workload.ts'
 
 const resultOf = (system: string, records: number, conditions: Partial<Conditions> = {}): CaseResult => ({
-  workload: 'compare',
+  workload: 'mixed',
   name: `${system}${SEPARATOR}produce 100 B`,
   conditions: {
     ...NO_CONDITIONS,
@@ -33,40 +32,13 @@ const resultOf = (system: string, records: number, conditions: Partial<Condition
   workHash: '',
 })
 
-describe('requireAlike()', () => {
-  it.each<[string, Partial<Conditions>]>([
-    ['durability: os against disk', { durability: 'disk' }],
-    ['replicas: 3 against 1', { replicas: 1 }],
-    ['recordBytes: 100 against 1024', { recordBytes: 1024 }],
-    ['partitions: null against 6', { partitions: 6 }],
-    ['transport: TCP against WebSocket', { transport: 'WebSocket' }],
-    ['ratePerSecond: null against 1000', { ratePerSecond: 1000 }],
-  ])('refuses systems whose conditions differ and says %s', (difference, conditions) => {
-    const compare = () => requireAlike([resultOf('ours', 100), resultOf('theirs', 100, conditions)])
-    expect(compare).toThrow(UnlikeError)
-    expect(compare).toThrow(difference)
-  })
-
-  it('lets a system promise less than the first, and the first never less than another', () => {
-    const ours = resultOf('ours', 100)
-    const majority = resultOf('theirs', 100, { acks: 'majority' })
-    expect(() => requireAlike([ours, majority])).not.toThrow()
-    expect(() => requireAlike([majority, ours])).toThrow('acks: majority against all')
-  })
-
-  it('has nothing against a system alone', () => {
-    expect(() => requireAlike([])).not.toThrow()
-    expect(() => requireAlike([resultOf('ours', 100)])).not.toThrow()
-  })
-})
-
 describe('comparisonTable()', () => {
-  it('shows medians, spread, who acknowledges, and the ratio of the first to each other', () => {
-    expect(comparisonTable([resultOf('ours', 200), resultOf('theirs', 100, { acks: 'majority' })])).toEqual({
+  it('shows medians, spread, and the ratio of the first to each other', () => {
+    expect(comparisonTable([resultOf('ours', 200), resultOf('theirs', 100)])).toEqual({
       header: ['Case', 'System', 'MB/s', 'Rate ratio'],
       rows: [
         ['produce 100 B', 'ours', '200 (190–210)', ''],
-        ['', 'theirs (acks majority)', '100 (90.0–110)', '2.00'],
+        ['', 'theirs', '100 (90.0–110)', '2.00'],
       ],
     })
   })
@@ -100,7 +72,7 @@ describe('comparisonTable()', () => {
   it('keeps apart what was measured apart, and leaves other workloads alone', () => {
     const consumed = { ...resultOf('ours', 300), name: `ours${SEPARATOR}consume 100 B` }
     const other = { ...resultOf('ours', 1), workload: 'produce' }
-    const contests = contestsOf([resultOf('ours', 200), consumed, other])
+    const contests = contestsOf([resultOf('ours', 200), consumed, other], 'mixed')
     expect(contests.map(({ what, results }) => [what, results.length])).toEqual([
       ['produce 100 B', 1],
       ['consume 100 B', 1],

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { findPairedRatio } from '../../../bench/compare/paired-ratio.ts'
-import { sustainedNotes, sustainedTable } from '../../../bench/compare/sustained-table.ts'
+import { sustainedNotes, sustainedRatios, sustainedTable } from '../../../bench/compare/sustained-table.ts'
 import { parseToolOutput } from '../../../bench/generators/kafka-tools.ts'
 import { NO_CONDITIONS } from '../../../bench/workload.ts'
 
@@ -59,15 +59,21 @@ describe('the sustained table', () => {
     }),
   ]
 
-  it('has a column for each entrant, with Millrace divided by it', () => {
+  it('has a column for each entrant, and one figure in each cell', () => {
     expect(sustainedTable(cases)).toEqual({
       header: ['Case', 'Measure', 'Millrace', 'Kafka, no fsync'],
       rows: [
-        ['bulk', 'MB/s', '400', '200; 2.00 (2.00–2.00)'],
+        ['bulk', 'MB/s', '400', '200'],
+        ['', 'Peak RSS, MB', '5.48', '24.5'],
         ['ping', 'End to end, mean ms', '1.50', ''],
-        ['All cases', 'Peak RSS, MB', '6.00', '30.0'],
       ],
     })
+  })
+
+  it('divides Millrace by each other entrant', () => {
+    expect(sustainedRatios(cases).rows).toEqual([
+      ['bulk', 'Kafka, no fsync', '2.00', '2.00', '2.00', '', '', ''],
+    ])
   })
 
   it('states the shortest load, and names an entrant whose retention deleted nothing', () => {

@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { framesOf } from '../../../bench/peers/rabbitmq-load.ts'
+import { CHUNK_BYTES, framesOf } from '../../../bench/peers/rabbitmq-streams.ts'
 import { findMissing, rabbitmq } from '../../../bench/peers/rabbitmq.ts'
-import { CHUNK_BYTES, type PeerContext } from '../../../bench/peers/system.ts'
+import type { PeerContext } from '../../../bench/peers/system.ts'
 
 let directory = ''
 beforeEach(() => {
@@ -52,15 +52,10 @@ describe('framesOf()', () => {
   /** The server takes no larger frame from a client unless told to. */
   const FRAME_BYTES_MAX = 2 ** 20
 
-  it.each([
-    [100, true],
-    [100, false],
-    [1024, true],
-    [1024, false],
-  ])(
-    'holds the records of a chunk, of %i bytes, sub-entries: %s, in frames that a server takes',
-    (recordBytes, hasSubEntries) => {
-      const frames = framesOf(recordBytes, hasSubEntries)
+  it.each([100, 1024])(
+    'holds the records of a chunk, of %i bytes, in frames that a server takes',
+    (recordBytes) => {
+      const frames = framesOf(recordBytes)
       const records = frames.reduce((sum, frame) => sum + frame.records, 0)
       expect(records).toBe(Math.floor(CHUNK_BYTES / recordBytes))
       expect(Math.max(...frames.map(({ bytes }) => bytes.length))).toBeLessThanOrEqual(FRAME_BYTES_MAX)

@@ -1,0 +1,91 @@
+/** A job queue on one node beside BullMQ on Redis, which is left out unless both are installed. Each run has new processes. */
+import { existsSync, mkdtempSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { freePorts } from '../../cli/launch/free-ports.ts'
+import { BrokerProcess } from '../broker-process.ts'
+import { JOB_CONCURRENCY } from '../load/job-load.ts'
+import type { JobResult, JobTarget, JobWork } from '../load/job-load.ts'
+import { startLoad } from '../load/start-load.ts'
+import { BULLMQ_FOLDER } from '../peers/install.ts'
+import { startRedis } from '../peers/redis.ts'
+import { findCommand } from '../peers/server-process.ts'
+import { findCpuMs } from '../process-stats.ts'
+import { NO_CONDITIONS } from '../workload.ts'
+import type { Measurement, Metric, Workload, WorkloadContext } from '../workload.ts'
+
+const DELAYS = { leadMs: 20_000, spreadMs: 3_600_000, runMs: 60_000 }
+const FULL: readonly JobWork[] = [
+  { count: 20_000, delays: null },
+  { count: 100_000, delays: DELAYS },
+  { count: 1_000_000, delays: DELAYS },
+]
+const TOY: readonly JobWork[] = [{ count: 300, delays: { leadMs: 0, spreadMs: 1000, runMs: 300 } }]
+/** The larger case compares Millrace with itself. */
+const BULLMQ_JOBS_MAX = 100_000
+const BULLMQ = resolve('bench-results/packages', BULLMQ_FOLDER, 'node_modules/bullmq')
+
+export const jobs: Workload = {
+  name: 'jobs',
+  summary: 'one node: the CPU time of ready and delayed jobs, beside BullMQ on Redis',
+  warmsItself: true,
+  open: async (context) => {
+    const hasBullmq = existsSync(BULLMQ) && findCommand('redis-server') !== null
+    return (context.isToy ? TOY : FULL).flatMap((work) =>
+      (hasBullmq && work.count <= BULLMQ_JOBS_MAX ? ['Millrace', 'BullMQ'] : ['Millrace']).map((system) => ({
+        name: `${work.count} ${work.delays === null ? 'ready' : 'delayed'}, ${system}`,
+        conditions: {
+          ...NO_CONDITIONS,
+          durability: context.durability,
+          inFlightMax: JOB_CONCURRENCY,
+          replicas: 1,
+          transport: 'TCP',
+        },
+        run: () => measure(context, system, work),
+      })),
+    )
+  },
+}
+
+async function startServer(
+  context: WorkloadContext,
+  system: string,
+): Promise<[{ readonly pid: number; stop(): Promise<void> }, JobTarget]> {
+  const directory = mkdtempSync(join(context.directory, 'server-'))
+  if (system === 'BullMQ') {
+    const redisPort = (await freePorts(1))[0]!
+    return [startRedis(context, directory, redisPort), { redisPort, bullmq: BULLMQ }]
+  }
+  const broker = await BrokerProcess.start(context, {
+    directory,
+    settings: { 'log.durability': context.durability },
+  })
+  return [broker, { bootstrap: broker.bootstrap }]
+}
+
+async function measure(context: WorkloadContext, system: string, work: JobWork): Promise<Measurement> {
+  const [server, target] = await startServer(context, system)
+  const load = await startLoad(context, 'job-load', target)
+  const serverMs = (): number => findCpuMs(server.pid) ?? 0
+  const startMs = serverMs()
+  const addMs = (await load.call('add', work)) as number
+  const addedMs = serverMs()
+  const { cpuMs, count, p99LateMs } = (await load.call('run', null)) as JobResult
+  const endMs = serverMs()
+  await load.stop()
+  await server.stop()
+  const metric = (name: string, value: number, unit = 'ms'): Metric => ({
+    name,
+    unit,
+    value,
+    better: 'lower',
+  })
+  const metrics = [
+    metric('total CPU', endMs - startMs + addMs + cpuMs),
+    metric('server CPU to add', addedMs - startMs),
+    metric('server CPU to run', endMs - addedMs),
+    metric('server CPU per job run', (1000 * (endMs - addedMs)) / count, 'µs'),
+    metric('client CPU', addMs + cpuMs),
+    ...(work.delays === null ? [] : [metric('p99 lateness', p99LateMs)]),
+  ]
+  return { metrics, work: `${count} of ${work.count} jobs run` }
+}
