@@ -1,14 +1,15 @@
-/** What the documents claim holds: links resolve, samples compile, commands exist, tables equal the code. */
+/** What the documents claim holds: links resolve, samples compile and run, commands exist, tables equal the code. */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import type { Command } from 'commander'
 import ts from 'typescript'
-import { beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { COMPLETE_COMMAND } from '../cli/commands.ts'
 import type { Context } from '../cli/context.ts'
 import { createProgram } from '../cli/program.ts'
 import { descendantsOf, findUnknownWord } from './support/command-line.ts'
+import { GuideReader, stepsOf, withoutVariableParts } from './support/guide-reader.ts'
 import { LAYERS } from './support/layers.ts'
 import {
   findAnchors,
@@ -57,6 +58,11 @@ describe('the documents', () => {
   it.each([...documents.keys()])('%s names only paths that exist', (path) => {
     const missing = findPaths(documents.get(path)!).filter(({ target }) => !existsSync(join(root, target)))
     expect(missing).toEqual([])
+  })
+
+  it('name declarations in the API reference that have a source', () => {
+    const names = documents.get('docs/applications/api.md')!.match(/[\w/-]+(?=\.d\.ts)/g)!
+    expect(names.filter((name) => !existsSync(join(root, `src/client/${name}.ts`)))).toEqual([])
   })
 
   it('define every invariant, fault and scenario ID that is cited', () => {
@@ -160,6 +166,45 @@ describe('JavaScript and TypeScript samples', () => {
     execFileSync(process.execPath, ['--input-type=module', '-e', outputText], { cwd: root, stdio: 'pipe' })
   })
 })
+
+describe.skipIf(!isBuilt)(
+  withReason('the application guides, in reading order on one broker', notBuilt),
+  () => {
+    const linked = findLinks(documents.get('docs/README.md')!).map(
+      ({ target }) => `docs/${target.split('#')[0]}`,
+    )
+    const isGuide = (path: string) => path.startsWith('docs/applications/')
+    const guides = [...new Set(linked.filter(isGuide))]
+    const notRun = [
+      'millrace start', // The reader's broker is running.
+      'millrace/testing', // These run above, and in test/e2e/testing-package.slow.test.ts.
+      'millrace transaction abort', // It needs a stuck transaction.
+      'millrace acl add', // It needs a secured cluster.
+      'registry.example.com',
+    ]
+    const steps = guides
+      .flatMap((path) => stepsOf(path, documents.get(path)!))
+      .filter(({ text }) => !notRun.some((part) => text.includes(part)))
+    let reader: GuideReader
+    beforeAll(async () => {
+      reader = await GuideReader.start()
+    }, 120_000)
+    afterAll(() => reader.close())
+
+    it('are all in the index', () => {
+      expect(guides.toSorted()).toEqual([...documents.keys()].filter(isGuide))
+    })
+
+    it.each(steps.map((step) => [step.name, step] as const))(
+      '%s works as shown',
+      { timeout: 120_000 },
+      async (_name, step) => {
+        const printed = await reader.follow(step)
+        if (step.shown !== null) expect(withoutVariableParts(printed)).toBe(withoutVariableParts(step.shown))
+      },
+    )
+  },
+)
 
 describe('commands', () => {
   const commandsOf = (path: string, found: readonly Sample[]) =>
