@@ -1,8 +1,8 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
-# on two cores. .github/workflows/ci.yml gets the shards from `.ci/run list`.
+# on two cores, except `soak`. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(compat kafka chaos mutants sweeps package long)
-declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=13 [package]=2 [long]=4)
+JOBS=(compat kafka chaos mutants sweeps package long soak)
+declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=13 [package]=2 [long]=4 [soak]=1)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
@@ -114,8 +114,10 @@ job_long() {
       # Selected by exclusion, so that a new file is in some shard.
       local files
       mapfile -t files < <(find test -name node_modules -prune -o -name '*.long.test.ts' -print |
-        grep -vE "^(test/(compat|limits|bench|package|e2e/deploy)/|$STOPPED_SWEEP)")
+        grep -vE "^(test/(compat|limits|bench|package|e2e/deploy|e2e/soak)/|$STOPPED_SWEEP)")
       vitest_step long-4 5400 'the other long tests' --project long "${files[@]}"
       ;;
   esac
 }
+
+job_soak() { vitest_step soak 8400 'two hours of mixed load' --project long test/e2e/soak; }

@@ -10,7 +10,7 @@ on:
     inputs:
       jobs:
         description: Jobs or shards of .ci/run
-        default: commit compat kafka chaos mutants sweeps package long
+        default: commit compat kafka chaos mutants sweeps package long soak
 
 permissions:
   contents: read
@@ -36,7 +36,7 @@ jobs:
     name: ${{ matrix.shard }}, Node ${{ matrix.node }}
     needs: plan
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: ${{ matrix.shard == 'soak-1' && 160 || 90 }}
     strategy:
       fail-fast: false
       matrix:

@@ -1,5 +1,5 @@
-# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.3.0 .
-ARG NODE_IMAGE=node:22-bookworm-slim
+# From the repository root: docker build -f deploy/docker/Dockerfile -t millrace:0.4.0 .
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 USER node

@@ -309,6 +309,32 @@ it('a single broker keeps its bucket in the data directory, across a restart', a
   expect(await read((await startSingle(QUICK, dataDir)).client, 'events')).toHaveLength(30)
 })
 
+it('a restore prints the commands for the positions of a group that has members', async () => {
+  const { broker, client } = await startSingle({
+    ...QUICK,
+    'remote.log.restore.point.retention.ms': '3600000',
+  })
+  const admin = client.admin()
+  await produce(client)
+  await admin.alterGroupOffsets('busy', [{ topic: 'events', partition: 0, offset: 7 }])
+  await admin.createRestorePoint()
+  await admin.deleteTopics(['events'])
+  await client.producer().send({ topic: 'other', value: 'x' })
+  const member = client.consumer({ group: 'busy', topics: ['other'], from: 'beginning' })
+  await member[Symbol.asyncIterator]().next()
+
+  const millrace = (...args) => runCommand(args, '', { MILLRACE_BOOTSTRAP: broker.bootstrap })
+  const restore = (...flags) => millrace('restore', '--from-bucket', '--topic', 'events', ...flags)
+  expect((await restore('--dry-run')).err).toContain(', 0 group positions')
+  const { err } = await restore()
+  expect(err).toContain(', 0 group positions')
+  await member.close()
+  await millrace(.../millrace (group seek .*)/.exec(err)[1].split(' '))
+  expect((await admin.listGroupOffsets(['busy']))[0].offsets).toContainEqual(
+    expect.objectContaining({ topic: 'events', offset: 7 }),
+  )
+})
+
 it('a broker in memory needs a URL for its bucket', async () => {
   await expect(startBroker({ settings: QUICK })).rejects.toThrow('Set remote.log.storage.url')
 })

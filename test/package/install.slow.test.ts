@@ -128,7 +128,7 @@ describe('an application', () => {
       testTimeout: 120_000,
       fakeTimers: { enableGlobally: timers === 'fake' },
     }
-    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('8 passed, 8 total')
+    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('10 passed, 10 total')
   })
 
   it('tests under vitest with jsdom', async () => {
@@ -139,7 +139,7 @@ describe('an application', () => {
       '--environment=jsdom',
       '--testTimeout=120000',
     )
-    expect(out).toContain('8 passed (8)')
+    expect(out).toContain('10 passed (10)')
   })
 
   it('bundles a producer without the broker, which loads less than 500 kB', async () => {

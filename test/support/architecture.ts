@@ -14,7 +14,6 @@ import {
   findFolder,
   NODE_FOLDERS,
   PACKAGE_DOORS,
-  PEER_CLIENTS,
   RE_EXPORTING_FILES,
 } from './layers.ts'
 
@@ -335,7 +334,7 @@ function checkPackage(path: string, specifier: string): string[] {
   }
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/')
   if (CONSOLE_PACKAGES.includes(name) && under(path, ['src/console/'])) return []
-  const doors = PEER_CLIENTS.includes(name) ? ['bench/peers/'] : PACKAGE_DOORS[name]
+  const doors = PACKAGE_DOORS[name]
   if (doors === undefined)
     return [`${name} is no dependency of ours; see docs/development/decisions/0001-dependencies.md`]
   return under(path, doors) ? [] : [`${name} enters only by ${doors.join(', ')}; use what is exported there`]

@@ -25,8 +25,12 @@ export interface ClusterProcessesOptions {
   readonly brokers?: number
   /** Further settings of every broker, by key. */
   readonly settings?: Readonly<Record<string, string>>
+  /** Default false: sessions and elections time out sooner than in production. */
+  readonly hasDefaultTimeouts?: boolean
   /** Default 'warn'. */
   readonly logLevel?: 'info' | 'warn'
+  /** Whether to wait until the brokers know each other, which needs a listener that the tests can query. Default true. */
+  readonly awaitsMetadata?: boolean
   /** Whether connections lead over proxies that can be cut. Default false. */
   readonly links?: boolean
   /** Where the brokers run, each at a node of its own. Default: all on loopback. */
@@ -40,7 +44,6 @@ const QUICK_SETTINGS = {
   'broker.heartbeat.interval.ms': '300',
   'controller.quorum.fetch.timeout.ms': '1000',
   'replica.lag.time.max.ms': '2000',
-  ...replicationSettings(3),
 }
 
 /** Between two looks at what the cluster says of itself, in ms. */
@@ -106,7 +109,8 @@ export class ClusterProcesses {
           main: options.main,
           prefix: namespaces?.prefixOf(nodeId) ?? [],
           settings: {
-            ...QUICK_SETTINGS,
+            ...(options.hasDefaultTimeouts === true ? {} : QUICK_SETTINGS),
+            ...replicationSettings(3),
             ...memberSettings(nodeId, clusterId, addresses),
             ...(advertised === undefined ? {} : { 'advertised.listeners': `any://127.0.0.1:${advertised}` }),
             ...(namespaces === null ? {} : { 'cluster.secret': SECRET }),
@@ -121,7 +125,7 @@ export class ClusterProcesses {
     try {
       const failed = started.find((each) => each.status === 'rejected')
       if (failed !== undefined) throw failed.reason
-      await knowEachOther(cluster.bootstrap)
+      if (options.awaitsMetadata !== false) await knowEachOther(cluster.bootstrap)
       return cluster
     } catch (error) {
       await cluster.kill()

@@ -3,7 +3,10 @@ import { afterAll } from 'vitest'
 import { killRunning } from './child-process.ts'
 import { removeTemporaryDirectories } from './temp-directory.ts'
 
+/** Removing the layers of a container image takes minutes on a busy disk. */
+const CLEANUP_MS_MAX = 900_000
+
 afterAll(async () => {
   await killRunning()
   removeTemporaryDirectories()
-})
+}, CLEANUP_MS_MAX)

@@ -109,6 +109,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
   'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',
   'ShareFetchRequest.workerState': 'Lets a worker wait for records without acquiring any',
+  'ShareFetchRequest.reconnectMs': 'How long locks outlast the connection',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.isUnstarted':
+    'The release does not count as a delivery',
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.isUnstarted':
+    'The release does not count as a delivery',
   'ShareFetchResponse.backlog': 'Whether more records are ready',
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.reason': 'Why records are released or rejected',
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.reason':
@@ -128,6 +133,18 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterError': 'Why dead-lettering fails',
   'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.droppedCount':
+    'Records that failed without a dead-letter topic',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.expiredCount':
+    'Unfinished records that the log deleted',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.cancelledCount': 'Cancelled records',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.lastLossMs':
+    'When a record was last dropped or expired',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.blockedCount':
+    'Records that wait for another of their key',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.hotKeyOffset':
+    'The first record of the key that fills the partition',
+  'DescribeShareGroupOffsetsResponse.groups.topics.partitions.hotKeyCount': 'The waiting records of that key',
   'AlterShareGroupOffsetsRequest.topics.partitions.delivery': 'The delivery state of a copy',
   'AlterShareGroupOffsetsResponse.storesDelivery': 'The delivery states were stored',
 }

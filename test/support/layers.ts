@@ -33,9 +33,11 @@ const SERVICES = [
   'registry',
   'cuts',
   'tiered',
+  'deduplication',
   'scrub',
   'mirrors',
   'retention',
+  'gateway',
 ] as const
 
 /** @param uses - The folders under `services/` that it may import. */
@@ -46,6 +48,7 @@ function service(name: (typeof SERVICES)[number], purpose: string, uses: readonl
 
 export const PUBLIC_SURFACES = [
   ...(['index.ts', 'client.ts', 'node.ts', 'browser.ts', 'testing.ts', 'kafkajs.ts', 'protocol.ts'] as const),
+  'events.ts',
 ]
 
 export const LAYERS: readonly Layer[] = [
@@ -189,6 +192,7 @@ export const LAYERS: readonly Layer[] = [
     mayImport: BELOW_BROKER,
   },
   service('retention', 'the second opinion before a deletion by a clock or a settings file', []),
+  service('deduplication', 'the IDs of recent records, by which a topic refuses duplicates', []),
   service('groups', 'consumer groups, offsets and share groups', ['groups/state']),
   service('transactions', 'transactions and their markers', ['transactions/state', 'groups', 'groups/state']),
   service('keys', 'keys, leases and locks', ['keys/state']),
@@ -202,6 +206,12 @@ export const LAYERS: readonly Layer[] = [
   ]),
   service('mirrors', 'the state of mirrored topics, and the writes of a mirror', ['cuts']),
   service('scrub', 'finds and repairs corrupt segments', []),
+  {
+    level: 8,
+    folders: ['services/gateway'],
+    purpose: "produce over HTTP, with the client's partitioner, and server-sent events",
+    mayImport: ['client', 'broker', ...BELOW_BROKER],
+  },
   {
     level: 8,
     folders: ['server'],
@@ -327,6 +337,9 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['src/env/node/', 'bench/limits/'],
   'crc-32': ['src/bytes/crc32c.ts', 'bench/limits/'],
   '@node-rs/crc32': ['src/env/node/', 'bench/limits/'],
+  '@node-rs/xxhash': ['src/env/node/'],
+  'lz4-napi': ['src/env/node/'],
+  snappy: ['src/env/node/'],
   fastq: ['src/base/map-concurrently.ts', 'src/base/serial-queue.ts'],
   '@noble/hashes': [
     'src/env/sim/sim-crypto.ts',
@@ -339,6 +352,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   avsc: ['src/schemas/avro/avro-check.ts'],
   protobufjs: ['src/schemas/protobuf/proto-parser.ts'],
   '@cfworker/json-schema': ['src/schemas/json/'],
+  croner: ['src/client/schedule/cron-ticks.ts'],
   diff: ['src/client/schemas/schema-diff.ts'],
   '@aws-sdk/client-s3': ['src/env/node/object-store/', 'bench/peers/minio.ts'],
   'node-forge': ['src/env/node/'],
@@ -351,13 +365,6 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   zstddec: ['src/records/compression/'],
   '@hpcc-js/wasm-zstd': ['src/records/compression/'],
 }
-
-/** Development dependencies that `bench/peers/` may import. */
-export const PEER_CLIENTS: readonly string[] = [
-  '@nats-io/jetstream',
-  '@nats-io/transport-node',
-  '@redis/client',
-]
 
 /** Development dependencies that the build bundles into the console. */
 export const CONSOLE_PACKAGES: readonly string[] = [
@@ -396,6 +403,7 @@ export const ENTRY_POINTS: readonly string[] = [
   ...PUBLIC_SURFACES.map((name) => `src/${name}`),
   ...['cli/main.ts', 'bench/main.ts', 'bench/worker-main.ts', 'bench/core/metronome.ts'],
   ...['bench/counts/main.ts', 'bench/counts/counted-process.ts'],
+  'bench/limits/ws-broadcast.ts',
   'src/node/records-worker.ts',
   'src/node/schema-worker.ts',
   'src/console/main.tsx',

@@ -19,6 +19,8 @@ function probe(name: string, command: string | undefined, args: readonly string[
 
 export const kcat = (): Program => probe('kcat', 'kcat', ['-V'], 'kcat is not in the PATH')
 
+export const nginx = (): Program => probe('nginx', 'nginx', ['-v'], 'nginx is not in the PATH')
+
 export const minio = (): Program => probe('minio', 'minio', ['--version'], 'minio is not in the PATH')
 
 export const openssl = (): Program => probe('openssl', 'openssl', ['version'], 'openssl is not in the PATH')

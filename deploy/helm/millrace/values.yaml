@@ -74,6 +74,10 @@ networkPolicy:
   # Further ingress rules, such as one for the port of a sidecar.
   extraIngress: []
 
+httpGateway:
+  # Produce by HTTP POST, and server-sent events, on the client port. List your pages in `settings`, as websocket.origins.
+  enabled: false
+
 # Broker settings by name, such as log.retention.hours: 72. They appear in the pod spec: pass secrets in extraEnv.
 settings: {}
 logLevel: info

@@ -58,6 +58,22 @@ skipUnless(program)('the console on an open cluster', () => {
     await page.getByRole('link', { name: 'single-0' }).waitFor({ state: 'detached' })
   })
 
+  it('shows every column of the brokers in a window of 1280 px', async () => {
+    const page = await open('')
+    await page.setViewportSize({ width: 1280, height: 1100 })
+    const table = page.getByRole('table', { name: 'Brokers', exact: true })
+    await table
+      .getByText(/ free$/)
+      .nth(2)
+      .waitFor()
+    const findClipped = (root) =>
+      [root, ...root.querySelectorAll('[role=row] > div')]
+        .filter(({ scrollWidth, clientWidth }) => scrollWidth > clientWidth)
+        .map(({ textContent }) => textContent)
+    await screenshot(page, 'narrow')
+    expect(await table.evaluate(findClipped)).toEqual([])
+  })
+
   it('creates, edits and deletes a key, and overwrites no change that it has not shown', async () => {
     const keys = client.keys()
     const lease = await keys.lease()
@@ -284,7 +300,7 @@ skipUnless(program)('the console on an open cluster', () => {
     })
     const page = await open('queues')
     await eventually(() => rows(page, 'Queues')).toEqual([
-      ['mailer', 'Stable', 'mail', '1', '1', '1', '0', '1'],
+      ['mailer', 'Stable', 'mail', '1', '1', '1', '0', '1', '0'],
     ])
     await page.getByRole('link', { name: 'mailer' }).click()
     await eventually(async () =>
@@ -294,6 +310,29 @@ skipUnless(program)('the console on an open cluster', () => {
     await submit(await openAction(page, 'Redrive 1 chosen'), 'Redrive')
     await eventually(() => seen).toEqual([MARKUP, 'slow', MARKUP])
     await page.getByText('No dead letters').waitFor()
+  })
+
+  it('lists and cancels jobs, counts lost ones, and names a missing dead-letter topic', async () => {
+    await admin.createQueue('reminders', { partitions: 1 })
+    await producer.sendAll(['trimmed', MARKUP].map((value) => ({ topic: 'reminders', key: 'ada', value })))
+    await producer.send({ topic: 'reminders', value: 'renew' }, { notBefore: Date.now() + 3_600_000 })
+    await admin.deleteRecords([{ topic: 'reminders', partition: 0, before: 1 }])
+    await admin.deleteTopics(['reminders-dead-letters'])
+    const page = await open('queues/reminders')
+    const jobs = async () => (await rows(page, 'Jobs')).map((cells) => [cells[0], cells[1], cells[5]])
+    await eventually(jobs).toEqual([
+      ['reminders:0:1', 'Waiting', MARKUP],
+      ['reminders:0:2', 'Delayed', 'renew'],
+    ])
+    await page.getByText('The dead-letter topic does not exist').waitFor()
+    await page.getByRole('note').getByText('has lost 1 job').waitFor()
+    await screenshot(page, 'queue-jobs')
+    await button(page, 'Cancel job reminders:0:2').click()
+    await button(page, 'Cancel the job').click()
+    await eventually(jobs).toHaveLength(1)
+    await page.getByRole('radiogroup').getByText('Delayed').click()
+    await page.getByText('No delayed jobs').waitFor()
+    await admin.deleteGroups(['reminders'])
   })
 
   it('works by keyboard, and remembers the theme', async () => {

@@ -144,6 +144,30 @@ skipUnless(program)('the console on a secured cluster', () => {
     )
   })
 
+  it("tells a queue's missing dead-letter topic from a missing right", async () => {
+    const admin = client.admin()
+    const principal = 'User:dora'
+    await admin.setUser('dora', { password: 'her password' })
+    await admin.alterQueueOffsets('mail', [{ topic: 'public', partition: 0, offset: 0 }])
+    await admin.configureQueue('mail', { deadLetterTopic: 'mail-dead' })
+    const allow = async (operation, resourceType, resourceName) => {
+      await admin.createAcls([{ principal, operation, resourceType, resourceName, patternType: 'PREFIXED' }])
+      await untilApplied()
+    }
+    await allow('READ', 'GROUP', 'mail')
+    const page = await open('queues/mail')
+    await signIn(page, 'dora', 'her password')
+    await page.getByText('You may not see the dead-letter topic').waitFor()
+    await allow('DESCRIBE_CONFIGS', 'GROUP', 'mail')
+    await page.getByText('Not permitted').waitFor()
+    await screenshot(page, 'queue-denied')
+    await allow('READ', 'TOPIC', 'mail')
+    await page.reload()
+    await page.getByText('The dead-letter topic does not exist').waitFor()
+    await admin.deleteAcls([{ principal }])
+    await admin.deleteGroups(['mail'])
+  })
+
   it('offers only the actions that ACLs and a token allow', async () => {
     const admin = client.admin()
     await admin.setUser('bob', { password: 'his password' })

@@ -141,6 +141,13 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(JSON.stringify((await render())('StatefulSet'))).not.toMatch(/remote/i)
   })
 
+  it('turns the HTTP gateway on by one value', async () => {
+    const argsOf = async (values) =>
+      (await render(values))('StatefulSet').spec.template.spec.containers[0].args
+    expect(await argsOf({ httpGateway: { enabled: true } })).toContain('--set=http.gateway.enable=true')
+    expect((await argsOf({})).join()).not.toContain('gateway')
+  })
+
   it('recommends a day of restore points until a retention is set', async () => {
     const isRecommended = async (values: object) => {
       const args = ['install', 'log', CHART, '--dry-run=client', '--values', '-']

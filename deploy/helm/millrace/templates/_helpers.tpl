@@ -79,6 +79,9 @@ listener.name.{{ lower $protocol }}.ssl.client.auth: {{ .Values.tls.clientAuth }
 {{- $factor := min 3 (int .Values.voters) -}}
 default.replication.factor: {{ $factor }}
 min.insync.replicas: {{ max 1 (sub $factor 1) }}
+{{- if (.Values.httpGateway).enabled }}
+http.gateway.enable: true
+{{- end }}
 {{- if .Values.auth.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: User:admin
