@@ -20,7 +20,8 @@
  * founding's identity, a leader that is not a voter known here must first show the last committed batch, or a snapshot that
  * lists a known voter.
  *
- * One request is in flight at a time. Responses to other requests or from other epochs are dropped.
+ * One request is repeated until it is answered. The first response to any of its attempts counts, because a round trip can take
+ * longer than the interval between them. Responses to other requests or from other epochs are dropped.
  */
 import { assert } from '../base/assert.ts'
 import { isBeforeRecovery } from './core-state.ts'
@@ -44,7 +45,7 @@ export class Follower extends BaseRole {
   readonly #to: Transitions
   /** When the leader is presumed lost. */
   #fetchDeadlineMs: number
-  #request: { readonly correlationId: number; readonly retryMs: number } | null = null
+  #request: { readonly correlationIds: readonly number[]; readonly retryMs: number } | null = null
   /** No request is sent before this time, after an error from the leader or the disk. */
   #backoffEndMs = 0
   #isAppending = false
@@ -84,8 +85,9 @@ export class Follower extends BaseRole {
       }
       this.#fetchDeadlineMs = this.#nextFetchDeadline()
     }
-    if (this.#request !== null && state.nowMs >= this.#request.retryMs) this.#request = null
-    this.#sendNext()
+    const request = this.#request
+    if (request !== null && state.nowMs >= request.retryMs) this.#request = null
+    this.#sendNext(request?.correlationIds)
   }
 
   override onFetchResponse(response: FetchResponse): void {
@@ -242,8 +244,12 @@ export class Follower extends BaseRole {
     this.#state.raiseHighWatermark(Math.min(this.#leaderHighWatermark, log.durableEndOffset))
   }
 
-  /** Sends the next request, unless a request, a write or a backoff is in progress. */
-  #sendNext(): void {
+  /**
+   * Sends the next request, unless a request, a write or a backoff is in progress.
+   *
+   * @param earlierIds - Of its unanswered attempts. The fetch timeout bounds their number.
+   */
+  #sendNext(earlierIds: readonly number[] = []): void {
     const state = this.#state
     const { log, settings } = state
     if (this.#proof.kind === 'reading' || this.#proof.kind === 'refused') return
@@ -252,8 +258,9 @@ export class Follower extends BaseRole {
     const correlationId =
       this.#snapshot === null ? this.#fetch() : this.#snapshot.request(state, this.leaderId)
     if (correlationId === null) return
-    const waitMs = this.#snapshot === null ? settings.fetchWaitMs : 0
-    this.#request = { correlationId, retryMs: state.nowMs + waitMs + settings.retryMs }
+    // A snapshot chunk gets as long as a fetch, so that its repetitions do not fill a slow link.
+    const retryMs = state.nowMs + settings.fetchWaitMs + settings.retryMs
+    this.#request = { correlationIds: [...earlierIds, correlationId], retryMs }
   }
 
   #fetch(): number {
@@ -325,7 +332,10 @@ export class Follower extends BaseRole {
   }
 
   #isAwaited(response: FetchResponse | FetchSnapshotResponse): boolean {
-    return response.fromId === this.leaderId && response.correlationId === this.#request?.correlationId
+    return (
+      response.fromId === this.leaderId &&
+      this.#request?.correlationIds.includes(response.correlationId) === true
+    )
   }
 
   #nextFetchDeadline(): number {

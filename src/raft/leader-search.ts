@@ -7,10 +7,13 @@ import type { CoreState } from './core-state.ts'
 import { RAFT_ERRORS } from './raft-messages.ts'
 import type { FetchResponse } from './raft-messages.ts'
 
+/** How many of the latest queries can still be answered. A round trip can take longer than the interval between two. */
+const OPEN_QUERIES_MAX = 10
+
 export class LeaderSearch {
   readonly #state: CoreState
   #hint: number | null
-  #request: { readonly id: number; readonly correlationId: number } | null = null
+  readonly #queries: { readonly id: number; readonly correlationId: number }[] = []
   #nextMs: number
 
   constructor(state: CoreState, hint: number | null) {
@@ -44,14 +47,17 @@ export class LeaderSearch {
       hasLostRecords: id === state.staleVoterId,
       refusesLeader: state.refusals.get(id) === 'lost',
     })
-    this.#request = { id, correlationId }
+    this.#queries.push({ id, correlationId })
+    if (this.#queries.length > OPEN_QUERIES_MAX) this.#queries.shift()
   }
 
   /** @returns The leader's ID, if the response came from the leader. */
   onFetchResponse(response: FetchResponse): number | null {
-    if (response.fromId !== this.#request?.id || response.correlationId !== this.#request.correlationId)
-      return null
-    this.#request = null
+    const index = this.#queries.findIndex(
+      ({ id, correlationId }) => id === response.fromId && correlationId === response.correlationId,
+    )
+    if (index < 0) return null
+    this.#queries.splice(index, 1)
     if (response.errorCode === RAFT_ERRORS.NONE && response.leaderId === response.fromId)
       return response.fromId
     if (response.leaderId >= 0) this.#hint = response.leaderId
