@@ -24,8 +24,6 @@ export interface Wanted {
   /** As the request named it: by name, or by id since version 13. */
   readonly topic: string
   readonly topicId: string
-  /** Identifies the partition within a fetch. */
-  readonly key: string
   request: PartitionRequest
   /** What the consumer was told last, or -1. */
   highWatermark: number
@@ -73,8 +71,9 @@ export class ConsumerSession implements FetchSession {
 
   update(request: Request): void {
     for (const wanted of allOf(request)) {
-      const known = this.#wanted.get(wanted.key)
-      if (known === undefined) this.#wanted.set(wanted.key, wanted)
+      const key = keyOfWanted(wanted)
+      const known = this.#wanted.get(key)
+      if (known === undefined) this.#wanted.set(key, wanted)
       else known.request = wanted.request
     }
     for (const { topic, topicId, partitions } of request.forgottenTopicsData)
@@ -90,7 +89,10 @@ export class ConsumerSession implements FetchSession {
     const isNews = bytes > 0 || isNotable(answer) || hasMoved(wanted, answer)
     wanted.highWatermark = answer.highWatermark
     wanted.logStartOffset = answer.logStartOffset ?? NOT_TOLD
-    if (bytes > 0 && this.size > 1 && this.#wanted.delete(wanted.key)) this.#wanted.set(wanted.key, wanted)
+    if (bytes > 0 && this.size > 1) {
+      const key = keyOfWanted(wanted)
+      if (this.#wanted.delete(key)) this.#wanted.set(key, wanted)
+    }
     return isNews
   }
 }
@@ -140,18 +142,21 @@ export function openFetch(
 
 /** A partition that is named several times counts once, as in a session: each would be looked at whenever one moves. */
 function withoutSession(request: Request): OpenedFetch {
-  const wanted = namedOnce(allOf(request), ({ key }) => key)
+  const wanted = namedOnce(allOf(request), keyOfWanted)
   return { wanted, sessionId: NO_SESSION, session: null, isIncremental: false }
 }
 
 function allOf(request: Request): Wanted[] {
   const all: Wanted[] = []
   for (const { topic, topicId, partitions } of request.topics)
-    for (const partition of partitions) {
-      const key = keyOf(topic, topicId, partition.partition)
-      all.push({ topic, topicId, key, request: partition, highWatermark: NOT_TOLD, logStartOffset: NOT_TOLD })
-    }
+    for (const partition of partitions)
+      all.push({ topic, topicId, request: partition, highWatermark: NOT_TOLD, logStartOffset: NOT_TOLD })
   return all
+}
+
+/** Not stored in `Wanted`, because a waiting fetch without a session would retain it for each partition. */
+function keyOfWanted({ topic, topicId, request }: Wanted): string {
+  return keyOf(topic, topicId, request.partition)
 }
 
 function keyOf(topic: string, topicId: string, index: number): string {
