@@ -271,6 +271,17 @@ describe('RaftCore', () => {
     expect(epochOf(world, 3)).toBe(epoch)
   })
 
+  it('MQ-5, S6: a voter that has a leader refuses a pre-vote', () => {
+    const world = new World(3)
+    world.elect(1)
+    world.settle()
+    for (let round = 0; round < 50 && roleOf(world, 3) === 'follower'; round++) world.tick(3)
+    const asked = world.take('3', '2').filter(({ message }) => message.kind === 'VoteRequest')
+    expect(asked).toMatchObject([{ message: { isPreVote: true } }])
+    world.deliver(asked)
+    expect(world.take('2', '3')).toMatchObject([{ message: { isGranted: false } }])
+  })
+
   it('MQ-5: pre-votes bind nobody: after saying yes to one, a voter gives its vote to another', () => {
     const world = new World(3)
     world.tick(1)

@@ -124,7 +124,7 @@ export const RAFT_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/raft/raft-core.test.ts',
-        name: 'MQ-5, S6: a voter that hears nobody raises no epoch, and the others go on in theirs when it comes back',
+        name: 'MQ-5, S6: a voter that has a leader refuses a pre-vote',
       },
     },
   },
