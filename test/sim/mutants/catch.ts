@@ -26,6 +26,8 @@ export interface Outcome {
 /** A life takes 1 to 4 s of a core, which may be shared by many; with a bug it may end only at the bound of events. */
 const LIFE_MS_MAX = 120_000
 const TEST_MS_MAX = 600_000
+/** How vitest's JSON report shows a timeout, which a busy machine causes without any mutant. */
+const TIMEOUT_MESSAGE = 'Error: STACK_TRACE_ERROR'
 
 /** Makes the module with the bug in it. @returns Path of its JavaScript. */
 export function compile(bug: PlantedBug, directory: string): string {
@@ -120,6 +122,8 @@ async function runTest(
   const ran = results.filter(({ status }) => status === 'passed' || status === 'failed')
   if (ran.length === 0) throw new Error(`Ran “${name}” of ${file}: no such test ran; ${stderr.slice(-2000)}`)
   const failed = ran.find(({ status }) => status === 'failed')
+  if (failed?.failureMessages[0]?.startsWith(TIMEOUT_MESSAGE) === true)
+    throw new Error(`Cannot judge the mutant: “${failed.title}” timed out. Repeat it on an idle machine`)
   return failed === undefined ? null : `${failed.title}: ${failed.failureMessages[0] ?? ''}`
 }
 

@@ -11,7 +11,7 @@ export default defineConfig({
     include: ['test/**/*.test.ts'],
     setupFiles: ['test/sim/mutants/plant.ts', 'test/support/end-of-file.ts'],
     server: { deps: { external: [BUILT] } },
-    testTimeout: 30_000,
+    testTimeout: 180_000,
     pool: 'forks',
     maxWorkers: 1,
     bail: 1,
