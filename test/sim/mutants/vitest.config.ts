@@ -12,6 +12,7 @@ export default defineConfig({
     setupFiles: ['test/sim/mutants/plant.ts', 'test/support/end-of-file.ts'],
     server: { deps: { external: [BUILT] } },
     testTimeout: 180_000,
+    hookTimeout: 180_000,
     pool: 'forks',
     maxWorkers: 1,
     bail: 1,

@@ -384,41 +384,45 @@ describe('Reads of a coordinator', () => {
     }
   })
 
-  it('G9: are not stale below min.insync.replicas when its heartbeats resume before its metadata', async () => {
-    const cluster = await SimCluster.start({
-      settings: { ...SETTINGS, 'offsets.topic.replication.factor': '2' },
-    })
-    await cluster.createTopic('events', { replicationFactor: 3 })
-    const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
-    const client = await cluster.rawClient(old)
-    await untilCommitted(cluster, client, 'alpha', 1)
-    const { network } = cluster.simulation
-    const { replicas } = [0, 1, 2]
-      .map((index) => cluster.partition(OFFSETS_TOPIC, index))
-      .find(({ leader }) => leader === old.id)!
-    const follower = cluster.host(replicas.find((id) => id !== old.id)!)
-    follower.node.pause()
-    await cluster.pass(3 * SESSION_MS)
-    expect(await fetch(cluster, client, 'alpha')).toBe(1)
+  it.each([1, 2, 3, 4])(
+    'G9: are not stale below min.insync.replicas when its heartbeats resume before its metadata, seed %d',
+    async (seed) => {
+      const cluster = await SimCluster.start({
+        seed,
+        settings: { ...SETTINGS, 'offsets.topic.replication.factor': '2' },
+      })
+      await cluster.createTopic('events', { replicationFactor: 3 })
+      const old = (await find(cluster, cluster.host(1), 'alpha')) as Host
+      const client = await cluster.rawClient(old)
+      await untilCommitted(cluster, client, 'alpha', 1)
+      const { network } = cluster.simulation
+      const { replicas } = [0, 1, 2]
+        .map((index) => cluster.partition(OFFSETS_TOPIC, index))
+        .find(({ leader }) => leader === old.id)!
+      const follower = cluster.host(replicas.find((id) => id !== old.id)!)
+      follower.node.pause()
+      await cluster.pass(3 * SESSION_MS)
+      expect(await fetch(cluster, client, 'alpha')).toBe(1)
 
-    network.partition(
-      [old.name],
-      others(cluster, old).map(({ name }) => name),
-    )
-    follower.node.resume()
-    await cluster.pass(3 * SESSION_MS)
-    const config = { name: 'min.insync.replicas', configOperation: 0, value: '1' }
-    const resources = [{ resourceType: 2, resourceName: OFFSETS_TOPIC, configs: [config] }]
-    await cluster.call(follower, 'IncrementalAlterConfigs', 1, { resources, validateOnly: false })
-    await untilCommitted(cluster, await cluster.rawClient(follower, 'other'), 'alpha', 2)
+      network.partition(
+        [old.name],
+        others(cluster, old).map(({ name }) => name),
+      )
+      follower.node.resume()
+      await cluster.pass(3 * SESSION_MS)
+      const config = { name: 'min.insync.replicas', configOperation: 0, value: '1' }
+      const resources = [{ resourceType: 2, resourceName: OFFSETS_TOPIC, configs: [config] }]
+      await cluster.call(follower, 'IncrementalAlterConfigs', 1, { resources, validateOnly: false })
+      await untilCommitted(cluster, await cluster.rawClient(follower, 'other'), 'alpha', 2)
 
-    old.node.disk.latency = { ...USUAL_LATENCY, sync: [SLOW_SYNC_MS, SLOW_SYNC_MS] }
-    network.heal()
-    for (let count = 0; count < 600; count++) {
-      expect(await fetch(cluster, client, 'alpha')).not.toBe(1)
-      await cluster.pass(5)
-    }
-  })
+      old.node.disk.latency = { ...USUAL_LATENCY, sync: [3 * SLOW_SYNC_MS, 3 * SLOW_SYNC_MS] }
+      network.heal()
+      for (let count = 0; count < 600; count++) {
+        expect(await fetch(cluster, client, 'alpha')).not.toBe(1)
+        await cluster.pass(5)
+      }
+    },
+  )
 
   it('return the committed offsets below min.insync.replicas while later commits are stuck', async () => {
     const cluster = await withOffsets()

@@ -107,7 +107,9 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: "a member whose lock has expired can release its successor's lock",
     breaks: ['Q2'],
     scenarios: [],
-    catcher: randomRuns,
+    catcher: {
+      test: { file: 'test/sim/scenarios/share-delivery.test.ts', name: 'gives each record to one member' },
+    },
   },
   {
     id: 'share-confirmed-before-commit',
