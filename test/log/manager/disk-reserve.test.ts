@@ -30,8 +30,8 @@ class SmallVolume extends LogFixture {
   /** Appends until the leader rejects a batch. @returns The states of the disk on the way. */
   async fill(): Promise<string[]> {
     const states = new Set<string>()
-    for (let count = 1; append(this.log, { valueBytes: 100_000 }).kind === 'appended'; count++) {
-      expect(count * 100_000, 'accepted bytes').toBeLessThan(VOLUME_BYTES)
+    while (append(this.log, { valueBytes: 100_000 }).kind === 'appended') {
+      expect(this.node.disk.freeBytes, 'free bytes at an accepted append').toBeGreaterThan(MIB - 5000)
       await this.run(whenDurable(this.log, this.log.logEndOffset))
       states.add((await this.run(this.manager.space())).state)
     }
