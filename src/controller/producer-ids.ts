@@ -2,9 +2,13 @@
  * Allocates blocks of producer IDs to brokers (KIP-730). A block is returned only after its record is committed, so no
  * ID is issued twice (docs/development/faults.md P4). IDs that a broker has not used when it stops are lost.
  */
+import { crc32c } from '../bytes/crc32c.ts'
 import { PRODUCER_ID_BLOCK_COUNT } from '../metadata/limits.ts'
 import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
+
+/** The first block is one of these. They are a tenth of `PRODUCER_ID_STEP`, whose multiples count recoveries. */
+const FIRST_BLOCK_CHOICES = 100_000
 
 export interface AllocateProducerIds {
   readonly brokerId: number
@@ -20,7 +24,7 @@ export interface ProducerIdBlock {
 }
 
 export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock> = {
-  decide(request, { image }) {
+  decide(request, { image, settings }) {
     const rejected = (error: ErrorName, message: string) => ({
       records: [],
       response: allocateProducerIds.reject(request, error, message),
@@ -34,7 +38,8 @@ export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock
         `Stale broker epoch: broker ${brokerId} has epoch ${broker.epoch}, the request has ${brokerEpoch}`,
       )
     }
-    const firstId = image.nextProducerId
+    const startsAtRandom = image.nextProducerId === 0 && (settings.voterCount?.() ?? 1) > 1
+    const firstId = startsAtRandom ? randomFirstId(broker.incarnationId) : image.nextProducerId
     const nextProducerId = firstId + PRODUCER_ID_BLOCK_COUNT
     if (!Number.isSafeInteger(nextProducerId))
       return rejected('UNKNOWN_SERVER_ERROR', 'Cannot allocate producer IDs: the ID range is exhausted')
@@ -45,4 +50,13 @@ export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock
   },
 
   reject: (_request, error, errorMessage) => ({ error, errorMessage, firstId: -1, count: 0 }),
+}
+
+/**
+ * Voters that boot without their volumes can found a second cluster, and a producer keeps the ID that it gets there. If both
+ * clusters began at 0, the first would acknowledge its batches as duplicates of another producer's, without storing them.
+ */
+function randomFirstId(incarnationId: string): number {
+  const hash = crc32c(new TextEncoder().encode(incarnationId)) >>> 0
+  return (hash % FIRST_BLOCK_CHOICES) * PRODUCER_ID_BLOCK_COUNT
 }

@@ -116,6 +116,7 @@ export class BrokerComponents {
       isCaseInsensitive: logs.isCaseInsensitive,
       staticEntries: config.given,
       nodes: () => features.nodes(),
+      voterCount: () => quorum.describe().voters.length,
       internalTopicGoal: (name) =>
         internalTopics.find((spec) => spec.name === name) ?? { replicationFactor: 3 },
     })

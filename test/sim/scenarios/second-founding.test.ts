@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
 import { MILLRACE_VERSION } from '../../../src/metadata/features.ts'
+import { batch } from '../../compat/differential/batches.ts'
 import { numbered, readIds, sendEach } from '../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
@@ -193,4 +194,31 @@ it('M14: without an identity, a node follows a new voter whose log continues its
   for (const id of [1, 2]) await cluster.run(admin.removeVoter(id))
   await cluster.run(cluster.revive(cluster.host(4)))
   expect(cluster.host(4).broker.view.quorum.leaderId).toBe(3)
+})
+
+it('P4: a producer that got its ID from a second founding is not mistaken for one of the first', async () => {
+  const cluster = await SimCluster.start({ seed: 'producer IDs' })
+  const initProducerId = async () => {
+    const request = { transactionalId: null, transactionTimeoutMs: 0 }
+    const { errorCode, producerId } = await cluster.call(cluster.host(1), 'InitProducerId', 2, request)
+    expect(errorCode).toBe(0)
+    return producerId
+  }
+  const first = await initProducerId()
+  const volumes = bootEmpty(cluster, cluster.hosts)
+  await cluster.run(() => cluster.hosts.every((host) => host.broker !== null))
+  const second = await initProducerId()
+  await returnVolumes(cluster, cluster.hosts, volumes)
+  await cluster.createTopic('orders', { assignments: [[1, 2, 3]] })
+  for (const [index, producerId] of [first, second].entries()) {
+    const records = batch([{ value: `a${index}|`, timestamp: -1 }], {
+      producerId,
+      producerEpoch: 0,
+      sequence: 0,
+    })
+    const topicData = [{ name: 'orders', partitionData: [{ index: 0, records }] }]
+    const request = { transactionalId: null, acks: -1, timeoutMs: 1000, topicData }
+    const { responses } = await cluster.call(cluster.host(1), 'Produce', 9, request)
+    expect(responses[0].partitionResponses[0], 'P4').toMatchObject({ errorCode: 0, baseOffset: index })
+  }
 })

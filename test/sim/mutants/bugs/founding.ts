@@ -89,6 +89,15 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     ...by('quorum-recovery', 'M13: a transactional ID'),
   },
   {
+    id: 'foundings-share-producer-ids',
+    file: 'src/controller/producer-ids.ts',
+    find: 'startsAtRandom ? randomFirstId(broker.incarnationId) : image.nextProducerId',
+    replace: 'image.nextProducerId',
+    what: 'a second founding issues the same producer IDs as the first',
+    breaks: ['P4'],
+    ...by('second-founding', 'P4: a producer that got its ID'),
+  },
+  {
     id: 'quorum-recovery-not-counted',
     file: 'src/controller/recovered-image.ts',
     find: 'return Math.floor(nextProducerId / PRODUCER_ID_STEP) +',
