@@ -54,14 +54,17 @@ function fails(kinds: readonly DiskOperationKind[]): Fault {
     const host = random.chance(0.5) ? aLeader(world) : anyHost(world)
     const kind = anyOf(random, kinds)
     const isSticky = random.chance(0.4)
-    if (scene.atlas.isNeeded(host) || (kinds.includes('read') && scene.atlas.isSecondDisk(host))) return
+    // Asked again for each operation: another machine may have been damaged since the fault was armed.
+    const isExempt = (): boolean =>
+      scene.atlas.isNeeded(host) || (kinds.includes('read') && scene.atlas.isSecondDisk(host))
+    if (isExempt()) return
     const isInPlace = anyOf(random, PLACES)
     const losesJournal = isSticky && (kind === 'read' || kind === 'open')
     const heal = host.node.disk.fail({
       ...{ kind, isSticky },
       path: (path) =>
         isInPlace(path) &&
-        !scene.atlas.isNeeded(host) &&
+        !isExempt() &&
         (!losesJournal || !path.endsWith(JOURNAL_SUFFIX) || claimsDamage(scene, host)),
       after: anyOf(random, [0, 0, 1 + random.below(20)]),
     })

@@ -132,6 +132,24 @@ it('sets aside what an unclean election removes, although the local high waterma
   ).toBe(true)
 })
 
+it('R20: waits for an operator, and loses nothing, if one candidate is unreadable while the other loses its disk', async () => {
+  const cluster = await start('two bad disks', [1, 2, 3], { brokers: 5 })
+  cluster.kill(cluster.host(1), 'crash')
+  await sendEach(cluster, 'orders', ['b'])
+  killAll(cluster)
+  cluster.wipe(cluster.host(3))
+  cluster
+    .host(2)
+    .node.disk.fail({ kind: 'open', path: (path) => path.endsWith('orders-0/partition.metadata') })
+  await revive(cluster, 1, 2, 4, 5)
+  await revive(cluster, 3)
+  await cluster.pass(15_000)
+  expect(cluster.image.topicsByName.get('orders').partitions[0].leader).toBe(null)
+  await electUnclean(cluster)
+  await cluster.untilWhole()
+  expect(await readIds(cluster, 'orders')).toEqual([...SENT, 'b'])
+})
+
 it.each(['crash', 'close'])(
   'R21: a corrupt sole replica waits, across restarts, until the loss is accepted (%s)',
   async (how) => {
