@@ -181,7 +181,7 @@ export class PartitionRegistry {
   /** The settings in force for a topic that is served here; a topic found by `lookup` always is. */
   topicConfig(topic: string): TopicConfig {
     const served = this.#topics.get(topic)
-    assert(served !== undefined, `Expected topic ${topic} to be served here`)
+    assert(served !== undefined, 'Expected the topic to be served here')
     return served.config
   }
 

@@ -181,6 +181,11 @@ export class ReopeningFile implements File, Evictable {
     if (this.#closing !== null)
       return Promise.reject(new FileError('FILE_CLOSED', `Cannot use ${this.path}: it is closed`, this.path))
     if (this.#file !== null && this.#queue === null) return this.#start(this.#file, operation)
+    return this.#enqueue(operation)
+  }
+
+  /** Apart from `#run`, which would allocate the context of these closures on every call. */
+  #enqueue(operation: (file: File) => Promise<unknown> | undefined): Promise<unknown> {
     const started = this.#startAfter(this.#queue, operation)
     const dequeue = (): void => {
       if (this.#queue === queue) this.#queue = null

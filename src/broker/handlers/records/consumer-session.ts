@@ -24,6 +24,8 @@ export interface Wanted {
   /** As the request named it: by name, or by id since version 13. */
   readonly topic: string
   readonly topicId: string
+  /** Set by a session. A waiting fetch without one would retain it for each partition, and never use it. */
+  key: string
   request: PartitionRequest
   /** What the consumer was told last, or -1. */
   highWatermark: number
@@ -71,9 +73,9 @@ export class ConsumerSession implements FetchSession {
 
   update(request: Request): void {
     for (const wanted of allOf(request)) {
-      const key = keyOfWanted(wanted)
-      const known = this.#wanted.get(key)
-      if (known === undefined) this.#wanted.set(key, wanted)
+      wanted.key = keyOfWanted(wanted)
+      const known = this.#wanted.get(wanted.key)
+      if (known === undefined) this.#wanted.set(wanted.key, wanted)
       else known.request = wanted.request
     }
     for (const { topic, topicId, partitions } of request.forgottenTopicsData)
@@ -89,10 +91,7 @@ export class ConsumerSession implements FetchSession {
     const isNews = bytes > 0 || isNotable(answer) || hasMoved(wanted, answer)
     wanted.highWatermark = answer.highWatermark
     wanted.logStartOffset = answer.logStartOffset ?? NOT_TOLD
-    if (bytes > 0 && this.size > 1) {
-      const key = keyOfWanted(wanted)
-      if (this.#wanted.delete(key)) this.#wanted.set(key, wanted)
-    }
+    if (bytes > 0 && this.size > 1 && this.#wanted.delete(wanted.key)) this.#wanted.set(wanted.key, wanted)
     return isNews
   }
 }
@@ -150,11 +149,17 @@ function allOf(request: Request): Wanted[] {
   const all: Wanted[] = []
   for (const { topic, topicId, partitions } of request.topics)
     for (const partition of partitions)
-      all.push({ topic, topicId, request: partition, highWatermark: NOT_TOLD, logStartOffset: NOT_TOLD })
+      all.push({
+        topic,
+        topicId,
+        key: '',
+        request: partition,
+        highWatermark: NOT_TOLD,
+        logStartOffset: NOT_TOLD,
+      })
   return all
 }
 
-/** Not stored in `Wanted`, because a waiting fetch without a session would retain it for each partition. */
 function keyOfWanted({ topic, topicId, request }: Wanted): string {
   return keyOf(topic, topicId, request.partition)
 }
