@@ -101,6 +101,12 @@ skipUnless(minio())('the S3 adapter', () => {
     expect(crcCount).toBeLessThanOrEqual(2)
   })
 
+  test('retries a write that is denied once', async () => {
+    proxy.failNext({ status: 403, code: 'AccessDenied' })
+    await open().put('a', utf8('kept'))
+    expect(await open().get('a')).toEqual(utf8('kept')[0])
+  })
+
   test('retries throttling, conflicts, cut connections and damaged uploads', async () => {
     const store = open()
     const bytes = randomBytes(1_000_000)
@@ -237,7 +243,7 @@ skipUnless(minio())('the S3 adapter', () => {
 
   test('fails a removal if one key is refused', async () => {
     const entry = '<Error><Key>a</Key><Code>AccessDenied</Code></Error>'
-    proxy.failNext({ status: 200, body: `<DeleteResult>${entry}</DeleteResult>` })
+    proxy.intercept = () => ({ status: 200, body: `<DeleteResult>${entry}</DeleteResult>` })
     expect(await outcome(open().remove(['a', 'b']))).toMatch(/^STORE_DENIED: Cannot remove 2 objects/)
   })
 

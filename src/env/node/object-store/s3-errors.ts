@@ -103,7 +103,8 @@ export function explainRefusal(refusal: S3Refusal, target: S3Target): S3Failure 
   const detail = clean(`${name}: ${message}`, target)
   if (status === 401 || status === 403 || name === 'AccessDenied') {
     const remedy = 'The credentials need s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket'
-    return new S3Failure('STORE_DENIED', `access is denied (${detail}). ${remedy}`)
+    // MinIO can also deny a write that races with the removal of the last other object under its prefix.
+    return new S3Failure('STORE_DENIED', `access is denied (${detail}). ${remedy}`, name === 'AccessDenied')
   }
   const reason = `${target.endpoint} answered ${status} (${detail})`
   if (TRANSIENT.includes(name) || TRANSIENT_STATUSES.includes(status))
