@@ -16,6 +16,9 @@ import type { World } from './world.ts'
 /** The takeover may need two session timeouts; clients then need their request timeouts to notice, and a disk its probation. */
 const SERVING_MS = 10 * SESSION_MS
 
+/** Connections that a firewall has dropped stay dead after it is gone, until the brokers find them silent. */
+const SEVERED_MS = 5000
+
 /** Each makes the fault, and returns what ends it. */
 const LASTING_FAULTS: Readonly<Record<string, (world: World, host: Host) => () => void>> = {
   'hung disk': (_world, { node }) => {
@@ -50,12 +53,13 @@ const LASTING_FAULTS: Readonly<Record<string, (world: World, host: Host) => () =
   },
 }
 
-export async function proveLiveness(world: World, load: ClusterLoad): Promise<void> {
+/** @returns The virtual time at which the fault has certainly ended. */
+export async function proveLiveness(world: World, load: ClusterLoad): Promise<number> {
   const { cluster, random, scene } = world
   const host = random.chance(0.4) ? (cluster.controller ?? aLeader(world)) : aLeader(world)
   const kind = anyOf(random, Object.keys(LASTING_FAULTS))
   const voterIds = host.broker?.view.quorum.describe().voters.map(({ id }) => id) ?? []
-  if (!cluster.isWhole || (voterIds.includes(host.id) && voterIds.length < 3)) return
+  if (!cluster.isWhole || (voterIds.includes(host.id) && voterIds.length < 3)) return 0
   // After an outage, a second log must confirm the first.
   const countMin = kind === 'missing after an outage' ? 2 : 1
   const places = world.places.filter((place) => isServable(world, place, host, countMin))
@@ -69,6 +73,7 @@ export async function proveLiveness(world: World, load: ClusterLoad): Promise<vo
     fail('S9', `with ${host.name} ${kind}, the others did not accept writes within ${SERVING_MS} ms`)
   scene.mark(`liveness: ${kind}`)
   end()
+  return cluster.simulation.nowMs + (kind === 'unreachable' ? SEVERED_MS : 0)
 }
 
 function isServable({ cluster }: World, { topic, partition }: Place, host: Host, countMin: number): boolean {

@@ -261,16 +261,18 @@ class Life {
       this.#enter('progress')
       await load.progressEverywhere()
       await scene.finish()
+      let restMs = 0
       if (this.#seed % 2 === 0) {
         this.#enter('liveness')
         await cluster.untilWhole(HEALING_MS)
-        await proveLiveness(this.#world(scene, 'liveness'), load)
+        restMs = await proveLiveness(this.#world(scene, 'liveness'), load)
         await cluster.untilWhole(HEALING_MS)
       }
       this.#enter('verdict')
       await this.#transactions?.finish()
       await job?.finish()
       await services?.finish(true)
+      await cluster.run(() => cluster.simulation.nowMs >= restMs)
       await load.finish()
       if (weather.hasGroup) await group.finish(HEALING_MS)
       if (operator !== null) {
