@@ -65,6 +65,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeQuorumResponse.topics.partitions.formerVoters':
     'A renewed voter can be removed by its old directory',
   'BrokerHeartbeatRequest.unreachableBrokers': 'The controller replaces a leader that followers cannot reach',
+  'BrokerHeartbeatResponse.metadataEndOffset': 'A broker with old metadata must not report end offsets',
   'BrokerHeartbeatResponse.shouldProbe': 'Brokers probe each other only while one is unreachable',
   'CreateTopicsRequest.defaultPartitions': 'The setting of the forwarding broker',
   'CreateTopicsRequest.defaultReplicationFactor': 'The setting of the forwarding broker',

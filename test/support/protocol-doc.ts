@@ -15,7 +15,7 @@ const DEVIATIONS = [
   'InitProducerId ends at version 5. Version 6 (KIP-939) is unstable in Kafka 4.3, which does not advertise it either.',
   'DescribeQuorum responses have two Millrace-specific tagged fields for the partition: `refusingIds` (tag 30) and `formerVoters` (tag 31).',
   'AlterPartition, BrokerRegistration and BrokerHeartbeat are served only in the versions that Millrace releases send. Nodes [negotiate versions](peers.md#version-negotiation).',
-  'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled`, `diskSyncMs`, `reachableBrokers` and `unreachableBrokers` (tags 30 to 34), and in the response `shouldProbe` (tag 30).',
+  'BrokerHeartbeat version 1 has Millrace-specific tagged fields: `openedMetadataOffset`, `isDiskStalled`, `diskSyncMs`, `reachableBrokers` and `unreachableBrokers` (tags 30 to 34), and in the response `shouldProbe` and `metadataEndOffset` (tags 30 and 31).',
   'Fetch version 18 has Millrace-specific tagged fields for replication: `inFlightCount` (tag 30) and, per partition, `durableOffset` (tag 30) and `isFull` (tag 31).',
   'Produce requests have a Millrace-specific tagged field for each partition, `requiredChecks` (tag 30): bit 0 requires `conditional.append.enable`, bit 1 `fencing.lock`, bit 2 `key.condition.enable`, and bit 3 `deduplication.window.ms`.',
   'Produce and ListOffsets requests have a Millrace-specific tagged field for each partition, `partitionCount` (tags 31 and 30), which [protects key conditions from added partitions](coordination-design.md#added-partitions).',

@@ -155,12 +155,14 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
         isFenced,
         shouldShutDown,
         shouldProbe,
+        metadataEndOffset: controller.image.endOffset,
       }
     },
     reject: (_request, error) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
       ...{ isCaughtUp: false, isFenced: true, shouldShutDown: false, shouldProbe: false },
+      metadataEndOffset: 0,
     }),
   },
   BrokerRegistration: {

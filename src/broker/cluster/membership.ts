@@ -93,6 +93,15 @@ const OBSTACLES: ReadonlyMap<string, string> = new Map([
   ['KAFKA_STORAGE_ERROR', 'the controller’s disk is full: free disk space on that node'],
 ])
 
+/** An acknowledged heartbeat. It grants a lease once this broker has applied the metadata that was committed by then. */
+interface Lease {
+  readonly sentMs: number
+  readonly metadataEndOffset: number
+  /** The count of revocations when it was sent. */
+  readonly revocationCount: number
+  readonly isFromItself: boolean
+}
+
 export class Membership {
   readonly #clock: Clock
   readonly #logger: Logger
@@ -110,11 +119,11 @@ export class Membership {
   #shouldProbe = false
   /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
   #heardAtMs = 0
-  #isHeardByItself = false
   /** Counts calls of `revokeLease`. */
   #revocationCount = 0
-  /** `#revocationCount` when the last acknowledged heartbeat was sent. */
-  #confirmedRevocationCount = 0
+  #newestLease: Lease = { sentMs: 0, metadataEndOffset: 0, revocationCount: 0, isFromItself: false }
+  /** Applies until the metadata of `#newestLease` is applied. */
+  #earlierLease = this.#newestLease
   #obstacle: string | null = null
   #endPause: () => void = () => undefined
   #whenLive: (() => void)[] = []
@@ -142,7 +151,7 @@ export class Membership {
 
   /** Whether the session has certainly not expired. After it, the controller fences this broker and others lead. */
   get isHeard(): boolean {
-    return this.#options.isAlone || this.#clock.monotonicMs() - this.#heardAtMs < this.#options.sessionMs
+    return this.#isWithinSession(this.#heardAtMs)
   }
 
   /** Whether the controller's last response said that the broker is not fenced. */
@@ -155,11 +164,27 @@ export class Membership {
     return this.#shouldProbe
   }
 
-  /** Whether the controller cannot have fenced this broker unnoticed, by a timeout or because it seemed to have exited. */
+  /** Whether the controller cannot have replaced this broker unnoticed, because it seemed silent, gone or stalled on metadata. */
   get hasLease(): boolean {
+    const { sentMs, revocationCount, isFromItself } = this.#lease
     // A controller that is cut off renews its own session until it resigns, which can be after its successor began to count.
-    if (this.#isHeardByItself && !this.#isController) return false
-    return this.isHeard && this.#confirmedRevocationCount === this.#revocationCount
+    if (isFromItself && !this.#isController) return false
+    return this.#isWithinSession(sentMs) && revocationCount === this.#revocationCount
+  }
+
+  get #lease(): Lease {
+    const isBehind = this.#options.metadataEndOffset() < this.#newestLease.metadataEndOffset
+    return isBehind ? this.#earlierLease : this.#newestLease
+  }
+
+  #isWithinSession(sinceMs: number): boolean {
+    return this.#options.isAlone || this.#clock.monotonicMs() - sinceMs < this.#options.sessionMs
+  }
+
+  #recordResponse(lease: Omit<Lease, 'isFromItself'>): void {
+    this.#heardAtMs = lease.sentMs
+    this.#earlierLease = this.#lease
+    this.#newestLease = { ...lease, isFromItself: this.#isController }
   }
 
   get #isController(): boolean {
@@ -203,8 +228,7 @@ export class Membership {
         if (name === 'NONE') {
           this.#brokerEpoch = found.brokerEpoch
           this.#obstacle = null
-          this.#heardAtMs = sentMs
-          this.#isHeardByItself = this.#isController
+          this.#recordResponse({ sentMs, metadataEndOffset: 0, revocationCount: 0 })
           return
         }
         // The session of a dead process with this ID must expire first, and every new controller restarts it.
@@ -336,9 +360,7 @@ export class Membership {
       return
     }
     if (found.errorCode !== errorCode('NONE')) return
-    this.#heardAtMs = sentMs
-    this.#isHeardByItself = this.#isController
-    this.#confirmedRevocationCount = revocationCount
+    this.#recordResponse({ sentMs, metadataEndOffset: found.metadataEndOffset, revocationCount })
     this.#isCaughtUp = found.isCaughtUp
     this.#shouldProbe = found.shouldProbe
     this.#setLive(!found.isFenced)

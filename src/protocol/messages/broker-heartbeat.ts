@@ -41,6 +41,8 @@ export const BrokerHeartbeatResponse = message(
     shouldShutDown: bool(),
     // Ours: some broker cannot reach another, so all should probe.
     shouldProbe: bool({ versions: '1+', tag: OWN_TAG_FIRST, ignorable: true, fallback: false }),
+    // Ours: the end of the committed metadata. The heartbeat renews the broker's lease once it has applied that much.
+    metadataEndOffset: int64({ versions: '1+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: 0 }),
   },
 )
 export type BrokerHeartbeatResponse = Infer<typeof BrokerHeartbeatResponse>

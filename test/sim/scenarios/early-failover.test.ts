@@ -1,5 +1,6 @@
 /** Failover on evidence that a process has exited, and what happens when the evidence is false (docs/development/faults.md R18, R19). */
 import { describe, expect, it } from 'vitest'
+import { errorCode } from '../../../src/protocol/errors.ts'
 import { HOLD_DOWN_MS } from '../../../src/rpc/exit-detector.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { type Host, PORT, SimCluster } from '../support/sim-cluster.ts'
@@ -56,6 +57,33 @@ async function pauseAfter(cluster: SimCluster, fault: () => void): Promise<numbe
   await roundTrip()
   return cluster.simulation.nowMs - startMs
 }
+
+describe('A leader that sends heartbeats but applies no metadata', () => {
+  it('R8: reports no end offset once it is replaced', async () => {
+    const { cluster, victim, others } = await start('stalled leader', 'broker')
+    await cluster.createTopic('sole', { assignments: [[victim.id]] })
+    await cluster.untilWhole()
+    const endError = async (name: string) => {
+      const request = {
+        replicaId: -1,
+        topics: [{ name, partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
+      }
+      return (await cluster.call(victim, 'ListOffsets', 7, request)).topics[0]!.partitions[0]!.errorCode
+    }
+    const keepFull = () => void (victim.node.disk.freeBytes = 0)
+    const admin = cluster.client('admin').admin()
+    void admin.createTopics([{ name: 'later', assignments: [[others[0]!.id]] }]).catch(() => undefined)
+    const leaderId = () =>
+      others[0]!.broker!.view.controller.image.topicsByName.get(TOPIC)!.partitions[0]!.leader
+    await cluster.run(() => keepFull() ?? leaderId() !== victim.id)
+    for (const waitMs of [1000, 2 * SESSION_MS]) {
+      const endMs = cluster.simulation.nowMs + waitMs
+      await cluster.run(() => keepFull() ?? cluster.simulation.nowMs > endMs)
+      expect(countOf(cluster, 'controller.broker_stalled')).toBe(1)
+      expect([await endError(TOPIC), await endError('sole')]).toEqual([errorCode('OFFSET_NOT_AVAILABLE'), 0])
+    }
+  })
+})
 
 describe('A killed leader', () => {
   it.each([1, 2, 3])('is replaced within a tenth of the session timeout (seed %i)', async (seed) => {

@@ -87,6 +87,16 @@ export const FAILOVER_BUGS: readonly PlantedBug[] = [
     catcher: { test: { file: TEST_FILE, name: 'R18: causes no unclean election' } },
   },
   {
+    id: 'lease-ignores-metadata',
+    file: 'src/broker/cluster/membership.ts',
+    find: 'metadataEndOffset: found.metadataEndOffset',
+    replace: 'metadataEndOffset: 0',
+    what: 'a leader that is stalled on metadata reports a stale end offset',
+    breaks: ['R8'],
+    scenarios: [],
+    catcher: { test: { file: TEST_FILE, name: 'R8: reports no end offset once it is replaced' } },
+  },
+  {
     id: 'lease-survives-disconnect',
     file: 'src/broker/cluster/membership.ts',
     find: 'this.#revocationCount++',
