@@ -183,6 +183,8 @@ export class Membership {
 
   #recordResponse(lease: Omit<Lease, 'isFromItself'>): void {
     this.#heardAtMs = lease.sentMs
+    // Keep a pending lease, or a broker that is always slightly behind would never reach one.
+    if (this.#lease !== this.#newestLease && this.#isWithinSession(this.#newestLease.sentMs)) return
     this.#earlierLease = this.#lease
     this.#newestLease = { ...lease, isFromItself: this.#isController }
   }

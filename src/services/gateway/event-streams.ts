@@ -233,7 +233,7 @@ export class EventStreams {
     this.#ports.outbox.abortBlocked(config.sendStallMs)
     for (const stream of this.#streams) {
       if (isIsolated && nowMs - stream.openedAtMs > ISOLATED_STREAM_MS)
-        stream.end('unavailable', 'this broker cannot reach the controller')
+        stream.end('unavailable', 'this broker cannot reach the controller or is behind on metadata')
       else stream.tick(nowMs)
     }
     for (const topic of this.#topics.values())

@@ -166,3 +166,29 @@ describe('Membership.join()', () => {
     )
   })
 })
+
+describe('Membership.hasLease', () => {
+  it('holds while the broker is always slightly behind, ends when it stalls, and returns', async () => {
+    const clock = new ManualClock()
+    let stalledAt = Infinity
+    // One metadata record per millisecond.
+    const call = () => Promise.resolve({ ...answer('NONE'), metadataEndOffset: clock.monotonicMs() })
+    const membership = new Membership({ clock, logger: silentLogger }, { call } as MembershipGateway, {
+      ...optionsOf({ hasHeirs: true }),
+      metadataEndOffset: () => Math.min(clock.monotonicMs() - 250, stalledAt),
+    })
+    const leaseAfter = async (ms: number) => {
+      await clock.pass(ms, 10)
+      return membership.hasLease
+    }
+    membership.start()
+    await clock.pass(500, 10)
+    for (let step = 0; step < 30; step++) expect(await leaseAfter(100)).toBe(true)
+    stalledAt = clock.monotonicMs()
+    expect(await leaseAfter(1000)).toBe(false)
+    expect(await leaseAfter(3000)).toBe(false)
+    stalledAt = Infinity
+    expect(await leaseAfter(500)).toBe(true)
+    membership.stop()
+  })
+})
