@@ -22,8 +22,14 @@ const MOVED: Record<string, string> = {
   "version = 4)), 'format version is 4'": "version = 5)), 'format version is 5'",
 }
 
-/** Tests of the last release that must fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string }[] = [
+/** Tests of the last release that fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
+  {
+    file: 'test/cli/topic/topics.test.ts',
+    title: /where most brokers are gone/,
+    reason: 'It fails if the command starts a second late, with that release too.',
+    mayPass: true,
+  },
   {
     file: 'test/cli/backup/backup.test.ts',
     title: /A restore (closes the gaps|keeps append times|suspends a retention limit|applies cluster-wide)/,
@@ -110,7 +116,9 @@ export async function expectReleasedTestsToPass(coverage) {
   expect(failures.filter((failure) => !EXCEPTIONS.some((exception) => covers(exception, failure)))).toEqual(
     [],
   )
-  const unused = EXCEPTIONS.filter((exception) => !failures.some((failure) => covers(exception, failure)))
+  const unused = EXCEPTIONS.filter(
+    (exception) => !exception.mayPass && !failures.some((failure) => covers(exception, failure)),
+  )
   expect(unused, 'exceptions that are not needed').toEqual([])
 }
 

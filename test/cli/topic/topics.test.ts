@@ -68,13 +68,17 @@ describe('topic describe', () => {
       [1, 2, 3],
       [2, 3, 1],
     ])
+    await fill(cluster, 'sole', [[1], [2]])
     await Promise.all([cluster.kill(2), cluster.kill(3)])
 
-    const { code, out } = await millrace(cluster, 'topic', 'describe', 'orders', '-o', 'table')
+    const show = (topic: string) => millrace(cluster, 'topic', 'describe', topic, '-o', 'table')
+    const [{ code, out }, sole] = await Promise.all([show('orders'), show('sole')])
 
     expect(code).toBe(0)
-    expect(out).toMatch(/^orders  2 partitions, 3 replicas, 10 records in 1 of them, durability disk\n/)
-    expect(out).toMatch(/^ +0 +1 +0 +1, 2, 3 +1, 2, 3 +- +0 +10$/m)
+    expect(sole.out).toMatch(/^sole  2 partitions, 1 replica, 10 records in 1 of them, durability disk\n/)
+    expect(sole.out).toMatch(/^ +0 +1 +0 +1 +1 .* 0 +10$/m)
+    // A leader without a controller reports its end offset only within a second of its followers' last fetch.
+    expect(out).toMatch(/^ +0 +1 +0 +1, 2, 3 +1, 2, 3 +- +(0 +10|[0-] +-)$/m)
     expect(out).toMatch(/^ +1 +2 +0 +2, 3, 1 +2, 3, 1 +- +- +-$/m)
   })
 
