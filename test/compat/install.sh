@@ -44,7 +44,7 @@ install_debian() {
 install_python() {
   local python="$cache/python/bin/python"
   if [ ! -x "$python" ]; then
-    quietly 60 python python3 -m venv "$cache/python" || { missing 'clients in Python' 'no venv'; return; }
+    quietly 180 python python3 -m venv "$cache/python" || { missing 'clients in Python' 'no venv'; return; }
   fi
   quietly 180 python "$python" -m pip install --disable-pip-version-check --only-binary :all: -r drivers/requirements.txt ||
     missing 'clients in Python' "pip could not install them: $cache/python.log"
