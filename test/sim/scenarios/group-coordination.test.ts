@@ -2,7 +2,8 @@
  * Groups in a cluster of three: what was committed is told by every later coordinator, and by none before it knows all of it
  * (docs/development/faults.md G4, G5, CG-1, CG-2, CG-3). Raw clients ask every broker, whoever coordinates.
  */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Membership } from '../../../src/broker/cluster/membership.ts'
 import { USUAL_LATENCY } from '../../../src/env/sim/sim-disk.ts'
 import type { RequestInputOf } from '../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../src/protocol/errors.ts'
@@ -387,6 +388,12 @@ describe('Reads of a coordinator', () => {
   it.each([1, 2, 3, 4])(
     'G9: are not stale below min.insync.replicas when its heartbeats resume before its metadata, seed %d',
     async (seed) => {
+      // Under a controller of 0.3.0, a heartbeat renews the lease whatever metadata the broker has.
+      const lease = vi.spyOn(Membership.prototype, 'hasLease', 'get')
+      lease.mockImplementation(function (this: Membership) {
+        return this.isHeard
+      })
+      onTestFinished(() => lease.mockRestore())
       const cluster = await SimCluster.start({
         seed,
         settings: { ...SETTINGS, 'offsets.topic.replication.factor': '2' },
