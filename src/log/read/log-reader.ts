@@ -256,13 +256,17 @@ async function readStep(
       const expected = nextOffset < 0 ? `${startOffset} or less` : nextOffset
       throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${expected}`)
     }
+    if (baseOffset < segment.baseOffset) {
+      const expected = `${segment.baseOffset} or more`
+      throw corruptAt(segment.path, position + at, `Base offset is ${baseOffset}: expected ${expected}`)
+    }
     if (lastOffset < startOffset) {
       nextOffset = lastOffset + 1
       at += size // May pass the end of the buffer; the next step starts there.
       continue
     }
     if (
-      lastOffset >= limit ||
+      baseOffset >= limit ||
       (size > bytesMax - (first < 0 ? 0 : at - first) && !(allowsOversized && first < 0))
     ) {
       excludedSize = size
@@ -278,6 +282,12 @@ async function readStep(
     }
     const batchFault = findBatchFault(buffer, at, buffer.length - at)
     if (batchFault !== null) throw corruptAt(segment.path, position + at, batchFault)
+    // Checked after the CRC, because a corrupt last offset would make every read end here without an error.
+    if (lastOffset >= limit) {
+      excludedSize = size
+      nextOffset = baseOffset
+      break
+    }
     // The CRC does not cover the leader epoch. If it decreases, this batch or the previous one is corrupt.
     const leaderEpoch = leaderEpochAt(buffer, at)
     if (leaderEpoch < epoch)

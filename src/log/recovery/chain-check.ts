@@ -54,17 +54,21 @@ export class ChainCheck {
     const lastOffset = lastOffsetAt(bytes, at)
     const epoch = leaderEpochAt(bytes, at)
     const endPosition = position + batchSizeAt(bytes, at)
-    if (lastOffset < this.#startOffset) {
-      this.#epoch = epoch
-      this.#valid = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
-      this.#isBeforeStart = true
-      return true
-    }
-    // A compaction filler may span the start offset.
-    if (baseOffset < this.#startOffset && this.#nextOffset === this.#startOffset) {
-      const isBaseOffsetKnown = this.#isBeforeStart || position === 0
-      const isContiguous = !isBaseOffsetKnown || baseOffset === this.#valid.offset
-      if (isContiguous && isFiller(readBatchHeader(bytes, at))) this.#nextOffset = baseOffset
+    if (this.#nextOffset === this.#startOffset) {
+      // A corrupt base offset could put the batch on the wrong side of the start offset.
+      if ((this.#isBeforeStart || position === 0) && baseOffset !== this.#valid.offset) {
+        this.fault = `Base offset is ${baseOffset}: expected ${this.#valid.offset}`
+        return false
+      }
+      if (lastOffset < this.#startOffset) {
+        this.#epoch = epoch
+        this.#valid = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
+        this.#isBeforeStart = true
+        return true
+      }
+      // A compaction filler may span the start offset.
+      if (baseOffset < this.#startOffset && isFiller(readBatchHeader(bytes, at)))
+        this.#nextOffset = baseOffset
     }
     this.fault = this.#findFault(baseOffset, epoch)
     if (this.fault !== null) return false

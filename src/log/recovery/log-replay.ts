@@ -234,17 +234,19 @@ export async function endsInLaterEpoch(
   epoch: number,
   endOffset: number,
 ): Promise<boolean> {
-  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
+  const lastTwo = segments.filter(({ writtenBytes }) => writtenBytes > 0).slice(-2)
+  const last = lastTwo.at(-1)
   if (last === undefined || epoch === NO_EPOCH) return false
-  const countFrom = async (position: number): Promise<number> => {
+  const countIn = async (scanned: readonly Segment[], position: number): Promise<number> => {
     let count = 0
-    await last.scan(position, false, (bytes, at) => {
-      count = leaderEpochAt(bytes, at) > epoch ? count + 1 : 0
-      return true
-    })
+    for (const segment of scanned)
+      await segment.scan(position, false, (bytes, at) => {
+        count = leaderEpochAt(bytes, at) > epoch ? count + 1 : 0
+        return true
+      })
     return count
   }
-  return (await countFrom(await last.probeBelow(endOffset))) > 0 && (await countFrom(0)) > 1
+  return (await countIn([last], await last.probeBelow(endOffset))) > 0 && (await countIn(lastTwo, 0)) > 1
 }
 
 async function firstEpochOf(segment: Segment): Promise<number | null> {

@@ -1,5 +1,7 @@
-/** Corruption of header fields that the CRC does not cover. */
+/** Corruption of header fields that the CRC does not cover, or that are used before it is checked. */
 import { describe, expect, it } from 'vitest'
+import { writeAtomically } from '../../../src/log/fs/atomic-file.ts'
+import { formatEpochCheckpoint } from '../../../src/log/fs/checkpoint-file.ts'
 import { batchSizeAt } from '../../../src/records/batch-header.ts'
 import { DIRECTORY, append, makeBatch, openLog, simulate, whenDurable } from '../support.ts'
 import { COMPACTED } from '../fixture.ts'
@@ -103,4 +105,70 @@ it.each([
   expect(log.damage?.code).toBe('LOG_CORRUPT')
   expect(log.sizeBytes).toBe(sizeBytes)
   expect(await fixture.read(1)).toBe('a=new z=1')
+})
+
+describe('A stopped log with the segments 0 to 2, 3 to 5 and 6', () => {
+  const SIZE = makeBatch().length
+  const CONFIG = { tailCacheBytes: 0, segmentBytes: 3 * SIZE }
+
+  async function stoppedLog(epochs = [2, 2, 2, 2, 2, 2, 2]) {
+    const { simulation, env } = simulate('three segments')
+    const run = (work) => simulation.runUntil(Promise.resolve(work))
+    const log = await run(openLog(env, CONFIG))
+    for (const epoch of epochs) append(log, {}, epoch)
+    await run(log.close())
+    const flip = (offset, byte, bit) => {
+      const path = `${DIRECTORY}/${String(offset - (offset % 3)).padStart(20, '0')}.log`
+      simulation.node('a').disk.flipBit(path, (offset % 3) * SIZE + byte, bit)
+    }
+    const open = (options = { recoveryPoint: 7, wasClosedCleanly: true }) =>
+      run(openLog(env, CONFIG, options))
+    return { env, run, flip, open }
+  }
+
+  it.each([
+    // An invalid last batch counts as a torn write.
+    { offset: 6, bit: 2, recoveryPoint: 3, isIncomplete: false },
+    { offset: 5, bit: 0, recoveryPoint: 5, isIncomplete: true },
+  ])(
+    'D2: ends before batch $offset, whose base offset fell below the recovery point',
+    async ({ offset, bit, recoveryPoint, isIncomplete }) => {
+      const { flip, open } = await stoppedLog()
+      flip(offset, 7, bit)
+      const log = await open({ recoveryPoint, wasClosedCleanly: false })
+      expect([log.logEndOffset, log.isIncomplete]).toEqual([offset, isIncomplete])
+    },
+  )
+
+  it('D3: truncates no flushed batch after one whose base offset rose to the recovery point', async () => {
+    const { flip, open } = await stoppedLog()
+    flip(0, 7, 1)
+    await expect(open({ recoveryPoint: 2, wasClosedCleanly: false })).rejects.toThrow(
+      'Base offset is 2: expected 0',
+    )
+  })
+
+  it.each([
+    { what: 'a last offset beyond the log end', offset: 1, byte: 25, fault: /CRC/ },
+    { what: 'a base offset below its segment', offset: 3, byte: 7, fault: /Base offset is 2/ },
+  ])('D3: reports $what to a reader', async ({ offset, byte, fault }) => {
+    const { run, flip, open } = await stoppedLog()
+    flip(offset, byte, 0)
+    const log = await open()
+    await expect(run(log.read(offset, Infinity, 1e6, true))).rejects.toThrow(fault)
+    expect(log.damage?.code).toBe('LOG_CORRUPT')
+  })
+
+  it('ST-3: takes no new leader epoch from its last batch alone', async () => {
+    const { flip, open } = await stoppedLog()
+    flip(6, 15, 2)
+    expect((await open()).latestEpoch).toBe(2)
+  })
+
+  it('ST-3: rebuilds a checkpoint that lacks the epoch of its last two batches', async () => {
+    const { env, run, open } = await stoppedLog([2, 2, 2, 2, 2, 4, 4])
+    const old = formatEpochCheckpoint([{ epoch: 2, startOffset: 0 }])
+    await run(writeAtomically(env.files, DIRECTORY, 'leader-epoch-checkpoint', old))
+    expect((await open()).latestEpoch).toBe(4)
+  })
 })

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { newDirectory } from '../../../src/env/sim/disk-image.ts'
 import type { DirectoryInode, Inode } from '../../../src/env/sim/disk-image.ts'
 import type { Prng } from '../../../src/env/sim/prng.ts'
+import { batchSizeAt } from '../../../src/records/batch-header.ts'
 import { sendEach } from './records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from './sim-cluster.ts'
 import { copyOf, fileOf, findEntry, findKinds, setEntry, stopAfterUse } from './stopped-cluster.ts'
@@ -16,6 +17,9 @@ import type { StoppedCluster } from './stopped-cluster.ts'
 const DAMAGES = ['flip', 'halve', 'empty', 'delete', 'old copy'] as const
 const ORDERS = ['together', '1 2 3', '1 3 2', '2 1 3', '2 3 1', '3 1 2', '3 2 1']
 const TOPICS = ['orders', 'table']
+const SEGMENT = /^(orders|table)-0\/\d+\.log$/
+/** The last byte of each field. */
+const HEADER_FIELDS = { 'base offset': 7, length: 11, 'leader epoch': 15, 'last offset delta': 26 }
 /** A broker that refuses to start says so with one of these. The operator then gives it an empty disk. */
 const REFUSALS = /^(LOG_(CORRUPT|WRONG_TOPIC|DIRECTORY_MISMATCH)|QUORUM_\w+|BROKER_\w+)$/
 
@@ -26,6 +30,8 @@ export interface SweepCase {
   readonly damage: (typeof DAMAGES)[number]
   readonly damagedId: number
   readonly order: string
+  /** The bit of the file that `flip` changes. Without it, the seed chooses one. */
+  readonly bit?: number
 }
 
 /** Without the damage that would change nothing. */
@@ -44,6 +50,23 @@ export async function listSweepCases(): Promise<SweepCase[]> {
         }
   }
   return cases
+}
+
+/** Flips in each batch header of broker 1's segments. A random flip seldom hits the few bytes that locate a batch. */
+export function listHeaderCases(cases: readonly SweepCase[]): SweepCase[] {
+  const found: SweepCase[] = []
+  for (const each of cases) {
+    const { name, stopped, path, damage, damagedId, order } = each
+    if (damage !== 'flip' || damagedId !== 1 || order !== 'together' || !SEGMENT.test(path)) continue
+    const bytes = bytesOf(findEntry(stopped.disks[0]!, path)!)
+    for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at))
+      for (const [field, lastByte] of Object.entries(HEADER_FIELDS))
+        for (const power of [0, 1, 2, 8]) {
+          const bit = 8 * (at + lastByte - (power >> 3)) + (power % 8)
+          found.push({ ...each, name: `${name}: bit ${power} of the ${field} at ${at}`, bit })
+        }
+  }
+  return found
 }
 
 export async function runSweepCase(sweepCase: SweepCase, seed: number): Promise<void> {
@@ -158,11 +181,11 @@ function changes(damage: SweepCase['damage'], inode: Inode, old: Inode | undefin
   return old?.kind === 'file' && !Buffer.from(bytesOf(old)).equals(bytesOf(inode))
 }
 
-function applyDamage(cluster: SimCluster, { stopped, path, damage, damagedId }: SweepCase): void {
+function applyDamage(cluster: SimCluster, { stopped, path, damage, damagedId, bit }: SweepCase): void {
   const { root } = cluster.host(damagedId).node.disk.image
   const inode = findEntry(root, path)!
   const damaged = {
-    flip: () => fileOf(flipped(bytesOf(inode), cluster.simulation.stream('flip'))),
+    flip: () => fileOf(flipped(bytesOf(inode), cluster.simulation.stream('flip'), bit)),
     halve: () => fileOf(bytesOf(inode).subarray(0, usedSize(bytesOf(inode)) >> 1)),
     empty: () => (inode.kind === 'file' ? fileOf(new Uint8Array(0)) : newDirectory(0)),
     delete: () => undefined,
@@ -174,9 +197,10 @@ function applyDamage(cluster: SimCluster, { stopped, path, damage, damagedId }: 
 }
 
 /** One of the low bits, so that text often stays well-formed. */
-function flipped(bytes: Uint8Array, random: Prng): Uint8Array {
+function flipped(bytes: Uint8Array, random: Prng, bit?: number): Uint8Array {
   const copy = bytes.slice()
-  copy[random.below(usedSize(bytes))]! ^= 1 << random.below(3)
+  const chosen = bit ?? 8 * random.below(usedSize(bytes)) + random.below(3)
+  copy[chosen >> 3]! ^= 1 << (chosen % 8)
   return copy
 }
 
