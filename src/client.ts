@@ -104,7 +104,11 @@ export type { Cryptography, HashName } from './env/crypto.ts'
 export type { TlsOptions, TlsVersion } from './env/tls.ts'
 export type { AclBinding, AclFilter, AclOperation, AclResourceType } from './client/admin/admin-acls.ts'
 export type { QuotaDescription, QuotaEntity, QuotaLimits, QuotaTarget } from './client/admin/admin-quotas.ts'
-export type { FeatureDescription, UpdateFeaturesOptions } from './client/admin/admin-features.ts'
+export type {
+  DescribeFeaturesOptions,
+  FeatureDescription,
+  UpdateFeaturesOptions,
+} from './client/admin/admin-features.ts'
 export type {
   BucketRestoreOptions,
   BucketRestoreResult,

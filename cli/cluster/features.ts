@@ -1,7 +1,7 @@
 /** `millrace cluster features` and `millrace cluster upgrade`: show and finalize feature levels. */
 import { Command, InvalidArgumentError } from 'commander'
 import type { Client, FeatureDescription } from '../../src/index.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
 import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
@@ -19,6 +19,9 @@ interface UpgradeOptions extends ConnectOptions {
   readonly yes?: boolean
 }
 
+const MILLRACE_VERSION = 'millrace.version'
+
+const OLDER_BROKER = 'Cannot upgrade the cluster: a broker still runs an older release'
 const FINISH_ROLLING =
   'Start every node on the new release, then try again. `millrace broker list` shows the releases'
 
@@ -65,6 +68,8 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
   const targets = options.feature ?? new Map(features.map(({ name, maxLevel }) => [name, maxLevel]))
   const changes = [...targets].filter(([name, level]) => level !== (current.get(name) ?? 0))
   if (changes.length === 0) {
+    if (options.feature === undefined && (await hasNewerBroker(client, targets)))
+      throw new CommandError(EXIT.failed, OLDER_BROKER, FINISH_ROLLING)
     for (const [name, level] of targets)
       await context.out.line(`${printable(name)} is already at level ${level}`)
     return
@@ -89,6 +94,24 @@ async function upgrade(context: Context, client: Client, options: UpgradeOptions
   await context.out.line(`Upgraded ${summary}`)
 }
 
+/** The responding broker knows only its own levels. A broker that does not respond is not counted. */
+async function hasNewerBroker(client: Client, levels: Levels): Promise<boolean> {
+  const level = levels.get(MILLRACE_VERSION)
+  if (level === undefined) return false
+  const admin = client.admin()
+  const { brokers } = await admin.describeCluster()
+  const features = await Promise.all(
+    brokers
+      .filter(({ isFenced }) => !isFenced)
+      .map(({ id }) =>
+        admin
+          .describeFeatures({ brokerId: id, signal: AbortSignal.timeout(TELL_TIMEOUT_MS) })
+          .catch((): FeatureDescription[] => []),
+      ),
+  )
+  return features.flat().some(({ name, maxLevel }) => name === MILLRACE_VERSION && maxLevel > level)
+}
+
 async function validate(client: Client, levels: Readonly<Record<string, number>>): Promise<void> {
   try {
     await client.admin().updateFeatures(levels, { validateOnly: true })
@@ -97,8 +120,7 @@ async function validate(client: Client, levels: Readonly<Record<string, number>>
     if (cause instanceof Error && cause.message.includes('the controller supports'))
       throw new CommandError(EXIT.failed, cause.message, FINISH_ROLLING, { cause })
     if (codeOf(cause) !== 'CLIENT_UNSUPPORTED_BY_BROKER') throw cause
-    const message = 'Cannot upgrade the cluster: a broker still runs an older release'
-    throw new CommandError(EXIT.failed, message, FINISH_ROLLING, { cause })
+    throw new CommandError(EXIT.failed, OLDER_BROKER, FINISH_ROLLING, { cause })
   }
 }
 

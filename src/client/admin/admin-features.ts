@@ -1,4 +1,5 @@
 /** Describes and finalizes feature levels (KIP-584). Control plane. */
+import type { ResponseOf } from '../../protocol/apis.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { SOFTWARE } from '../cluster/broker-link.ts'
@@ -19,6 +20,11 @@ export interface FeatureDescription {
   readonly finalizedLevel: number
 }
 
+export interface DescribeFeaturesOptions extends AdminOptions {
+  /** The broker to ask, once. Default: any broker. */
+  readonly brokerId?: number
+}
+
 export interface UpdateFeaturesOptions extends AdminOptions {
   /** Checks that the update would succeed, without applying it. Default false. */
   readonly validateOnly?: boolean
@@ -26,10 +32,10 @@ export interface UpdateFeaturesOptions extends AdminOptions {
 
 export async function describeFeatures(
   requests: AdminRequests,
-  options: AdminOptions,
+  options: DescribeFeaturesOptions,
 ): Promise<FeatureDescription[]> {
   const attempted = 'Cannot describe features'
-  const response = await requests.ask('ApiVersions', attempted, options, () => SOFTWARE)
+  const response = await askVersions(requests, attempted, options)
   if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
   const finalized = new Map(response.finalizedFeatures.map((each) => [each.name, each.maxVersionLevel]))
   return response.supportedFeatures.map(({ name, minVersion, maxVersion }) => ({
@@ -38,6 +44,18 @@ export async function describeFeatures(
     maxLevel: maxVersion,
     finalizedLevel: finalized.get(name) ?? 0,
   }))
+}
+
+async function askVersions(
+  requests: AdminRequests,
+  attempted: string,
+  options: DescribeFeaturesOptions,
+): Promise<ResponseOf<'ApiVersions'>> {
+  const { brokerId, signal } = options
+  if (brokerId === undefined) return requests.ask('ApiVersions', attempted, options, () => SOFTWARE)
+  if (!requests.cluster.nodes.has(brokerId)) await requests.refresh(options)
+  const ready = await requests.link(brokerId).unthrottled(attempted, signal)
+  return ready.request('ApiVersions', SOFTWARE, { signal, timeoutMs: requests.timeoutMs(options) })
 }
 
 export async function updateFeatures(

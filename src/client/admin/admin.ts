@@ -27,7 +27,7 @@ import type { AclBinding, AclFilter } from './admin-acls.ts'
 import * as quotas from './admin-quotas.ts'
 import type { QuotaDescription, QuotaTarget, QuotaLimits } from './admin-quotas.ts'
 import * as features from './admin-features.ts'
-import type { FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
+import type { DescribeFeaturesOptions, FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
 import * as users from './admin-users.ts'
 import type { SetUserOptions, UserDescription, UserOptions } from './admin-users.ts'
 import * as groups from './admin-groups.ts'
@@ -589,7 +589,7 @@ export class Admin {
   }
 
   /** Lists the features that a broker supports, with the levels finalized in the cluster. */
-  describeFeatures(options: AdminOptions = {}): Promise<FeatureDescription[]> {
+  describeFeatures(options: DescribeFeaturesOptions = {}): Promise<FeatureDescription[]> {
     return features.describeFeatures(this.#requests, options)
   }
 
