@@ -3,10 +3,12 @@
  * voters. The cluster keeps what is done, so either command can be repeated after an interruption.
  */
 import { Argument, Command } from 'commander'
+import { findLostLogs } from '../../src/health/loss-findings.ts'
 import type { BrokerDescription, Client } from '../../src/index.ts'
 import { parseBrokerIds, parseReplicationFactor } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf } from './balance.ts'
@@ -77,6 +79,7 @@ export function shrinkCommand(context: Context): Command {
 
 async function grow(context: Context, client: Client, options: RunOptions): Promise<void> {
   const admin = client.admin()
+  await refuseLostLogs(client)
   const { brokers: rows } = await admin.planBalance(goalOf(options))
   const { brokers } = await admin.describeCluster()
   const staying = brokers.filter(({ id }) => rows.some((row) => row.brokerId === id && !row.isExcluded))
@@ -95,6 +98,19 @@ async function grow(context: Context, client: Client, options: RunOptions): Prom
     await context.err.note(
       `New topics get fewer replicas: set default.replication.factor=${replicationFactor} in every broker's file`,
     )
+}
+
+/** Once another broker has copied the empty log, the records of a returning volume are only set aside. */
+async function refuseLostLogs(client: Client): Promise<void> {
+  const [lost] = findLostLogs(await client.admin().describeTopics(null))
+  if (lost === undefined) return
+  const { partitions, advice } = lost
+  const more = partitions.length > 1 ? ` and ${partitions.length - 1} more` : ''
+  throw new CommandError(
+    EXIT.failed,
+    `Cannot grow the cluster: the only replica of ${partitions[0]!}${more} started without its log, and new replicas would copy that loss`,
+    advice,
+  )
 }
 
 /** Adds voters until three stay, in other racks and on other machines where possible. Dedicated controllers are left as they are. */

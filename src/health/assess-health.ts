@@ -185,7 +185,8 @@ function lowMinIsr(partitions: readonly Placed[]): Health['notes'] {
 }
 
 function cappedMinIsr(partitions: readonly Placed[], facts: HealthFacts): Health['notes'] {
-  const found = partitions.filter(({ topic, replicas }) => {
+  const found = partitions.filter(({ topic, replicas, hasUnacceptedLoss }) => {
+    if (hasUnacceptedLoss === true) return false // New replicas would copy the loss.
     const configured = facts.minInsyncReplicas.get(topic) ?? 1
     return Number.isFinite(configured) && configured > replicas.length
   })

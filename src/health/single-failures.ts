@@ -12,6 +12,7 @@ export interface ExposedPartition {
   /** After any reassignment in progress. */
   readonly replicas: readonly number[]
   readonly minInsyncReplicas: number
+  readonly hasUnacceptedLoss?: true
 }
 
 const NAMED_MAX = 4
@@ -32,17 +33,19 @@ export function findSingleFailures(
   const tight = partitions.filter(
     ({ replicas, minInsyncReplicas }) => replicas.length > 1 && minInsyncReplicas >= replicas.length,
   )
+  // New replicas of a lost log would copy the empty one, and displace the records if their volume returns.
+  const growable = single.filter(({ hasUnacceptedLoss }) => hasUnacceptedLoss !== true)
   const exposed = new Set([...single, ...tight])
   const safe = partitions.filter((partition) => !exposed.has(partition))
   return [
     ...fewVoters(voterIds, brokers, grow),
     ...note(
-      single.filter(({ isInternal }) => isInternal),
+      growable.filter(({ isInternal }) => isInternal),
       'one replica: if its broker fails, the groups, transactions or other state in it are unavailable',
       grow,
     ),
     ...note(
-      single.filter(({ isInternal }) => !isInternal),
+      growable.filter(({ isInternal }) => !isInternal),
       'one replica: if its broker fails, it is offline',
       grow,
     ),

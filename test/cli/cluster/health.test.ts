@@ -54,6 +54,15 @@ describe('assessHealth()', () => {
     expect(adviceFor([1, 2, 3])).toContain('lost, start a replacement with the same node.id and address')
   })
 
+  it('does not advise growing a partition with an unaccepted loss', () => {
+    const adviceFor = (change) =>
+      assessHealth(facts({ replicas: [1], isr: [1], ...change }))
+        .notes.map(({ advice }) => advice)
+        .join()
+    expect(adviceFor({})).toContain('cluster grow')
+    expect(adviceFor({ hasUnacceptedLoss: true })).toBe('')
+  })
+
   it('finds nothing where everything is in sync', () => {
     expect(found(facts())).toEqual(['healthy'])
   })
