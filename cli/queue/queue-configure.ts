@@ -72,7 +72,7 @@ export function configureCommand(context: Context): Command {
         (await findTopicMissing(client, deadLetterTopic)) !== null
       )
         await context.err.note(
-          `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it`,
+          `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it with retention.ms=-1`,
         )
     })
   })

@@ -1,7 +1,8 @@
 /** `millrace queue create`: a queue with its topics and safe settings. */
 import { Command } from 'commander'
+import type { Client } from '../../src/index.ts'
 import { parseCount, parseDuration } from '../arguments.ts'
-import { addConnectOptions, withClient } from '../connect.ts'
+import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { printable } from '../terminal/terminal.ts'
 import { addSettingOptions, settingsChangeOf } from './queue-configure.ts'
@@ -43,6 +44,24 @@ export function createCommand(context: Context): Command {
           `${isNew ? 'Created' : 'Updated'} queue ${groupId}: send jobs to topic ${topic}; failed jobs ${failed}`,
         ),
       )
+      if (deadLetterTopic !== '') await warnOfRetention(context, client, deadLetterTopic)
     }),
+  )
+}
+
+/** An existing dead-letter topic keeps its configs. */
+async function warnOfRetention({ err }: Context, client: Client, topic: string): Promise<void> {
+  const [described] = await client
+    .admin()
+    .describeConfigs([{ type: 'topic', name: topic }], {
+      keys: ['retention.ms', 'retention.bytes'],
+      signal: AbortSignal.timeout(TELL_TIMEOUT_MS),
+    })
+    .catch(() => []) // Creating a queue does not need the right to read them.
+  const limits = described?.configs.filter(({ value }) => Number(value ?? -1) >= 0) ?? []
+  if (limits.length === 0) return
+  const flags = limits.map(({ name }) => `--config ${name}=-1`).join(' ')
+  await err.note(
+    `Topic ${topic} has limited retention, so dead letters expire. To keep them, run \`millrace topic alter ${topic} ${flags}\``,
   )
 }

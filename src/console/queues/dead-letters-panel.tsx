@@ -141,7 +141,8 @@ function explainAbsence(topic: string | undefined, error: unknown): ReactNode {
   if (codeOf(error) !== 'UNKNOWN_TOPIC_OR_PARTITION') return null
   return (
     <Empty title="The dead-letter topic does not exist">
-      Failed jobs stay in the queue until you create {visible(topic)}.
+      Failed jobs stay in the queue until you create {visible(topic)}. Give it <code>retention.ms=-1</code>,
+      or dead letters expire.
     </Empty>
   )
 }

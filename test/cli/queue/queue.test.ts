@@ -66,7 +66,7 @@ it('configures a queue, shows and redrives its dead letters, resets it and delet
 it('warns of a missing dead-letter topic', async () => {
   const topic = await broker.createTopic([{ value: 'kept' }])
   expect((await millrace('queue configure stuck --from beginning --dead-letter-topic absent')).err).toContain(
-    'does not exist',
+    'does not exist; failed records stay in the queue until you create it with retention.ms=-1',
   )
   await reject('stuck', topic, 1)
   await until('the warning appears', async () =>
@@ -74,8 +74,26 @@ it('warns of a missing dead-letter topic', async () => {
   )
   expect(await json('cluster health')).toMatchObject({
     status: 'degraded',
-    findings: [{ name: 'dead-letter-failure' }],
+    findings: [
+      {
+        name: 'dead-letter-failure',
+        message: expect.stringContaining('Create it with retention.ms=-1'),
+        advice: expect.stringContaining('retention.ms=-1'),
+      },
+    ],
   })
+})
+
+it.each(['retention.ms', 'retention.bytes'])('warns of a dead-letter topic with limited %s', async (key) => {
+  const name = `${key}-dead-letters`
+  await broker.client.admin().createTopics([{ name, configs: { 'retention.ms': -1, [key]: 604_800_000 } }])
+  const remedy = `topic alter ${name} --config ${key}=-1`
+  expect(await millrace(`queue create ${key}`)).toMatchObject({
+    code: 0,
+    err: expect.stringContaining(remedy),
+  })
+  await millrace(remedy)
+  expect(await millrace(`queue create ${key}`)).toMatchObject({ code: 0, err: '' })
 })
 
 it('explains wrong arguments', async () => {
