@@ -10,6 +10,7 @@ import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { canAsk, confirm } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addRunOptions, describePlan, followRun, goalOf } from './balance.ts'
 import type { RunOptions } from './balance.ts'
@@ -79,7 +80,7 @@ export function shrinkCommand(context: Context): Command {
 
 async function grow(context: Context, client: Client, options: RunOptions): Promise<void> {
   const admin = client.admin()
-  await refuseLostLogs(client)
+  await warnOfLostLogs(context, client)
   const { brokers: rows } = await admin.planBalance(goalOf(options))
   const { brokers } = await admin.describeCluster()
   const staying = brokers.filter(({ id }) => rows.some((row) => row.brokerId === id && !row.isExcluded))
@@ -101,16 +102,16 @@ async function grow(context: Context, client: Client, options: RunOptions): Prom
 }
 
 /** Once another broker has copied the empty log, the records of a returning volume are only set aside. */
-async function refuseLostLogs(client: Client): Promise<void> {
+async function warnOfLostLogs(context: Context, client: Client): Promise<void> {
   const [lost] = findLostLogs(await client.admin().describeTopics(null))
   if (lost === undefined) return
   const { partitions, advice } = lost
   const more = partitions.length > 1 ? ` and ${partitions.length - 1} more` : ''
-  throw new CommandError(
-    EXIT.failed,
-    `Cannot grow the cluster: the only replica of ${partitions[0]!}${more} started without its log, and new replicas would copy that loss`,
-    advice,
+  await context.err.note(
+    `The only replica of ${partitions[0]!}${more} started without its log, and new replicas copy that loss. ${advice}`,
   )
+  if (canAsk(context) && !(await confirm(context, 'Grow the cluster anyway?')))
+    throw new CommandError(EXIT.failed, 'Cannot grow the cluster: it was cancelled; nothing was changed')
 }
 
 /** Adds voters until three stay, in other racks and on other machines where possible. Dedicated controllers are left as they are. */

@@ -1,19 +1,25 @@
-/** `cluster grow` does not copy the empty log that replaced a lost one. */
+/** `cluster grow` warns before it copies the empty log that replaced a lost one. */
+import { Readable } from 'node:stream'
 import { afterEach, expect, it, vi } from 'vitest'
 import { useBroker } from '../embedded.ts'
 
 const broker = useBroker()
 afterEach(() => vi.restoreAllMocks())
 
-it('starts nothing while there is an unaccepted loss', async () => {
-  const admin = broker.client.admin()
-  vi.spyOn(Object.getPrototypeOf(admin), 'describeTopics').mockResolvedValueOnce([
+it.each([
+  { who: 'a person who declines', answer: 'n\n', isTty: true, code: 1, runCount: 0 },
+  { who: 'a person who agrees', answer: 'y\n', isTty: true, code: 0, runCount: 1 },
+  { who: 'a script', answer: '', isTty: false, code: 0, runCount: 1 },
+])('names an unaccepted loss to $who', async ({ answer, isTty, code, runCount }) => {
+  const admin = Object.getPrototypeOf(broker.client.admin())
+  const startBalance = vi.spyOn(admin, 'startBalance')
+  vi.spyOn(admin, 'describeTopics').mockResolvedValueOnce([
     { name: 'scratch', partitions: [{ partition: 2, hasUnacceptedLoss: true }] },
   ])
-  expect(await broker.millrace('cluster grow')).toMatchObject({
-    code: 1,
+  const input = Object.assign(Readable.from([answer]), { isTTY: isTty })
+  expect(await broker.millrace('cluster grow', input, isTty)).toMatchObject({
+    code,
     err: expect.stringMatching(/scratch-2.*with the volume.*elect scratch --unclean/s),
   })
-  expect(await admin.describeBalance()).toMatchObject({ state: 'idle' })
-  expect(await broker.millrace('cluster grow')).toMatchObject({ code: 0 })
+  expect(startBalance).toHaveBeenCalledTimes(runCount)
 })
