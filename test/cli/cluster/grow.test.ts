@@ -1,5 +1,4 @@
 /** `cluster grow` warns before it copies the empty log that replaced a lost one. */
-import { Readable } from 'node:stream'
 import { afterEach, expect, it, vi } from 'vitest'
 import { useBroker } from '../embedded.ts'
 
@@ -16,8 +15,7 @@ it.each([
   vi.spyOn(admin, 'describeTopics').mockResolvedValueOnce([
     { name: 'scratch', partitions: [{ partition: 2, hasUnacceptedLoss: true }] },
   ])
-  const input = Object.assign(Readable.from([answer]), { isTTY: isTty })
-  expect(await broker.millrace('cluster grow', input, isTty)).toMatchObject({
+  expect(await broker.millrace('cluster grow', answer, isTty)).toMatchObject({
     code,
     err: expect.stringMatching(/scratch-2.*with the volume.*elect scratch --unclean/s),
   })
