@@ -113,6 +113,8 @@ export class PartitionLog implements LogEvents {
   #hasReader = false
   #damage: LogError | null = null
   #isIncomplete: boolean
+  /** At startup, the last batch alone contradicted the epoch checkpoint, and was believed. @internal */
+  readonly isLastEpochSuspect: boolean
   readonly #truncation: LogTruncation
   readonly #reader: LogReader
   readonly #lookup: LogLookup
@@ -125,6 +127,7 @@ export class PartitionLog implements LogEvents {
     this.topicId = options.topicId
     this.recoveryCut = recovered.cut
     this.#isIncomplete = recovered.isIncomplete
+    this.isLastEpochSuspect = recovered.isLastEpochSuspect === true
     this.#space = options.space
     this.#producerBudget = options.producerBudget
     this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.rollBack(error))

@@ -54,6 +54,7 @@ export class ReplicaLogs {
       await logs.salvage(topic.name, index, true)
     }
     await this.#quarantineOtherTopic(topic, index)
+    await this.#quarantineSuspectEpoch(topic, index)
     const log = await createLog(logs, topic, index, config)
     // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
@@ -72,6 +73,18 @@ export class ReplicaLogs {
     if (log === undefined || log.topicId === topic.id || log.logEndOffset === 0) return
     if (!comparesLogs(image) || !isCandidate(image, topic.partitions[index]!, nodeId)) return
     const message = `Cannot open the log ${log.directory}: it has topic ID ${log.topicId}, expected ${topic.id}`
+    await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
+  }
+
+  /** With a wrong epoch, the replica would claim a record that no other has, and block the election. The only candidate serves its log. */
+  async #quarantineSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
+    const { logs, nodeId } = this.#options
+    const image = this.#image()
+    const log = logs.get(topic.name, index)
+    if (log?.topicId !== topic.id || !log.isLastEpochSuspect || !comparesLogs(image)) return
+    const state = topic.partitions[index]!
+    if (!state.replicas.some((id) => id !== nodeId && isCandidate(image, state, id))) return
+    const message = `Cannot open the log ${log.directory}: its last batch and its leader epoch checkpoint have different epochs`
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
 

@@ -33,6 +33,11 @@ export class ChainCheck {
   #epoch = -1
   /** A batch below the start offset was seen. */
   #isBeforeStart = false
+  /**
+   * Where those batches end, counted from a confirmed base offset; null before there is one. A corrupt base offset among them is
+   * left to the scrub, so that a sole replica stays online.
+   */
+  #countedOffset: number | null = null
   #suspect: { readonly epoch: number; readonly fault: string } | null = null
   /** The end of the last batch that is known to be valid. */
   #valid: { segmentIndex: number; position: number; offset: number }
@@ -56,15 +61,20 @@ export class ChainCheck {
     const endPosition = position + batchSizeAt(bytes, at)
     if (this.#nextOffset === this.#startOffset) {
       // A corrupt base offset could put the batch on the wrong side of the start offset.
-      if ((this.#isBeforeStart || position === 0) && baseOffset !== this.#valid.offset) {
-        this.fault = `Base offset is ${baseOffset}: expected ${this.#valid.offset}`
-        return false
-      }
-      if (lastOffset < this.#startOffset) {
+      const isAdjacent = this.#isBeforeStart && baseOffset === this.#valid.offset
+      const counted = position === 0 || isAdjacent ? this.#valid.offset : this.#countedOffset
+      const countedEnd = counted === null ? null : counted + lastOffset + 1 - baseOffset
+      if (lastOffset < this.#startOffset && (countedEnd ?? 0) <= this.#startOffset) {
         this.#epoch = epoch
         this.#valid = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
         this.#isBeforeStart = true
+        this.#countedOffset = countedEnd
         return true
+      }
+      const expected = counted ?? (this.#isBeforeStart ? this.#valid.offset : baseOffset)
+      if (baseOffset !== expected) {
+        this.fault = `Base offset is ${baseOffset}: expected ${expected}`
+        return false
       }
       // A compaction filler may span the start offset.
       if (baseOffset < this.#startOffset && isFiller(readBatchHeader(bytes, at)))

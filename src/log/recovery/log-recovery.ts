@@ -21,7 +21,7 @@
  * - Recovered records are synced before they count as durable, because they may exist only in the page cache.
  * - Recovery may crash at any step, repeatedly: it removes data from the end, and the next startup starts over (ST-12).
  */
-import { BATCH_HEADER_BYTES, baseOffsetAt, lastOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
+import { BATCH_HEADER_BYTES, baseOffsetAt, leaderEpochAt } from '../../records/batch-header.ts'
 import { isResourceExhausted, readCache, writeAtomically } from '../fs/atomic-file.ts'
 import { parseEpochCheckpoint, type EpochEntry } from '../fs/checkpoint-file.ts'
 import {
@@ -47,6 +47,7 @@ import {
 } from '../segment/log-files.ts'
 import type { LogDependencies } from '../log-options.ts'
 import {
+  differsAtLastBatch,
   endsInLaterEpoch,
   loadSnapshot,
   replayEpochs,
@@ -98,6 +99,8 @@ export interface RecoveredLog {
   readonly cut: RecoveryTruncation | null
   /** See `PartitionLog.isIncomplete`. */
   readonly isIncomplete: boolean
+  /** See `PartitionLog.isLastEpochSuspect`. @internal */
+  readonly isLastEpochSuspect?: boolean
 }
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
@@ -229,6 +232,8 @@ async function recover(
     snapshots,
     cut,
     isIncomplete,
+    isLastEpochSuspect:
+      epochFile === 'stale' && (await differsAtLastBatch(segments, savedEpochs ?? [], epochs)),
   }
 }
 
@@ -493,9 +498,6 @@ async function matchesFirstBatches(segments: readonly Segment[], epochs: LeaderE
     if (segment.writtenBytes < BATCH_HEADER_BYTES) continue
     const header = await segment.read(0, BATCH_HEADER_BYTES)
     const saved = epochs.epochAt(baseOffsetAt(header, 0))
-    // One batch cannot establish a later epoch: see `endsInLaterEpoch`.
-    const isLast = lastOffsetAt(header, 0) + 1 === segments.at(-1)!.endOffset
-    if (isLast && saved !== NO_EPOCH && leaderEpochAt(header, 0) > epochs.latestEpoch) continue
     if (saved !== leaderEpochAt(header, 0) && !isBeforeFirstEpoch(epochs, saved)) return false
   }
   return true

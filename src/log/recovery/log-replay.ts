@@ -234,19 +234,36 @@ export async function endsInLaterEpoch(
   epoch: number,
   endOffset: number,
 ): Promise<boolean> {
-  const lastTwo = segments.filter(({ writtenBytes }) => writtenBytes > 0).slice(-2)
-  const last = lastTwo.at(-1)
+  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
   if (last === undefined || epoch === NO_EPOCH) return false
-  const countIn = async (scanned: readonly Segment[], position: number): Promise<number> => {
+  const countFrom = async (position: number): Promise<number> => {
     let count = 0
-    for (const segment of scanned)
-      await segment.scan(position, false, (bytes, at) => {
-        count = leaderEpochAt(bytes, at) > epoch ? count + 1 : 0
-        return true
-      })
+    await last.scan(position, false, (bytes, at) => {
+      count = leaderEpochAt(bytes, at) > epoch ? count + 1 : 0
+      return true
+    })
     return count
   }
-  return (await countIn([last], await last.probeBelow(endOffset))) > 0 && (await countIn(lastTwo, 0)) > 1
+  return (await countFrom(await last.probeBelow(endOffset))) > 0 && (await countFrom(0)) > 1
+}
+
+/** Whether `epochs` differ from the saved ones at the last batch, but not at the one before it. Either side may be corrupt. */
+export async function differsAtLastBatch(
+  segments: readonly Segment[],
+  saved: readonly EpochEntry[],
+  epochs: LeaderEpochCache,
+): Promise<boolean> {
+  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
+  const savedEpochs = new LeaderEpochCache(saved)
+  const differsAt = (offset: number): boolean => {
+    const both = [savedEpochs.epochAt(offset), epochs.epochAt(offset)]
+    return !both.includes(NO_EPOCH) && both[0] !== both[1]
+  }
+  // A single batch overrules the checkpoint only at the start of a segment.
+  if (last === undefined || !differsAt(last.baseOffset) || differsAt(last.baseOffset - 1)) return false
+  let count = 0
+  await last.scan(0, false, () => ++count < 2)
+  return count === 1
 }
 
 async function firstEpochOf(segment: Segment): Promise<number | null> {

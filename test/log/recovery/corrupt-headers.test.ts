@@ -107,9 +107,9 @@ it.each([
   expect(await fixture.read(1)).toBe('a=new z=1')
 })
 
-describe('A stopped log with the segments 0 to 2, 3 to 5 and 6', () => {
+describe('A stopped log with three batches in a segment', () => {
   const SIZE = makeBatch().length
-  const CONFIG = { tailCacheBytes: 0, segmentBytes: 3 * SIZE }
+  const CONFIG = { tailCacheBytes: 0, segmentBytes: 3 * SIZE, indexIntervalBytes: 4096 }
 
   async function stoppedLog(epochs = [2, 2, 2, 2, 2, 2, 2]) {
     const { simulation, env } = simulate('three segments')
@@ -159,16 +159,31 @@ describe('A stopped log with the segments 0 to 2, 3 to 5 and 6', () => {
     expect(log.damage?.code).toBe('LOG_CORRUPT')
   })
 
-  it('ST-3: takes no new leader epoch from its last batch alone', async () => {
-    const { flip, open } = await stoppedLog()
-    flip(6, 15, 2)
-    expect((await open()).latestEpoch).toBe(2)
+  it('D3: opens after a crash with a corrupt base offset among its flushed batches', async () => {
+    const { flip, open } = await stoppedLog([2, 2, 2])
+    flip(1, 7, 0)
+    expect((await open({ recoveryPoint: 3, wasClosedCleanly: false })).logEndOffset).toBe(3)
   })
 
-  it('ST-3: rebuilds a checkpoint that lacks the epoch of its last two batches', async () => {
-    const { env, run, open } = await stoppedLog([2, 2, 2, 2, 2, 4, 4])
+  it('ST-3: opens again after an append that follows a raised epoch', async () => {
+    const { run, flip, open } = await stoppedLog()
+    flip(6, 15, 2)
+    const log = await open()
+    expect(log.isLastEpochSuspect).toBe(true)
+    append(log, {}, log.leaderEpochMin)
+    await run(log.close())
+    expect((await open({ recoveryPoint: 8, wasClosedCleanly: true })).logEndOffset).toBe(8)
+  })
+
+  it.each([
+    { epochs: [2, 2, 2, 4], isLastEpochSuspect: true },
+    { epochs: [2, 2, 4, 4], isLastEpochSuspect: false },
+    { epochs: [2, 2, 2, 4, 4], isLastEpochSuspect: false },
+  ])('ST-3: rebuilds an old checkpoint from the epochs $epochs', async ({ epochs, isLastEpochSuspect }) => {
+    const { env, run, open } = await stoppedLog(epochs)
     const old = formatEpochCheckpoint([{ epoch: 2, startOffset: 0 }])
     await run(writeAtomically(env.files, DIRECTORY, 'leader-epoch-checkpoint', old))
-    expect((await open()).latestEpoch).toBe(4)
+    const log = await open({ recoveryPoint: epochs.length, wasClosedCleanly: true })
+    expect([log.latestEpoch, log.isLastEpochSuspect]).toEqual([4, isLastEpochSuspect])
   })
 })

@@ -138,7 +138,7 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
   {
     id: 'old-epoch-checkpoint-is-believed',
     file: 'src/log/recovery/log-replay.ts',
-    find: '(await countIn(lastTwo, 0)) > 1',
+    find: '(await countFrom(0)) > 1',
     replace: 'false',
     what: 'A log reports the epochs of an old checkpoint.',
     breaks: ['D5', 'R25'],
