@@ -18,6 +18,10 @@ import { decommission, takeVote, untilDrained } from './broker-decommission.ts'
 import { getBroker } from './cluster-view.ts'
 import { votersLeft } from './quorum-voters.ts'
 
+interface GrowOptions extends RunOptions {
+  readonly yes?: boolean
+}
+
 /** The replicas and voters that tolerate one failure. */
 const SAFE_COUNT = 3
 
@@ -33,7 +37,8 @@ export function growCommand(context: Context): Command {
       'raise partitions to this many replicas instead',
       parseReplicationFactor,
     )
-  return addConnectOptions(addRunOptions(command)).action((options: RunOptions) =>
+    .option('-y, --yes', 'do not ask before copying a replica that has lost its log')
+  return addConnectOptions(addRunOptions(command)).action((options: GrowOptions) =>
     withClient(context, options, (client) => grow(context, client, options)),
   )
 }
@@ -78,9 +83,9 @@ export function shrinkCommand(context: Context): Command {
   )
 }
 
-async function grow(context: Context, client: Client, options: RunOptions): Promise<void> {
+async function grow(context: Context, client: Client, options: GrowOptions): Promise<void> {
   const admin = client.admin()
-  await warnOfLostLogs(context, client)
+  await warnOfLostLogs(context, client, options)
   const { brokers: rows } = await admin.planBalance(goalOf(options))
   const { brokers } = await admin.describeCluster()
   const staying = brokers.filter(({ id }) => rows.some((row) => row.brokerId === id && !row.isExcluded))
@@ -102,7 +107,7 @@ async function grow(context: Context, client: Client, options: RunOptions): Prom
 }
 
 /** Once another broker has copied the empty log, the records of a returning volume are only set aside. */
-async function warnOfLostLogs(context: Context, client: Client): Promise<void> {
+async function warnOfLostLogs(context: Context, client: Client, { yes = false }: GrowOptions): Promise<void> {
   const [lost] = findLostLogs(await client.admin().describeTopics(null))
   if (lost === undefined) return
   const { partitions, advice } = lost
@@ -110,7 +115,7 @@ async function warnOfLostLogs(context: Context, client: Client): Promise<void> {
   await context.err.note(
     `The only replica of ${partitions[0]!}${more} started without its log, and new replicas copy that loss. ${advice}`,
   )
-  if (canAsk(context) && !(await confirm(context, 'Grow the cluster anyway?')))
+  if (!yes && canAsk(context) && !(await confirm(context, 'Grow the cluster anyway?')))
     throw new CommandError(EXIT.failed, 'Cannot grow the cluster: it was cancelled; nothing was changed')
 }
 

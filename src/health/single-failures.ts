@@ -25,15 +25,17 @@ export function findSingleFailures(
   const voterIds = quorum?.voters.map(({ nodeId }) => nodeId) ?? []
   // A single node is not expected to survive its own failure.
   if (new Set([...brokers.map(({ id }) => id), ...voterIds]).size < 2) return []
-  const grow =
+  const command =
     brokers.length < 3
       ? 'Start at least three brokers, then run `millrace cluster grow`'
       : 'Run `millrace cluster grow`'
+  // New replicas of a lost log would copy the empty one, and displace the records if their volume returns.
+  const hasLoss = partitions.some(({ hasUnacceptedLoss }) => hasUnacceptedLoss === true)
+  const grow = hasLoss ? `${command}, but first mount the missing volume or accept the loss` : command
   const single = partitions.filter(({ replicas }) => replicas.length === 1)
   const tight = partitions.filter(
     ({ replicas, minInsyncReplicas }) => replicas.length > 1 && minInsyncReplicas >= replicas.length,
   )
-  // New replicas of a lost log would copy the empty one, and displace the records if their volume returns.
   const growable = single.filter(({ hasUnacceptedLoss }) => hasUnacceptedLoss !== true)
   const exposed = new Set([...single, ...tight])
   const safe = partitions.filter((partition) => !exposed.has(partition))

@@ -63,6 +63,13 @@ describe('assessHealth()', () => {
     expect(adviceFor({ hasUnacceptedLoss: true })).toBe('')
   })
 
+  it('advises growing other partitions only after an unaccepted loss is cleared', () => {
+    const given = facts({ replicas: [1], isr: [1] })
+    const { partitions } = given.topics[0]
+    partitions.push({ ...partitions[0], partition: 9, hasUnacceptedLoss: true })
+    expect(JSON.stringify(assessHealth(given).notes)).toContain('grow`, but first mount the missing volume')
+  })
+
   it('finds nothing where everything is in sync', () => {
     expect(found(facts())).toEqual(['healthy'])
   })
