@@ -63,7 +63,7 @@ export class ChainCheck {
       // A corrupt base offset could put the batch on the wrong side of the start offset.
       const isAdjacent = this.#isBeforeStart && baseOffset === this.#valid.offset
       const counted = position === 0 || isAdjacent ? this.#valid.offset : this.#countedOffset
-      const countedEnd = counted === null ? null : counted + lastOffset + 1 - baseOffset
+      const countedEnd = counted === null ? null : counted + (lastOffset - baseOffset) + 1
       if (lastOffset < this.#startOffset && (countedEnd ?? 0) <= this.#startOffset) {
         this.#epoch = epoch
         this.#valid = { segmentIndex, position: endPosition, offset: lastOffset + 1 }
