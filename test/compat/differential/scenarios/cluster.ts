@@ -1,5 +1,6 @@
 /** Requests about the cluster as a whole. */
 import { batch, someRecords } from '../batches.ts'
+import { IS_ONE_DOWN } from '../clusters.ts'
 import { LEADER, UNKNOWN_ID } from '../session.ts'
 import { produce } from './requests.ts'
 
@@ -46,6 +47,8 @@ async function quorum(s) {
     'listeners',
     'lastCaughtUpTimestamp',
   ]
+  // It is -1 for the stopped voter if that one was the controller, and each cluster elects its own.
+  if (IS_ONE_DOWN) ignore.push('lastFetchTimestamp')
   const describe = (label, topicName, partitionIndex) =>
     s.compare(
       label,
