@@ -60,7 +60,7 @@ export async function closeLog(core: LogCore): Promise<void> {
     if (core.state.kind === 'open') {
       await checkpointLog(core)
       await core.epochs.settle()
-      if (core.epochs.isDirty) await core.epochs.save()
+      if (core.epochs.isDirty && core.epochs.suspect === null) await core.epochs.save()
       await core.segments.active.flushIndexes(true)
     }
     core.assertUsable()

@@ -106,6 +106,7 @@ export class LogCore {
       recovered.epochFile === 'stale',
       ports.epochSaves,
     )
+    this.epochs.suspect = recovered.suspectEpoch ?? null
     this.#firstSegment = recovered.epochFile === 'absent' ? this.segments.active : null
     this.#producers = recovered.transactions.producers
     this.aborted = recovered.transactions.aborted

@@ -44,6 +44,7 @@ import { LogExport } from './log-export.ts'
 import { LogLookup } from './read/log-lookup.ts'
 import { LogReader } from './read/log-reader.ts'
 import { recoverLog, type RecoveredLog, type RecoveryTruncation } from './recovery/log-recovery.ts'
+import type { SuspectEpoch } from './recovery/suspect-epoch.ts'
 import { emptySlice, type LogSlice } from './log-slice.ts'
 import { createEmptyLog } from './log-creation.ts'
 import { claimDirectory } from './partition-metadata.ts'
@@ -113,8 +114,6 @@ export class PartitionLog implements LogEvents {
   #hasReader = false
   #damage: LogError | null = null
   #isIncomplete: boolean
-  /** At startup, the last batch alone contradicted the epoch checkpoint, and was believed. @internal */
-  readonly isLastEpochSuspect: boolean
   readonly #truncation: LogTruncation
   readonly #reader: LogReader
   readonly #lookup: LogLookup
@@ -127,7 +126,6 @@ export class PartitionLog implements LogEvents {
     this.topicId = options.topicId
     this.recoveryCut = recovered.cut
     this.#isIncomplete = recovered.isIncomplete
-    this.isLastEpochSuspect = recovered.isLastEpochSuspect === true
     this.#space = options.space
     this.#producerBudget = options.producerBudget
     this.#core = new LogCore(ports, options, recovered, this, (error) => this.#truncation.rollBack(error))
@@ -162,7 +160,7 @@ export class PartitionLog implements LogEvents {
     try {
       const recovered = await recoverLog(all, options)
       const log = new PartitionLog(all, options, recovered)
-      if (recovered.epochFile === 'stale') await log.#core.epochs.save()
+      if (recovered.epochFile === 'stale' && log.suspectEpoch === null) await log.#core.epochs.save()
       return log
     } catch (error) {
       // Pooled handles must not serve a later log that reuses these paths.
@@ -195,6 +193,11 @@ export class PartitionLog implements LogEvents {
   get pendingBytes(): number {
     const { unwrittenBytes, unsyncedBytes } = this.#core.writer
     return this.#core.config.durability === 'disk' ? unwrittenBytes + unsyncedBytes : unwrittenBytes
+  }
+
+  /** Set from startup until the log changes, if its last batch alone contradicts the epoch checkpoint. The log uses the batch's epoch. @internal */
+  get suspectEpoch(): SuspectEpoch | null {
+    return this.#core.epochs.suspect
   }
 
   get latestEpoch(): number {

@@ -54,7 +54,7 @@ export class ReplicaLogs {
       await logs.salvage(topic.name, index, true)
     }
     await this.#quarantineOtherTopic(topic, index)
-    await this.#quarantineSuspectEpoch(topic, index)
+    await this.#resolveSuspectEpoch(topic, index)
     const log = await createLog(logs, topic, index, config)
     // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
@@ -76,16 +76,32 @@ export class ReplicaLogs {
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
 
-  /** With a wrong epoch, the replica would claim a record that no other has, and block the election. The only candidate serves its log. */
-  async #quarantineSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
+  /**
+   * With a wrong epoch, the replica would claim a record that no other has, and block the election. So it yields to any other
+   * candidate. The only candidate serves its log, and repairs an epoch that the partition has never had.
+   */
+  async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
     const image = this.#image()
     const log = logs.get(topic.name, index)
-    if (log?.topicId !== topic.id || !log.isLastEpochSuspect || !comparesLogs(image)) return
+    if (log?.topicId !== topic.id || log.suspectEpoch === null) return
+    const suspect = log.suspectEpoch
     const state = topic.partitions[index]!
-    if (!state.replicas.some((id) => id !== nodeId && isCandidate(image, state, id))) return
-    const message = `Cannot open the log ${log.directory}: its last batch and its leader epoch checkpoint have different epochs`
-    await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
+    const isElectedUncleanly = state.leader === nodeId && state.isRecovering
+    const hasOther = state.replicas.some((id) => id !== nodeId && isCandidate(image, state, id))
+    if (comparesLogs(image) && hasOther && !isElectedUncleanly) return logs.quarantineSuspect(log, null)
+    if (suspect.batchEpoch <= state.leaderEpoch || suspect.checkpointEpoch > state.leaderEpoch) return
+    this.#logger.warn(
+      'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
+      {
+        event: 'partition.epoch_corrupt',
+        topic: topic.name,
+        partition: index,
+        ...suspect,
+      },
+    )
+    await logs.quarantineSuspect(log, suspect)
+    await logs.retryOpen(topic.name, index)
   }
 
   /**

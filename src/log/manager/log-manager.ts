@@ -42,6 +42,7 @@ import { logsChecksum } from './logs-checksum.ts'
 import { LogMaintenance } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'
+import { restoreEpoch, type SuspectEpoch } from '../recovery/suspect-epoch.ts'
 import { Quarantine } from './quarantine.ts'
 import { removeTree } from '../fs/remove-tree.ts'
 import { shareSync } from '../fs/shared-sync.ts'
@@ -401,6 +402,30 @@ export class LogManager {
       this.#quarantine.addOpen(log, error)
       await log.abandon()
     })
+  }
+
+  /**
+   * @internal Quarantines a log with a suspect epoch. `salvage` opens it whole.
+   *
+   * @param corrupt - The epoch to restore first. With it, `retryOpen` opens the log too.
+   */
+  async quarantineSuspect(log: PartitionLog, corrupt: SuspectEpoch | null): Promise<void> {
+    const { topic, partition, topicId, config, directory } = log
+    const message = `Cannot open the log ${directory}: its last batch and its leader epoch checkpoint have different epochs`
+    await this.quarantine(log, new LogError('LOG_CORRUPT', message))
+    const run = async (): Promise<void> => {
+      if (corrupt !== null) await restoreEpoch(this.#filesFor(config), directory, corrupt)
+      await this.#open(topic, partition, topicId, config, {
+        recoveryPoint: log.recoveryPoint,
+        logStartOffset: log.logStartOffset,
+        cleanedEndOffset: log.compaction.cleanedEndOffset,
+        trustedFromOffset: log.timestamps.trustedFromOffset,
+        isClean: false,
+      })
+    }
+    const key = partitionKey(topic, partition)
+    this.#quarantine.salvages.set(key, run)
+    if (corrupt !== null) this.#quarantine.retries.set(key, { dueMs: -Infinity, run })
   }
 
   /**

@@ -10,14 +10,24 @@
 import { isUnreadable } from '../fs/atomic-file.ts'
 import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import type { CheckpointName, OffsetEntry } from './log-directory.ts'
+import { entriesOf } from './checkpoint-offsets.ts'
 import {
+  CLEANER_CHECKPOINT,
   isMovedAway,
   LOG_START_CHECKPOINT,
   parseLogDirectoryName,
   RECOVERY_POINT_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
 } from '../fs/file-names.ts'
 import { LogError } from '../log-error.ts'
 import type { PartitionLog } from '../partition-log.ts'
+
+const KEPT_CHECKPOINTS: readonly CheckpointName[] = [
+  RECOVERY_POINT_CHECKPOINT,
+  LOG_START_CHECKPOINT,
+  CLEANER_CHECKPOINT,
+  TIMESTAMP_CHECKPOINT,
+]
 
 interface OpenRetry {
   /** On the monotonic clock. */
@@ -89,14 +99,13 @@ export class Quarantine {
     return errors
   }
 
-  /** Quarantines an open log that the caller closes. It cannot be salvaged. */
+  /** Quarantines an open log that the caller closes. */
   addOpen(log: PartitionLog, error: LogError): void {
     const { topic, partition } = log
     const key = partitionKey(topic, partition)
-    const found = new Map<CheckpointName, OffsetCheckpoint>([
-      [RECOVERY_POINT_CHECKPOINT, new Map([[key, log.recoveryPoint]])],
-      [LOG_START_CHECKPOINT, new Map([[key, log.logStartOffset]])],
-    ])
+    const found = new Map<CheckpointName, OffsetCheckpoint>()
+    for (const name of KEPT_CHECKPOINTS)
+      for (const { offset } of entriesOf(name, [log], () => 0)) found.set(name, new Map([[key, offset]]))
     this.add(topic, partition, error, found)
     this.topicIds.set(key, log.topicId)
   }

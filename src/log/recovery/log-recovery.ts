@@ -47,7 +47,6 @@ import {
 } from '../segment/log-files.ts'
 import type { LogDependencies } from '../log-options.ts'
 import {
-  differsAtLastBatch,
   endsInLaterEpoch,
   loadSnapshot,
   replayEpochs,
@@ -59,6 +58,7 @@ import { Segment } from '../segment/segment.ts'
 import { finishSwaps } from './unfinished-swaps.ts'
 import { activeSegmentAgeMs } from '../segment/segment-age.ts'
 import { ChainCheck, isBeforeFirstEpoch, type ValidEnd } from './chain-check.ts'
+import { findSuspectEpoch, type SuspectEpoch } from './suspect-epoch.ts'
 import { handleSyncedLoss } from './synced-loss.ts'
 import { type RecoveredTransactions, recoverTransactions } from './transaction-recovery.ts'
 
@@ -99,8 +99,8 @@ export interface RecoveredLog {
   readonly cut: RecoveryTruncation | null
   /** See `PartitionLog.isIncomplete`. */
   readonly isIncomplete: boolean
-  /** See `PartitionLog.isLastEpochSuspect`. @internal */
-  readonly isLastEpochSuspect?: boolean
+  /** See `PartitionLog.suspectEpoch`. @internal */
+  readonly suspectEpoch?: SuspectEpoch | null
 }
 
 /** @throws {LogError} `LOG_CORRUPT`. @throws {FileError} */
@@ -232,8 +232,7 @@ async function recover(
     snapshots,
     cut,
     isIncomplete,
-    isLastEpochSuspect:
-      epochFile === 'stale' && (await differsAtLastBatch(segments, savedEpochs ?? [], epochs)),
+    suspectEpoch: epochFile === 'stale' ? await findSuspectEpoch(segments, savedEpochs ?? [], epochs) : null,
   }
 }
 

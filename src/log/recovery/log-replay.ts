@@ -247,25 +247,6 @@ export async function endsInLaterEpoch(
   return (await countFrom(await last.probeBelow(endOffset))) > 0 && (await countFrom(0)) > 1
 }
 
-/** Whether `epochs` differ from the saved ones at the last batch, but not at the one before it. Either side may be corrupt. */
-export async function differsAtLastBatch(
-  segments: readonly Segment[],
-  saved: readonly EpochEntry[],
-  epochs: LeaderEpochCache,
-): Promise<boolean> {
-  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
-  const savedEpochs = new LeaderEpochCache(saved)
-  const differsAt = (offset: number): boolean => {
-    const both = [savedEpochs.epochAt(offset), epochs.epochAt(offset)]
-    return !both.includes(NO_EPOCH) && both[0] !== both[1]
-  }
-  // A single batch overrules the checkpoint only at the start of a segment.
-  if (last === undefined || !differsAt(last.baseOffset) || differsAt(last.baseOffset - 1)) return false
-  let count = 0
-  await last.scan(0, false, () => ++count < 2)
-  return count === 1
-}
-
 async function firstEpochOf(segment: Segment): Promise<number | null> {
   let epoch: number | null = null
   await segment.walk(0, (bytes, at) => {

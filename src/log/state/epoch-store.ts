@@ -10,6 +10,7 @@ import type { FileSystem } from '../../env/index.ts'
 import { writeAtomically } from '../fs/atomic-file.ts'
 import { formatEpochCheckpoint } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT } from '../fs/file-names.ts'
+import type { SuspectEpoch } from '../recovery/suspect-epoch.ts'
 import type { LeaderEpochCache } from './leader-epoch-cache.ts'
 
 /** `absent`: there is no file, and no epoch to save. `stale`: it is missing or differs from the log. */
@@ -17,6 +18,8 @@ export type EpochFileState = 'current' | 'absent' | 'stale'
 
 export class EpochStore {
   readonly cache: LeaderEpochCache
+  /** While it is set, the file is evidence, and only an append or a change of the epochs may replace it. @internal */
+  suspect: SuspectEpoch | null = null
   readonly #files: FileSystem
   readonly #directory: string
   readonly #lanes: Lanes
@@ -64,6 +67,7 @@ export class EpochStore {
    */
   save(): Promise<void> {
     this.#isDirty = false
+    this.suspect = null
     const previous = this.#saving.catch(() => undefined) // Its own caller gets the error.
     this.#saving = previous.then(async () => {
       try {
@@ -89,7 +93,9 @@ export class EpochStore {
   }
 
   #changed(hasChanged: boolean): boolean {
-    if (hasChanged) this.#isDirty = true
-    return hasChanged
+    if (!hasChanged) return false
+    this.#isDirty = true
+    this.suspect = null
+    return true
   }
 }

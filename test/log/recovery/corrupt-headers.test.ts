@@ -165,12 +165,20 @@ describe('A stopped log with three batches in a segment', () => {
     expect((await open({ recoveryPoint: 3, wasClosedCleanly: false })).logEndOffset).toBe(3)
   })
 
+  it('ST-3: still suspects a raised epoch after a restart', async () => {
+    const { run, flip, open } = await stoppedLog()
+    flip(6, 15, 2)
+    await run((await open()).close())
+    expect((await open()).suspectEpoch).toEqual({ offset: 6, batchEpoch: 6, checkpointEpoch: 2 })
+  })
+
   it('ST-3: opens again after an append that follows a raised epoch', async () => {
     const { run, flip, open } = await stoppedLog()
     flip(6, 15, 2)
     const log = await open()
-    expect(log.isLastEpochSuspect).toBe(true)
+    expect(log.suspectEpoch).not.toBeNull()
     append(log, {}, log.leaderEpochMin)
+    expect(log.suspectEpoch).toBeNull()
     await run(log.close())
     expect((await open({ recoveryPoint: 8, wasClosedCleanly: true })).logEndOffset).toBe(8)
   })
@@ -184,6 +192,6 @@ describe('A stopped log with three batches in a segment', () => {
     const old = formatEpochCheckpoint([{ epoch: 2, startOffset: 0 }])
     await run(writeAtomically(env.files, DIRECTORY, 'leader-epoch-checkpoint', old))
     const log = await open({ recoveryPoint: epochs.length, wasClosedCleanly: true })
-    expect([log.latestEpoch, log.isLastEpochSuspect]).toEqual([4, isLastEpochSuspect])
+    expect([log.latestEpoch, log.suspectEpoch !== null]).toEqual([4, isLastEpochSuspect])
   })
 })

@@ -1,0 +1,53 @@
+/**
+ * A last batch that alone contradicts the leader epoch checkpoint. The CRC does not cover a batch's epoch, so either the batch is
+ * corrupt or the checkpoint is an old copy. The log cannot tell which; the broker decides from the partition's metadata
+ * (docs/development/faults.md ST-3).
+ */
+import type { FileSystem } from '../../env/index.ts'
+import { assignOffsets } from '../../records/batch-header.ts'
+import { readWhole, writeAtomically } from '../fs/atomic-file.ts'
+import type { EpochEntry } from '../fs/checkpoint-file.ts'
+import { LOG_SUFFIX, offsetFileName } from '../fs/file-names.ts'
+import type { Segment } from '../segment/segment.ts'
+import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
+
+export interface SuspectEpoch {
+  /** The base offset of the batch and of its segment, which holds no other batch. */
+  readonly offset: number
+  readonly batchEpoch: number
+  readonly checkpointEpoch: number
+}
+
+/** Null unless `epochs` differ from the saved ones at the last batch, but not at the one before it. */
+export async function findSuspectEpoch(
+  segments: readonly Segment[],
+  saved: readonly EpochEntry[],
+  epochs: LeaderEpochCache,
+): Promise<SuspectEpoch | null> {
+  const last = segments.findLast(({ writtenBytes }) => writtenBytes > 0)
+  const savedEpochs = new LeaderEpochCache(saved)
+  const differsAt = (offset: number): boolean => {
+    const both = [savedEpochs.epochAt(offset), epochs.epochAt(offset)]
+    return !both.includes(NO_EPOCH) && both[0] !== both[1]
+  }
+  // A single batch overrules the checkpoint only at the start of a segment.
+  if (last === undefined || !differsAt(last.baseOffset) || differsAt(last.baseOffset - 1)) return null
+  let count = 0
+  await last.scan(0, false, () => ++count < 2)
+  if (count !== 1) return null
+  const offset = last.baseOffset
+  return { offset, batchEpoch: epochs.epochAt(offset), checkpointEpoch: savedEpochs.epochAt(offset) }
+}
+
+/** Gives the batch the checkpoint's epoch. The log must be closed. @throws {FileError} */
+export async function restoreEpoch(
+  files: FileSystem,
+  directory: string,
+  { offset, checkpointEpoch }: SuspectEpoch,
+): Promise<void> {
+  const name = offsetFileName(offset, LOG_SUFFIX)
+  const bytes = await readWhole(files, `${directory}/${name}`)
+  if (bytes === null) return // Recovery reports a missing segment.
+  assignOffsets(bytes, 0, offset, checkpointEpoch)
+  await writeAtomically(files, directory, name, bytes)
+}

@@ -1,0 +1,114 @@
+/** The only batch of broker 1's newest segment contradicts its leader epoch checkpoint. */
+import { expect, it } from 'vitest'
+import { formatEpochCheckpoint } from '../../../src/log/fs/checkpoint-file.ts'
+import { readIds, sendEach } from '../support/records.ts'
+import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
+import { fileOf, setEntry } from '../support/stopped-cluster.ts'
+
+const LOG = `${DIRECTORY}/orders-0`
+const SEGMENT = `${LOG}/${'0'.repeat(20)}.log`
+
+async function start(replicas, minIsr) {
+  const cluster = await SimCluster.start({ seed: 'suspect epoch' })
+  const configs = { 'min.insync.replicas': String(minIsr) }
+  await cluster.createTopic('orders', { assignments: [replicas], configs })
+  return cluster
+}
+
+async function stop(cluster, ...ids) {
+  for (const id of ids) await cluster.run(cluster.end(cluster.host(id), 'close'))
+}
+
+async function revive(cluster, ...ids) {
+  for (const id of ids) void cluster.revive(cluster.host(id))
+  await cluster.pass(3 * SESSION_MS)
+}
+
+const flipEpoch = (cluster, bit) => cluster.host(1).node.disk.flipBit(SEGMENT, 15 - (bit >> 3), bit % 8)
+
+function segmentBytes(cluster) {
+  const { live } = cluster.host(1).node.disk.find(SEGMENT)
+  return [...live.read(0, live.size)]
+}
+
+async function expectServed(cluster, ids) {
+  await sendEach(cluster, 'orders', ['new'])
+  expect(await readIds(cluster, 'orders')).toEqual([...ids, 'new'])
+}
+
+it.each([0, 6, 30])('ST-3: replaces the replica after a start without a controller, bit %d', async (bit) => {
+  const cluster = await start([1, 2, 3], 2)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 3, 2, 1)
+  flipEpoch(cluster, bit)
+  await revive(cluster, 1)
+  cluster.kill(cluster.host(1), 'crash')
+  await revive(cluster, 1, 2, 3)
+  await cluster.untilWhole()
+  await expectServed(cluster, ['a'])
+})
+
+it.each([
+  { replicas: [1], bit: 6 },
+  { replicas: [1], bit: 30 },
+  { replicas: [1, 2, 3], bit: 6 },
+  { replicas: [1, 2, 3], bit: 30 },
+])('ST-3: the only candidate of $replicas repairs bit $bit', async ({ replicas, bit }) => {
+  const cluster = await start(replicas, 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 3, 2, 1)
+  const intact = segmentBytes(cluster)
+  flipEpoch(cluster, bit)
+  await revive(cluster, 1, 2, 3)
+  expect(segmentBytes(cluster)).toEqual(intact)
+  await sendEach(cluster, 'orders', ['b'])
+  for (const host of cluster.hosts) cluster.kill(host, 'power cut')
+  await revive(cluster, 1, 2, 3)
+  await cluster.untilWhole()
+  await expectServed(cluster, ['a', 'b'])
+})
+
+it('ST-3: retries a repair that failed', async () => {
+  const cluster = await start([1], 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 3, 2, 1)
+  flipEpoch(cluster, 30)
+  await revive(cluster, 1)
+  const heal = cluster
+    .host(1)
+    .node.disk.fail({ kind: 'read', isSticky: true, path: (path) => path === SEGMENT })
+  await revive(cluster, 2, 3)
+  expect(cluster.partition('orders').leader).toBeNull()
+  heal()
+  await expectServed(cluster, ['a'])
+})
+
+it('ST-3: the only candidate keeps a valid batch that an old checkpoint contradicts', async () => {
+  const cluster = await start([1], 1)
+  await stop(cluster, 1)
+  await revive(cluster, 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 1)
+  const intact = segmentBytes(cluster)
+  expect(intact[15]).toBeGreaterThan(0)
+  const old = fileOf(formatEpochCheckpoint([{ epoch: 0, startOffset: 0 }]))
+  setEntry(cluster.host(1).node.disk.find(LOG), 'leader-epoch-checkpoint', old)
+  await revive(cluster, 1)
+  expect(segmentBytes(cluster)).toEqual(intact)
+  await expectServed(cluster, ['a'])
+})
+
+it.each([0, 30])('ST-3: an unclean election serves the quarantined log whole, bit %d', async (bit) => {
+  const cluster = await start([1, 2], 2)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 2, 1)
+  flipEpoch(cluster, bit)
+  await revive(cluster, 1)
+  expect(cluster.partition('orders').leader).toBeNull()
+  const admin = cluster.client('operator').admin()
+  await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
+  await cluster.pass(SESSION_MS)
+  cluster.wipe(cluster.host(2))
+  await revive(cluster, 2)
+  await expectServed(cluster, ['a'])
+})
