@@ -11,7 +11,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 import { mayHaveLostSince } from './kept-data.ts'
-import { comparesLogs, isCandidate, isLedWithout } from './replica-status.ts'
+import { comparesLogs, isCandidate, isLedWithout, suspectEpochAction } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
 export interface LogFaults {
@@ -76,32 +76,34 @@ export class ReplicaLogs {
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
 
-  /**
-   * With a wrong epoch, the replica would claim a record that no other has, and block the election. So it yields to any other
-   * candidate. The only candidate serves its log, and repairs an epoch that the partition has never had.
-   */
   async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
-    const image = this.#image()
-    const log = logs.get(topic.name, index)
+    const open = logs.get(topic.name, index)
+    const log = open ?? logs.findSuspect(topic.name, index, topic.id)
     if (log?.topicId !== topic.id || log.suspectEpoch === null) return
-    const suspect = log.suspectEpoch
-    const state = topic.partitions[index]!
-    const isElectedUncleanly = state.leader === nodeId && state.isRecovering
-    const hasOther = state.replicas.some((id) => id !== nodeId && isCandidate(image, state, id))
-    if (comparesLogs(image) && hasOther && !isElectedUncleanly) return logs.quarantineSuspect(log, null)
-    if (suspect.batchEpoch <= state.leaderEpoch || suspect.checkpointEpoch > state.leaderEpoch) return
-    this.#logger.warn(
-      'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
-      {
-        event: 'partition.epoch_corrupt',
-        topic: topic.name,
-        partition: index,
-        ...suspect,
-      },
-    )
-    await logs.quarantineSuspect(log, suspect)
-    await logs.retryOpen(topic.name, index)
+    const action = suspectEpochAction(this.#image(), topic.partitions[index]!, nodeId, log.suspectEpoch)
+    if (action === 'repair')
+      this.#logger.warn(
+        'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
+        { event: 'partition.epoch_corrupt', topic: topic.name, partition: index, ...log.suspectEpoch },
+      )
+    if (log === open) {
+      if (action === 'serve') return
+      const message = `Cannot open the log ${log.directory}: its last batch and its leader epoch checkpoint have different epochs`
+      await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
+    }
+    if (action !== 'quarantine') await logs.reopenSuspect(log, action === 'repair')
+  }
+
+  /** Whether `open` would end the quarantine of a log with a suspect epoch. */
+  #releasesSuspect(name: string, index: number): boolean {
+    const { logs, nodeId } = this.#options
+    const image = this.#image()
+    const topic = image.topicsByName.get(name)
+    const state = topic?.partitions[index]
+    if (topic === undefined || state === undefined) return false
+    const suspect = logs.findSuspect(name, index, topic.id)?.suspectEpoch ?? null
+    return suspect !== null && suspectEpochAction(image, state, nodeId, suspect) !== 'quarantine'
   }
 
   /**
@@ -180,7 +182,7 @@ export class ReplicaLogs {
   async salvage(topic: string, partition: number): Promise<void> {
     const { logs } = this.#options
     const isQuarantined = (): boolean => logs.quarantined.has(logDirectoryName(topic, partition))
-    if (!isQuarantined()) return
+    if (!isQuarantined() || this.#releasesSuspect(topic, partition)) return
     this.#logger.warn(
       'An unclean election chose a corrupt log; continuing with the records that can be read',
       {
@@ -216,7 +218,7 @@ export class ReplicaLogs {
   async retryUnreadable(topic: string, partition: number, served: LogFaults): Promise<boolean> {
     const { logs } = this.#options
     if (!logs.quarantined.has(logDirectoryName(topic, partition))) return false
-    if (this.#acceptsMissingStart(topic, partition)) return true
+    if (this.#acceptsMissingStart(topic, partition) || this.#releasesSuspect(topic, partition)) return true
     try {
       return await logs.retryOpen(topic, partition)
     } catch (error) {

@@ -1,6 +1,7 @@
 /** What a committed image says of the replica of one broker: whether the cluster counts on it. */
 import { isAvailable } from '../../controller/elections.ts'
 import { candidatesOf } from '../../controller/partition-change.ts'
+import type { SuspectEpoch } from '../../log/recovery/suspect-epoch.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -43,6 +44,22 @@ export function isLossAccepted(
   return (
     !config.uncleanLeaderElectionEnable || !replicas.some((id) => id !== brokerId && isAvailable(image, id))
   )
+}
+
+/**
+ * What to do with a log whose last epoch is suspect. An epoch that the partition has never had is corrupt. Any other may be too, and
+ * the replica would then block the election by claiming a record that no other has. So it yields to other candidates.
+ */
+export function suspectEpochAction(
+  image: ClusterImage,
+  partition: PartitionImage,
+  brokerId: number,
+  { batchEpoch, checkpointEpoch }: SuspectEpoch,
+): 'repair' | 'quarantine' | 'serve' {
+  const { leader, leaderEpoch, isRecovering } = partition
+  if (batchEpoch > leaderEpoch && checkpointEpoch <= leaderEpoch) return 'repair'
+  if (!comparesLogs(image) || (leader === brokerId && isRecovering)) return 'serve'
+  return candidatesOf(partition).some((id) => id !== brokerId) ? 'quarantine' : 'serve'
 }
 
 /** A read has found corruption; the rest of the log is still served. */

@@ -42,7 +42,7 @@ import { logsChecksum } from './logs-checksum.ts'
 import { LogMaintenance } from './maintenance.ts'
 import { DEFAULTS, type LogManagerOptions, type LogManagerPorts } from './log-manager-options.ts'
 import { PartitionLog } from '../partition-log.ts'
-import { restoreEpoch, type SuspectEpoch } from '../recovery/suspect-epoch.ts'
+import { restoreEpoch } from '../recovery/suspect-epoch.ts'
 import { Quarantine } from './quarantine.ts'
 import { removeTree } from '../fs/remove-tree.ts'
 import { shareSync } from '../fs/shared-sync.ts'
@@ -404,17 +404,18 @@ export class LogManager {
     })
   }
 
-  /**
-   * @internal Quarantines a log with a suspect epoch. `salvage` opens it whole.
-   *
-   * @param corrupt - The epoch to restore first. With it, `retryOpen` opens the log too.
-   */
-  async quarantineSuspect(log: PartitionLog, corrupt: SuspectEpoch | null): Promise<void> {
+  /** @internal The closed log of this partition, if it was quarantined with a suspect epoch. */
+  findSuspect(topic: string, partition: number, topicId: string): PartitionLog | undefined {
+    const log = this.#quarantine.suspects.get(partitionKey(topic, partition))
+    return log?.topicId === topicId ? log : undefined
+  }
+
+  /** @internal Opens a log of `findSuspect` again. @throws {LogError | FileError} It then stays quarantined. */
+  reopenSuspect(log: PartitionLog, restoresEpoch: boolean): Promise<void> {
     const { topic, partition, topicId, config, directory } = log
-    const message = `Cannot open the log ${directory}: its last batch and its leader epoch checkpoint have different epochs`
-    await this.quarantine(log, new LogError('LOG_CORRUPT', message))
-    const run = async (): Promise<void> => {
-      if (corrupt !== null) await restoreEpoch(this.#filesFor(config), directory, corrupt)
+    return this.#change(async () => {
+      if (this.#isClosed || this.findSuspect(topic, partition, topicId) !== log) return
+      if (restoresEpoch) await restoreEpoch(this.#filesFor(config), directory, log.suspectEpoch!)
       await this.#open(topic, partition, topicId, config, {
         recoveryPoint: log.recoveryPoint,
         logStartOffset: log.logStartOffset,
@@ -422,10 +423,7 @@ export class LogManager {
         trustedFromOffset: log.timestamps.trustedFromOffset,
         isClean: false,
       })
-    }
-    const key = partitionKey(topic, partition)
-    this.#quarantine.salvages.set(key, run)
-    if (corrupt !== null) this.#quarantine.retries.set(key, { dueMs: -Infinity, run })
+    })
   }
 
   /**

@@ -6,6 +6,7 @@ import { SerialQueue } from '../../base/serial-queue.ts'
 import { type File, FileError, type FileSystem } from '../../env/index.ts'
 import {
   EPOCH_CHECKPOINT,
+  LOG_SUFFIX,
   METADATA_TOPIC,
   SET_ASIDE_SUFFIX,
   SNAPSHOT_SUFFIX,
@@ -16,8 +17,10 @@ import type { ReserveFile } from './reserve-file.ts'
 /** `essential` may use all of the reserve file, `useful` half of it. */
 type Priority = 'essential' | 'useful' | null
 
-/** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint. */
-const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT].map((suffix) => suffix + TEMPORARY_SUFFIX)
+/** Retention needs a snapshot before it can free space, and a new leader needs its epoch checkpoint and any `restoreEpoch`. */
+const USEFUL_SUFFIXES = [SNAPSHOT_SUFFIX, EPOCH_CHECKPOINT, LOG_SUFFIX].map(
+  (suffix) => suffix + TEMPORARY_SUFFIX,
+)
 
 /** @param isRecovering - Whether its logs are being opened. */
 export function withReserve(

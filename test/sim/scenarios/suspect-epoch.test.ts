@@ -1,5 +1,5 @@
 /** The only batch of broker 1's newest segment contradicts its leader epoch checkpoint. */
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { formatEpochCheckpoint } from '../../../src/log/fs/checkpoint-file.ts'
 import { readIds, sendEach } from '../support/records.ts'
 import { DIRECTORY, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
@@ -8,8 +8,8 @@ import { fileOf, setEntry } from '../support/stopped-cluster.ts'
 const LOG = `${DIRECTORY}/orders-0`
 const SEGMENT = `${LOG}/${'0'.repeat(20)}.log`
 
-async function start(replicas, minIsr) {
-  const cluster = await SimCluster.start({ seed: 'suspect epoch' })
+async function start(replicas, minIsr, settings = {}) {
+  const cluster = await SimCluster.start({ seed: 'suspect epoch', settings })
   const configs = { 'min.insync.replicas': String(minIsr) }
   await cluster.createTopic('orders', { assignments: [replicas], configs })
   return cluster
@@ -26,6 +26,11 @@ async function revive(cluster, ...ids) {
 
 const flipEpoch = (cluster, bit) => cluster.host(1).node.disk.flipBit(SEGMENT, 15 - (bit >> 3), bit % 8)
 
+function useOldCheckpoint(cluster) {
+  const old = fileOf(formatEpochCheckpoint([{ epoch: 0, startOffset: 0 }]))
+  setEntry(cluster.host(1).node.disk.find(LOG), 'leader-epoch-checkpoint', old)
+}
+
 function segmentBytes(cluster) {
   const { live } = cluster.host(1).node.disk.find(SEGMENT)
   return [...live.read(0, live.size)]
@@ -36,7 +41,7 @@ async function expectServed(cluster, ids) {
   expect(await readIds(cluster, 'orders')).toEqual([...ids, 'new'])
 }
 
-it.each([0, 6, 30])('ST-3: replaces the replica after a start without a controller, bit %d', async (bit) => {
+it.each([0, 6, 30])('ST-3: recovers after a start without a controller, bit %d', async (bit) => {
   const cluster = await start([1, 2, 3], 2)
   await sendEach(cluster, 'orders', ['a'])
   await stop(cluster, 3, 2, 1)
@@ -91,24 +96,47 @@ it('ST-3: the only candidate keeps a valid batch that an old checkpoint contradi
   await stop(cluster, 1)
   const intact = segmentBytes(cluster)
   expect(intact[15]).toBeGreaterThan(0)
-  const old = fileOf(formatEpochCheckpoint([{ epoch: 0, startOffset: 0 }]))
-  setEntry(cluster.host(1).node.disk.find(LOG), 'leader-epoch-checkpoint', old)
+  useOldCheckpoint(cluster)
   await revive(cluster, 1)
   expect(segmentBytes(cluster)).toEqual(intact)
   await expectServed(cluster, ['a'])
 })
 
-it.each([0, 30])('ST-3: an unclean election serves the quarantined log whole, bit %d', async (bit) => {
-  const cluster = await start([1, 2], 2)
-  await sendEach(cluster, 'orders', ['a'])
-  await stop(cluster, 2, 1)
-  flipEpoch(cluster, bit)
+it('ST-3: repairs the epoch on a full disk', async () => {
+  const cluster = await start([1], 1, { 'log.disk.reserve.bytes': '4194304' })
+  await sendEach(cluster, 'orders', [`a|${'x'.repeat(500_000)}`])
+  await stop(cluster, 1)
+  flipEpoch(cluster, 30)
+  cluster.host(1).node.disk.freeBytes = 0
   await revive(cluster, 1)
-  expect(cluster.partition('orders').leader).toBeNull()
-  const admin = cluster.client('operator').admin()
-  await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
-  await cluster.pass(SESSION_MS)
-  cluster.wipe(cluster.host(2))
-  await revive(cluster, 2)
-  await expectServed(cluster, ['a'])
+  expect(await readIds(cluster, 'orders')).toEqual(['a'])
+})
+
+describe('ST-3: with broker 2 lost and broker 3 behind', () => {
+  async function loseOther(damage) {
+    const cluster = await start([1, 2, 3], 2)
+    await stop(cluster, 1)
+    await revive(cluster, 1)
+    await stop(cluster, 3)
+    await sendEach(cluster, 'orders', ['a'])
+    await stop(cluster, 2, 1)
+    if (damage === 'old checkpoint') useOldCheckpoint(cluster)
+    else flipEpoch(cluster, damage)
+    await revive(cluster, 1, 3)
+    return cluster
+  }
+
+  it.each([0, 1, 30, 'old checkpoint'])('an unclean election keeps the record: %s', async (damage) => {
+    const cluster = await loseOther(damage)
+    const admin = cluster.client('operator').admin()
+    await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
+    await expectServed(cluster, ['a'])
+  })
+
+  it.each([30, 'old checkpoint'])('needs no operator when broker 2 returns empty: %s', async (damage) => {
+    const cluster = await loseOther(damage)
+    cluster.wipe(cluster.host(2))
+    await revive(cluster, 2)
+    await expectServed(cluster, ['a'])
+  })
 })
