@@ -11,7 +11,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 import { mayHaveLostSince } from './kept-data.ts'
-import { comparesLogs, isCandidate, isLedWithout, suspectEpochAction } from './replica-status.ts'
+import { comparesLogs, hasCorruptEpoch, isCandidate, isLedWithout } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
 export interface LogFaults {
@@ -54,7 +54,7 @@ export class ReplicaLogs {
       await logs.salvage(topic.name, index, true)
     }
     await this.#quarantineOtherTopic(topic, index)
-    await this.#resolveSuspectEpoch(topic, index)
+    await this.#repairEpoch(topic, index)
     const log = await createLog(logs, topic, index, config)
     // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
@@ -76,34 +76,15 @@ export class ReplicaLogs {
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
 
-  async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
+  async #repairEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
-    const open = logs.get(topic.name, index)
-    const log = open ?? logs.findSuspect(topic.name, index, topic.id)
-    if (log?.topicId !== topic.id || log.suspectEpoch === null) return
-    const action = suspectEpochAction(this.#image(), topic.partitions[index]!, nodeId, log.suspectEpoch)
-    if (action === 'repair')
-      this.#logger.warn(
-        'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
-        { event: 'partition.epoch_corrupt', topic: topic.name, partition: index, ...log.suspectEpoch },
-      )
-    if (log === open) {
-      if (action === 'serve') return
-      const message = `Cannot open the log ${log.directory}: its last batch and its leader epoch checkpoint have different epochs`
-      await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
-    }
-    if (action !== 'quarantine') await logs.reopenSuspect(log, action === 'repair')
-  }
-
-  /** Whether `open` would end the quarantine of a log with a suspect epoch. */
-  #releasesSuspect(name: string, index: number): boolean {
-    const { logs, nodeId } = this.#options
-    const image = this.#image()
-    const topic = image.topicsByName.get(name)
-    const state = topic?.partitions[index]
-    if (topic === undefined || state === undefined) return false
-    const suspect = logs.findSuspect(name, index, topic.id)?.suspectEpoch ?? null
-    return suspect !== null && suspectEpochAction(image, state, nodeId, suspect) !== 'quarantine'
+    const log = logs.get(topic.name, index)
+    if (log?.topicId !== topic.id || !hasCorruptEpoch(topic.partitions[index]!, nodeId, log)) return
+    this.#logger.warn(
+      'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
+      { event: 'partition.epoch_corrupt', topic: topic.name, partition: index, ...log.suspectEpoch },
+    )
+    await logs.repairEpoch(log)
   }
 
   /**
@@ -182,7 +163,7 @@ export class ReplicaLogs {
   async salvage(topic: string, partition: number): Promise<void> {
     const { logs } = this.#options
     const isQuarantined = (): boolean => logs.quarantined.has(logDirectoryName(topic, partition))
-    if (!isQuarantined() || this.#releasesSuspect(topic, partition)) return
+    if (!isQuarantined()) return
     this.#logger.warn(
       'An unclean election chose a corrupt log; continuing with the records that can be read',
       {
@@ -218,7 +199,7 @@ export class ReplicaLogs {
   async retryUnreadable(topic: string, partition: number, served: LogFaults): Promise<boolean> {
     const { logs } = this.#options
     if (!logs.quarantined.has(logDirectoryName(topic, partition))) return false
-    if (this.#acceptsMissingStart(topic, partition) || this.#releasesSuspect(topic, partition)) return true
+    if (this.#acceptsMissingStart(topic, partition)) return true
     try {
       return await logs.retryOpen(topic, partition)
     } catch (error) {

@@ -28,7 +28,7 @@ export interface ReplicaSource {
   readonly nodeId: number
   readonly image: ClusterImage
   readonly partitions: Pick<PartitionRegistry, 'forEach' | 'offline' | 'topicConfig'>
-  readonly logs: Pick<LogManager, 'quarantined' | 'cleanBrokerEpoch' | 'findSuspect'>
+  readonly logs: Pick<LogManager, 'quarantined' | 'cleanBrokerEpoch'>
 }
 
 /** These scans are periodic and rarely match, so they allocate nothing for the other partitions. */
@@ -99,11 +99,10 @@ export function awaitsCommitPoints(image: ClusterImage, partitions: ReplicaSourc
 }
 
 /** The ends of the logs whose partitions have no leader. `isPartial`: some logs are still changing, and are left out. */
-export function findLogEnds(source: ReplicaSource): {
+export function findLogEnds({ image, partitions, logs }: ReplicaSource): {
   readonly ends: LogEnd[]
   readonly isPartial: boolean
 } {
-  const { image, partitions, logs } = source
   const ends: LogEnd[] = []
   let isPartial = false
   if (!comparesLogs(image)) return { ends, isPartial }
@@ -132,35 +131,5 @@ export function findLogEnds(source: ReplicaSource): {
       isDamaged: isDamaged(partition),
     })
   }
-  ends.push(...findSuspectEnds(source))
   return { ends, isPartial }
-}
-
-/**
- * A log that is quarantined for a suspect epoch has all its records, so an unclean election must see its end. It reports the lower
- * of its two epochs, claims nothing, and loses a tie.
- */
-function* findSuspectEnds({ image, partitions, logs }: ReplicaSource): IterableIterator<LogEnd> {
-  for (const { topic: name, index: partitionId } of partitions.offline()) {
-    const topic = image.topicsByName.get(name)
-    const state = topic?.partitions[partitionId]
-    const log = topic && logs.findSuspect(name, partitionId, topic.id)
-    if (state?.leader !== null || log === undefined || log.suspectEpoch === null) continue
-    yield {
-      topicId: log.topicId,
-      partitionId,
-      leaderEpoch: state.leaderEpoch,
-      lastEpoch: Math.min(log.suspectEpoch.batchEpoch, log.suspectEpoch.checkpointEpoch),
-      endOffset: log.logEndOffset,
-      isIncomplete: true,
-      isSynced: log.config.durability === 'disk',
-      committedEndOffset: 0,
-      committedEpoch: -1,
-      epochs: log.epochEntries().slice(-REPORTED_EPOCHS_MAX),
-      isAfterCrash: logs.cleanBrokerEpoch < 0,
-      partitionEpoch: state.partitionEpoch,
-      startOffset: log.logStartOffset,
-      isDamaged: true,
-    }
-  }
 }

@@ -1,7 +1,7 @@
 /** What a committed image says of the replica of one broker: whether the cluster counts on it. */
 import { isAvailable } from '../../controller/elections.ts'
 import { candidatesOf } from '../../controller/partition-change.ts'
-import type { SuspectEpoch } from '../../log/recovery/suspect-epoch.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -47,19 +47,20 @@ export function isLossAccepted(
 }
 
 /**
- * What to do with a log whose last epoch is suspect. An epoch that the partition has never had is corrupt. Any other may be too, and
- * the replica would then block the election by claiming a record that no other has. So it yields to other candidates.
+ * Whether the metadata sides with the epoch checkpoint against the log's last batch. Either the partition has never had the batch's
+ * epoch, or the commit point, which every candidate has acknowledged, names the checkpoint's.
  */
-export function suspectEpochAction(
-  image: ClusterImage,
+export function hasCorruptEpoch(
   partition: PartitionImage,
   brokerId: number,
-  { batchEpoch, checkpointEpoch }: SuspectEpoch,
-): 'repair' | 'quarantine' | 'serve' {
-  const { leader, leaderEpoch, isRecovering } = partition
-  if (batchEpoch > leaderEpoch && checkpointEpoch <= leaderEpoch) return 'repair'
-  if (!comparesLogs(image) || (leader === brokerId && isRecovering)) return 'serve'
-  return candidatesOf(partition).some((id) => id !== brokerId) ? 'quarantine' : 'serve'
+  { suspectEpoch, logEndOffset }: PartitionLog,
+): boolean {
+  if (suspectEpoch === null) return false
+  const { batchEpoch, checkpointEpoch } = suspectEpoch
+  const { leaderEpoch, commitPoint } = partition
+  if (batchEpoch > leaderEpoch) return checkpointEpoch <= leaderEpoch
+  const isConfirmed = commitPoint?.endOffset === logEndOffset && commitPoint.epoch === checkpointEpoch
+  return isConfirmed && candidatesOf(partition).includes(brokerId)
 }
 
 /** A read has found corruption; the rest of the log is still served. */

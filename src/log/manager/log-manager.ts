@@ -266,7 +266,9 @@ export class LogManager {
 
   /** The log's high watermark as checkpointed at startup, or 0. It is a lower bound (D6). */
   checkpointedHighWatermark(topic: string, partition: number): number {
-    return this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
+    const saved = this.#highWatermarks.get(partitionKey(topic, partition)) ?? 0
+    // With a wrong epoch, the replica would claim a committed record that no other has, and block the election.
+    return Math.min(saved, this.get(topic, partition)?.suspectEpoch?.offset ?? saved)
   }
 
   /** Size and free space of the volume, in bytes. */
@@ -404,18 +406,16 @@ export class LogManager {
     })
   }
 
-  /** @internal The closed log of this partition, if it was quarantined with a suspect epoch. */
-  findSuspect(topic: string, partition: number, topicId: string): PartitionLog | undefined {
-    const log = this.#quarantine.suspects.get(partitionKey(topic, partition))
-    return log?.topicId === topicId ? log : undefined
-  }
-
-  /** @internal Opens a log of `findSuspect` again. @throws {LogError | FileError} It then stays quarantined. */
-  reopenSuspect(log: PartitionLog, restoresEpoch: boolean): Promise<void> {
-    const { topic, partition, topicId, config, directory } = log
-    return this.#change(async () => {
-      if (this.#isClosed || this.findSuspect(topic, partition, topicId) !== log) return
-      if (restoresEpoch) await restoreEpoch(this.#filesFor(config), directory, log.suspectEpoch!)
+  /**
+   * @internal Closes a log with a suspect epoch, gives its last batch the checkpoint's epoch, and opens it again.
+   * @throws {LogError | FileError} The log is then quarantined until `retryOpen` or `salvage` succeeds.
+   */
+  async repairEpoch(log: PartitionLog): Promise<void> {
+    const { topic, partition, topicId, config, directory, suspectEpoch } = log
+    const message = `Cannot open the log ${directory}: its last batch has a corrupt leader epoch`
+    await this.quarantine(log, new LogError('LOG_CORRUPT', message))
+    const run = async (): Promise<void> => {
+      await restoreEpoch(this.#filesFor(config), directory, suspectEpoch!)
       await this.#open(topic, partition, topicId, config, {
         recoveryPoint: log.recoveryPoint,
         logStartOffset: log.logStartOffset,
@@ -423,7 +423,11 @@ export class LogManager {
         trustedFromOffset: log.timestamps.trustedFromOffset,
         isClean: false,
       })
-    })
+    }
+    const key = partitionKey(topic, partition)
+    this.#quarantine.salvages.set(key, run)
+    this.#quarantine.retries.set(key, { dueMs: -Infinity, run })
+    await this.retryOpen(topic, partition)
   }
 
   /**

@@ -44,8 +44,6 @@ export class Quarantine {
   readonly salvages = new Map<string, (isStartOnly: boolean) => Promise<void>>()
   /** Of the logs whose `partition.metadata` could be read. */
   readonly topicIds = new Map<string, string>()
-  /** The closed logs that have a suspect epoch. */
-  readonly suspects = new Map<string, PartitionLog>()
   readonly #entries = new Map<string, ReadonlyMap<CheckpointName, OffsetEntry>>()
 
   /**
@@ -101,7 +99,7 @@ export class Quarantine {
     return errors
   }
 
-  /** Quarantines an open log that the caller closes. It cannot be salvaged. */
+  /** Quarantines an open log that the caller closes. */
   addOpen(log: PartitionLog, error: LogError): void {
     const { topic, partition } = log
     const key = partitionKey(topic, partition)
@@ -110,7 +108,6 @@ export class Quarantine {
       for (const { offset } of entriesOf(name, [log], () => 0)) found.set(name, new Map([[key, offset]]))
     this.add(topic, partition, error, found)
     this.topicIds.set(key, log.topicId)
-    if (log.suspectEpoch !== null) this.suspects.set(key, log)
   }
 
   /** The log was opened, or its directory is gone. */
@@ -119,7 +116,6 @@ export class Quarantine {
     this.retries.delete(key)
     this.salvages.delete(key)
     this.topicIds.delete(key)
-    this.suspects.delete(key)
     this.#entries.delete(key)
   }
 

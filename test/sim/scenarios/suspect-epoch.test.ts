@@ -36,6 +36,11 @@ function segmentBytes(cluster) {
   return [...live.read(0, live.size)]
 }
 
+async function electUncleanly(cluster) {
+  const admin = cluster.client('operator').admin()
+  await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
+}
+
 async function expectServed(cluster, ids) {
   await sendEach(cluster, 'orders', ['new'])
   expect(await readIds(cluster, 'orders')).toEqual([...ids, 'new'])
@@ -71,6 +76,28 @@ it.each([
   await revive(cluster, 1, 2, 3)
   await cluster.untilWhole()
   await expectServed(cluster, ['a', 'b'])
+})
+
+it('ST-3: a candidate repairs a possible epoch by the commit point', async () => {
+  const cluster = await start([1, 2, 3], 2)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 3, 2, 1)
+  const intact = segmentBytes(cluster)
+  flipEpoch(cluster, 0)
+  await revive(cluster, 1, 3)
+  expect(cluster.said.map(({ fields }) => fields.event)).toContain('partition.epoch_corrupt')
+  expect(segmentBytes(cluster)).toEqual(intact)
+  await expectServed(cluster, ['a'])
+})
+
+it('ST-3: an unclean election loses nothing after the only candidate has believed a wrong epoch', async () => {
+  const cluster = await start([1, 2, 3], 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 3, 2, 1)
+  flipEpoch(cluster, 0)
+  await revive(cluster, 1, 2, 3)
+  await electUncleanly(cluster)
+  await expectServed(cluster, ['a'])
 })
 
 it('ST-3: retries a repair that failed', async () => {
@@ -112,31 +139,50 @@ it('ST-3: repairs the epoch on a full disk', async () => {
   expect(await readIds(cluster, 'orders')).toEqual(['a'])
 })
 
-describe('ST-3: with broker 2 lost and broker 3 behind', () => {
+it.each([0, 1, 30])('ST-3: a replica that is behind follows the only candidate, bit %d', async (bit) => {
+  const cluster = await start([1, 2, 3], 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 1)
+  await sendEach(cluster, 'orders', ['b'])
+  await stop(cluster, 3, 2)
+  flipEpoch(cluster, bit)
+  await revive(cluster, 1, 2)
+  await expectServed(cluster, ['a', 'b'])
+  expect(cluster.partition('orders').isr).toContain(1)
+})
+
+describe.each(['close', 'power cut'])('ST-3: with broker 2 lost after a %s and broker 3 behind', (how) => {
   async function loseOther(damage) {
-    const cluster = await start([1, 2, 3], 2)
+    // The default session, in which a dead broker is still the leader when corrupt logs are replaced.
+    const cluster = await start([1, 2, 3], 2, { 'broker.session.timeout.ms': '9000' })
     await stop(cluster, 1)
     await revive(cluster, 1)
     await stop(cluster, 3)
     await sendEach(cluster, 'orders', ['a'])
-    await stop(cluster, 2, 1)
+    await cluster.run(cluster.host(1).broker.view.logs.maintenance.checkpoint())
+    if (how === 'close') await stop(cluster, 2)
+    else cluster.kill(cluster.host(2), how)
+    await stop(cluster, 1)
     if (damage === 'old checkpoint') useOldCheckpoint(cluster)
     else flipEpoch(cluster, damage)
     await revive(cluster, 1, 3)
+    await cluster.pass(15_000)
     return cluster
   }
 
   it.each([0, 1, 30, 'old checkpoint'])('an unclean election keeps the record: %s', async (damage) => {
     const cluster = await loseOther(damage)
-    const admin = cluster.client('operator').admin()
-    await cluster.run(admin.electLeaders([{ topic: 'orders', partition: 0 }], { election: 'unclean' }))
+    await electUncleanly(cluster)
     await expectServed(cluster, ['a'])
   })
 
-  it.each([30, 'old checkpoint'])('needs no operator when broker 2 returns empty: %s', async (damage) => {
-    const cluster = await loseOther(damage)
-    cluster.wipe(cluster.host(2))
-    await revive(cluster, 2)
-    await expectServed(cluster, ['a'])
-  })
+  it.each([0, 1, 30, 'old checkpoint'])(
+    'needs no operator when broker 2 returns empty: %s',
+    async (damage) => {
+      const cluster = await loseOther(damage)
+      cluster.wipe(cluster.host(2))
+      await revive(cluster, 2)
+      await expectServed(cluster, ['a'])
+    },
+  )
 })
