@@ -215,7 +215,8 @@ export class FollowerState {
     const offset = findTruncationOffset(this.#log, leaderEnd)
     const firstEpoch =
       this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
-    const preserve = offset < highWatermark || firstEpoch < recoveryEpoch
+    // The high watermark excludes a batch with a suspect epoch even if it is committed.
+    const preserve = offset < highWatermark || firstEpoch < recoveryEpoch || this.#log.suspectEpoch !== null
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log
     if (offset < highWatermark && compaction.mayHaveJudged) {
       this.#logger.warn('Refetching a compacted log: it was compacted using records that the leader lacks', {

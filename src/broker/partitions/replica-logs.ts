@@ -11,7 +11,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { finalizedVersion } from '../../metadata/features.ts'
 import { mayHaveLostSince } from './kept-data.ts'
-import { comparesLogs, hasCorruptEpoch, isCandidate, isLedWithout } from './replica-status.ts'
+import { comparesLogs, isCandidate, isLedWithout } from './replica-status.ts'
 import { createLog } from './stray-logs.ts'
 
 export interface LogFaults {
@@ -54,7 +54,7 @@ export class ReplicaLogs {
       await logs.salvage(topic.name, index, true)
     }
     await this.#quarantineOtherTopic(topic, index)
-    await this.#repairEpoch(topic, index)
+    await this.#resolveSuspectEpoch(topic, index)
     const log = await createLog(logs, topic, index, config)
     // A log that failed stays so until the next start recovers it (docs/development/faults.md D4).
     if (log.failure !== null) throw log.failure
@@ -76,15 +76,37 @@ export class ReplicaLogs {
     await logs.quarantine(log, new LogError('LOG_CORRUPT', message))
   }
 
-  async #repairEpoch(topic: TopicImage, index: number): Promise<void> {
+  /**
+   * Repairs an epoch that the partition has never had. Any other wrong epoch could make an uncommitted batch pass for the leader's,
+   * so the batch is set aside and fetched again, unless an election may rely on this replica.
+   */
+  async #resolveSuspectEpoch(topic: TopicImage, index: number): Promise<void> {
     const { logs, nodeId } = this.#options
+    const image = this.#image()
     const log = logs.get(topic.name, index)
-    if (log?.topicId !== topic.id || !hasCorruptEpoch(topic.partitions[index]!, nodeId, log)) return
+    if (log?.topicId !== topic.id || log.suspectEpoch === null) return
+    const { offset, batchEpoch, checkpointEpoch } = log.suspectEpoch
+    const fields = { topic: topic.name, partition: index, ...log.suspectEpoch }
+    const state = topic.partitions[index]!
+    if (batchEpoch > state.leaderEpoch && checkpointEpoch <= state.leaderEpoch) {
+      this.#logger.warn(
+        'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
+        { event: 'partition.epoch_corrupt', ...fields },
+      )
+      return logs.repairEpoch(log)
+    }
+    const candidates = state.replicas.filter((id) => isCandidate(image, state, id))
+    const isReliedOn =
+      candidates.length === 0 || [...candidates, ...(state.verifiedReplicas ?? [])].includes(nodeId)
+    if (!comparesLogs(image) || isReliedOn || offset < log.logStartOffset) return
     this.#logger.warn(
-      'The last batch of a log has a corrupt leader epoch; restoring it from the checkpoint. Check the disk',
-      { event: 'partition.epoch_corrupt', topic: topic.name, partition: index, ...log.suspectEpoch },
+      'The last batch of a log contradicts the leader epoch checkpoint; setting it aside and fetching it again. Check the disk',
+      { event: 'partition.epoch_suspect', ...fields },
     )
-    await logs.repairEpoch(log)
+    await log.truncateTo(offset, { preserve: true }).catch((error: unknown) => {
+      // Without space for the copy, the batch stays.
+      if (!(error instanceof LogError) || error.code !== 'LOG_NO_SPACE') throw error
+    })
   }
 
   /**

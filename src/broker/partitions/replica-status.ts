@@ -1,7 +1,6 @@
 /** What a committed image says of the replica of one broker: whether the cluster counts on it. */
 import { isAvailable } from '../../controller/elections.ts'
 import { candidatesOf } from '../../controller/partition-change.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
@@ -44,23 +43,6 @@ export function isLossAccepted(
   return (
     !config.uncleanLeaderElectionEnable || !replicas.some((id) => id !== brokerId && isAvailable(image, id))
   )
-}
-
-/**
- * Whether the metadata sides with the epoch checkpoint against the log's last batch. Either the partition has never had the batch's
- * epoch, or the commit point, which every candidate has acknowledged, names the checkpoint's.
- */
-export function hasCorruptEpoch(
-  partition: PartitionImage,
-  brokerId: number,
-  { suspectEpoch, logEndOffset }: PartitionLog,
-): boolean {
-  if (suspectEpoch === null) return false
-  const { batchEpoch, checkpointEpoch } = suspectEpoch
-  const { leaderEpoch, commitPoint } = partition
-  if (batchEpoch > leaderEpoch) return checkpointEpoch <= leaderEpoch
-  const isConfirmed = commitPoint?.endOffset === logEndOffset && commitPoint.epoch === checkpointEpoch
-  return isConfirmed && candidatesOf(partition).includes(brokerId)
 }
 
 /** A read has found corruption; the rest of the log is still served. */

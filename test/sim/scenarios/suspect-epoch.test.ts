@@ -31,8 +31,8 @@ function useOldCheckpoint(cluster) {
   setEntry(cluster.host(1).node.disk.find(LOG), 'leader-epoch-checkpoint', old)
 }
 
-function segmentBytes(cluster) {
-  const { live } = cluster.host(1).node.disk.find(SEGMENT)
+function segmentBytes(cluster, id = 1) {
+  const { live } = cluster.host(id).node.disk.find(SEGMENT)
   return [...live.read(0, live.size)]
 }
 
@@ -78,16 +78,33 @@ it.each([
   await expectServed(cluster, ['a', 'b'])
 })
 
-it('ST-3: a candidate repairs a possible epoch by the commit point', async () => {
-  const cluster = await start([1, 2, 3], 2)
+it('ST-3: replaces an uncommitted batch whose corrupt epoch matches the committed one', async () => {
+  const cluster = await start([1, 2, 3], 1)
+  const producer = cluster.client('user').producer({ acks: 1, idempotent: false })
+  for (const id of [2, 3]) cluster.kill(cluster.host(id), 'power cut')
+  await cluster.run(producer.send({ topic: 'orders', value: 'uncommitted|' }))
+  await stop(cluster, 1)
+  await revive(cluster, 2, 3)
   await sendEach(cluster, 'orders', ['a'])
-  await stop(cluster, 3, 2, 1)
-  const intact = segmentBytes(cluster)
+  const { leaderEpoch } = cluster.partition('orders')
+  for (const bit of [0, 1, 2]) if (leaderEpoch & (1 << bit)) flipEpoch(cluster, bit)
+  await revive(cluster, 1)
+  await cluster.untilWhole()
+  expect(segmentBytes(cluster)).toEqual(segmentBytes(cluster, 2))
+  expect(await readIds(cluster, 'orders')).toEqual(['a'])
+})
+
+it('ST-3: a candidate sets the batch aside when its leader replaces it', async () => {
+  const cluster = await start([1, 2], 2)
+  await stop(cluster, 1)
+  await revive(cluster, 1)
+  await sendEach(cluster, 'orders', ['a'])
+  await stop(cluster, 1)
   flipEpoch(cluster, 0)
-  await revive(cluster, 1, 3)
-  expect(cluster.said.map(({ fields }) => fields.event)).toContain('partition.epoch_corrupt')
-  expect(segmentBytes(cluster)).toEqual(intact)
-  await expectServed(cluster, ['a'])
+  await revive(cluster, 1)
+  await cluster.untilWhole()
+  expect([...cluster.host(1).node.disk.find(LOG).live.keys()].join()).toContain('.truncated.set-aside')
+  expect(segmentBytes(cluster)).toEqual(segmentBytes(cluster, 2))
 })
 
 it('ST-3: an unclean election loses nothing after the only candidate has believed a wrong epoch', async () => {
