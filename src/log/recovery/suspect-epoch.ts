@@ -9,14 +9,8 @@ import { readWhole, writeAtomically } from '../fs/atomic-file.ts'
 import type { EpochEntry } from '../fs/checkpoint-file.ts'
 import { LOG_SUFFIX, offsetFileName } from '../fs/file-names.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { SuspectEpoch } from '../state/epoch-store.ts'
 import { LeaderEpochCache, NO_EPOCH } from '../state/leader-epoch-cache.ts'
-
-export interface SuspectEpoch {
-  /** The base offset of the batch and of its segment, which holds no other batch. */
-  readonly offset: number
-  readonly batchEpoch: number
-  readonly checkpointEpoch: number
-}
 
 /** Null unless `epochs` differ from the saved ones at the last batch, but not at the one before it. */
 export async function findSuspectEpoch(

@@ -10,11 +10,18 @@ import type { FileSystem } from '../../env/index.ts'
 import { writeAtomically } from '../fs/atomic-file.ts'
 import { formatEpochCheckpoint } from '../fs/checkpoint-file.ts'
 import { EPOCH_CHECKPOINT } from '../fs/file-names.ts'
-import type { SuspectEpoch } from '../recovery/suspect-epoch.ts'
 import type { LeaderEpochCache } from './leader-epoch-cache.ts'
 
 /** `absent`: there is no file, and no epoch to save. `stale`: it is missing or differs from the log. */
 export type EpochFileState = 'current' | 'absent' | 'stale'
+
+/** A last batch that alone contradicts the file. */
+export interface SuspectEpoch {
+  /** The base offset of the batch and of its segment, which holds no other batch. */
+  readonly offset: number
+  readonly batchEpoch: number
+  readonly checkpointEpoch: number
+}
 
 export class EpochStore {
   readonly cache: LeaderEpochCache
