@@ -98,7 +98,13 @@ export class ReplicaLogs {
     const candidates = state.replicas.filter((id) => isCandidate(image, state, id))
     const isReliedOn =
       candidates.length === 0 || [...candidates, ...(state.verifiedReplicas ?? [])].includes(nodeId)
-    if (!comparesLogs(image) || isReliedOn || offset < log.logStartOffset) return
+    if (!comparesLogs(image) || isReliedOn || offset < log.logStartOffset) {
+      this.#logger.warn(
+        'The last batch of a log contradicts the leader epoch checkpoint; keeping it. Check the disk, and compare the replicas at that offset',
+        { event: 'partition.epoch_unconfirmed', ...fields },
+      )
+      return
+    }
     this.#logger.warn(
       'The last batch of a log contradicts the leader epoch checkpoint; setting it aside and fetching it again. Check the disk',
       { event: 'partition.epoch_suspect', ...fields },

@@ -143,6 +143,7 @@ it('ST-3: the only candidate keeps a valid batch that an old checkpoint contradi
   useOldCheckpoint(cluster)
   await revive(cluster, 1)
   expect(segmentBytes(cluster)).toEqual(intact)
+  expect(cluster.said.map(({ fields }) => fields.event)).toContain('partition.epoch_unconfirmed')
   await expectServed(cluster, ['a'])
 })
 
