@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { assessHealth } from '../../../src/health/assess-health.ts'
 import { describeDisks } from '../../../src/health/disk-findings.ts'
 import { readIds, sendEach } from '../support/records.ts'
-import { SimCluster } from '../support/sim-cluster.ts'
+import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
 const TAKEOVER_MS = 8000
 
@@ -55,6 +55,68 @@ it('R23: a controller that only its own connections keep in the quorum resigns i
   expect(cluster.said.filter(({ fields }) => fields.event === 'controller.unreachable')).toHaveLength(1)
   expect(cluster.partition('t')).toMatchObject({ leader: ids[0], leaderEpoch: 0 })
   await sendEach(cluster, 't', ['b'])
+})
+
+const resignations = (cluster) =>
+  cluster.said.filter(({ fields }) => fields.event === 'controller.unreachable')
+const othersOf = (cluster, host) => cluster.hosts.filter((other) => other !== host)
+const areLive = (hosts) => hosts.every(({ id, broker }) => broker?.image.brokers.get(id)?.isFenced === false)
+
+function block(cluster, host) {
+  const { network } = cluster.simulation
+  for (const { name } of othersOf(cluster, host)) {
+    network.reset(name, host.name)
+    network.dropInbound(name, host.name)
+  }
+}
+
+it('R23: a controller resigns again after it has fenced the brokers that cannot reach it', async () => {
+  // Long enough for the controller to reconnect before the others elect a new one.
+  const settings = { 'controller.quorum.fetch.timeout.ms': '1400' }
+  const cluster = await SimCluster.start({ seed: 'twice', settings })
+  const { controller } = cluster
+  block(cluster, controller)
+  await cluster.run(() => resignations(cluster).length === 1, TAKEOVER_MS)
+  cluster.simulation.network.heal()
+  await cluster.pass(SESSION_MS)
+  for (let attempt = 0; attempt < 10 && cluster.controller !== controller; attempt++) {
+    cluster.controller.broker.view.quorum.resign()
+    await cluster.pass(SESSION_MS / 2)
+  }
+  expect(cluster.controller.id).toBe(controller.id)
+  block(cluster, controller)
+  const others = othersOf(cluster, controller)
+  await cluster.run(() => !areLive(others), TAKEOVER_MS)
+  await cluster.run(() => areLive(others), TAKEOVER_MS)
+  expect(resignations(cluster)).toHaveLength(2)
+})
+
+it.each(['new', 'close', 'power cut'])(
+  'R23: a cluster starts with any one voter unreachable: %s',
+  async (how) => {
+    let resignedCount = 0
+    for (const id of [1, 2, 3]) {
+      const cluster = new SimCluster({ seed: 'start' })
+      if (how !== 'new') {
+        await cluster.begun()
+        for (const host of cluster.hosts) await cluster.run(cluster.end(host, how))
+      }
+      block(cluster, cluster.host(id))
+      for (const host of cluster.hosts) void cluster.revive(host)
+      await cluster.run(() => areLive(othersOf(cluster, cluster.host(id))), 10 * SESSION_MS)
+      resignedCount += resignations(cluster).length
+    }
+    expect(resignedCount).toBeGreaterThan(0)
+  },
+)
+
+it('R23: dedicated controllers, which send no heartbeats, do not make their leader resign', async () => {
+  const cluster = new SimCluster({ seed: 'dedicated' })
+  for (const host of cluster.hosts) host.settings = { 'process.roles': 'controller' }
+  for (const host of cluster.hosts) void cluster.revive(host)
+  await cluster.pass(15 * SESSION_MS)
+  expect(cluster.controller.broker.image.dedicatedControllers).toHaveLength(3)
+  expect(resignations(cluster)).toEqual([])
 })
 
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {

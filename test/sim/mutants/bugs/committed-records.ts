@@ -153,6 +153,21 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'unreachable-controller-admits-none',
+    file: 'src/controller/controller.ts',
+    find: 'if (this.resignsToAdmitBrokers((id) => this.#sessions.isInContact(id))) return',
+    replace: '',
+    what: 'A controller that no fenced or new broker reaches keeps its role.',
+    breaks: ['R23'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        name: 'a controller resigns again',
+      },
+    },
+  },
+  {
     id: 'one-follower-deposes-leader',
     file: 'src/controller/unreachable-leaders.ts',
     find: 'if (live.length - cutOffCount >= neededCount) return undefined',
