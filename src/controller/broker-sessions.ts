@@ -16,13 +16,8 @@ import type { DiskCondition } from './disk-conditions.ts'
 import { NOT_PROBED } from './unreachable-leaders.ts'
 import type { Reach } from './unreachable-leaders.ts'
 
-/** Session timeouts that a broker may need between its registration and its first heartbeat, to create its logs. */
-const STARTUP_SESSIONS = 10
-
 interface Session {
   lastContactMs: number
-  /** When it registered with this controller; -Infinity if it did not. */
-  registeredMs: number
   /** The offset after the last metadata record that the broker has applied. */
   appliedEndOffset: number
   /** The offset below which it has also created and removed the logs that the metadata requires. */
@@ -82,13 +77,6 @@ export class BrokerSessions {
     return this.#nowMs - atMs < this.#sessionMs / 2
   }
 
-  /** Whether the broker is responsive, or has registered with this controller and may still be starting. */
-  isInContact(brokerId: number): boolean {
-    const session = this.#sessions.get(brokerId)
-    if (session?.heartbeat !== null) return this.isResponsive(brokerId)
-    return this.#nowMs - session.registeredMs < STARTUP_SESSIONS * this.#sessionMs
-  }
-
   /** What the broker last reported of its probes, if that is recent. */
   reachOf(brokerId: number): Reach {
     return this.isResponsive(brokerId) ? this.#sessions.get(brokerId)!.heartbeat!.reach : NOT_PROBED
@@ -116,7 +104,7 @@ export class BrokerSessions {
   /** Starts the session of a new incarnation. */
   begin(brokerId: number): void {
     this.#sessions.delete(brokerId)
-    this.#get(brokerId).registeredMs = this.#nowMs
+    this.touch(brokerId)
   }
 
   end(brokerId: number): void {
@@ -172,7 +160,6 @@ export class BrokerSessions {
     if (session === undefined) {
       session = {
         lastContactMs: this.#nowMs,
-        registeredMs: -Infinity,
         appliedEndOffset: 0,
         openedEndOffset: 0,
         heartbeat: null,

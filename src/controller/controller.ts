@@ -95,8 +95,8 @@ export class Controller {
   hasExited: (brokerId: number) => boolean = () => false
   /** Called before a session expiry fences a broker. True if this controller gives up its role instead. Set by the owner. @internal */
   resignsInsteadOfFencing: (isResponsive: (brokerId: number) => boolean) => boolean = () => false
-  /** Called every round. True if this controller gives up its role because brokers cannot join. Set by the owner. @internal */
-  resignsToAdmitBrokers: (isInContact: (brokerId: number) => boolean) => boolean = () => false
+  /** Called every round. True if this controller gives up its role because nodes cannot connect. Set by the owner. @internal */
+  resignsIfUnreachable: () => boolean = () => false
   /** Whether the other voters contradict a setting of this node's file. Set by the owner. @internal */
   isOutvoted: (setting: string) => boolean = () => false
   /** Asks a broker for its disk usage; resolves with null if it does not respond. Set by the owner. */
@@ -411,7 +411,7 @@ export class Controller {
           if (!this.image.features.has(MILLRACE_VERSION)) await this.#processor.run(formatCluster, null)
           await this.fenceExitedBrokers()
           await this.#fenceExpiredBrokers()
-          if (this.resignsToAdmitBrokers((id) => this.#sessions.isInContact(id))) return
+          if (this.resignsIfUnreachable()) return
           if (this.#isNew && !this.#sessions.isNew) {
             this.#isNew = false
             await this.#processor.run(electWithoutLateCandidates, null)

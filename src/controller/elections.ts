@@ -18,6 +18,7 @@ import type { Operation, DecisionContext } from './operation.ts'
 import { machineOf } from './failure-domains.ts'
 import { candidatesOf, changeOf } from './partition-change.ts'
 import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
+import { withoutYielding } from './reachable-replicas.ts'
 
 /** Whether the broker may be given new leaderships and replicas. */
 export function isAvailable(image: ClusterImage, brokerId: number): boolean {
@@ -36,7 +37,7 @@ export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerI
 
 /** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
 export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
-  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController' | 'isOutvoted'>>
+  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController' | 'isOutvoted' | 'reachOf'>>
 
 /** A value other than the default lets an election drop committed records. */
 const LOSSY_SETTINGS = [topicConfigs.shape.uncleanLeaderElectionEnable, topicConfigs.shape.durability].map(
@@ -223,13 +224,18 @@ export function changesIn(
   targetOf: (partition: PartitionImage, topic: TopicImage, partitionId: number) => PartitionTarget | null,
 ): MetadataRecordInput[] {
   const records: MetadataRecordInput[] = []
+  const { image, reachOf } = context
   const rulesOf = electionRules(context, mayLead)
   for (const topic of context.image.topicsById.values()) {
     for (const [partitionId, partition] of topic.partitions.entries()) {
       const target = targetOf(partition, topic, partitionId)
       if (target === null) continue
       const reports = context.reportsOf?.(context.image, topic.id, partitionId) ?? []
-      const change = changeOf(partition, { ...target, reports }, rulesOf(topic))
+      const rules =
+        partition.leader === null && reachOf !== undefined
+          ? withoutYielding(partition, rulesOf(topic), { image, reachOf })
+          : rulesOf(topic)
+      const change = changeOf(partition, { ...target, reports }, rules)
       if (change !== null)
         records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
     }

@@ -85,6 +85,8 @@ export const VersionLevel = {
   COPIED_DEFAULTS: 5,
   /** The committed intent to renew the vote of a node with a new data directory. */
   VOTE_RENEWAL: 5,
+  /** A dedicated controller keeps a connection to the active one, which may resign if it has none. */
+  CONTROLLER_LINKS: 5,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

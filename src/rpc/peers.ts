@@ -175,6 +175,12 @@ export class Peers {
     return channel
   }
 
+  /** Starts to connect a channel without a request. @internal */
+  connect(nodeId: number, purpose: Exclude<RequestPurpose, 'forward'>): void {
+    this.channel(nodeId, purpose)
+    this.#channels.get(`${nodeId} ${purpose}`)!.link.ensureConnected()
+  }
+
   /** Call synchronously when a connection with the subprotocol `millrace-peer` is accepted. */
   accept(connection: Connection): void {
     assert(

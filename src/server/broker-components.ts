@@ -24,7 +24,7 @@ import type { BrokerConfig } from '../broker/config/broker-config.ts'
 import { ControllerGateway } from '../broker/cluster/controller-gateway.ts'
 import { measureDisk } from '../broker/dispatch/disk-usage.ts'
 import { connectEarlyFailover } from '../broker/cluster/early-failover.ts'
-import { resignWhenUnreachable } from '../broker/cluster/unreachable-controller.ts'
+import { keepConnectedToLeader, resignWhenUnreachable } from '../broker/cluster/unreachable-controller.ts'
 import type { FeatureSupport } from '../broker/cluster/feature-support.ts'
 import type { BrokerObserver } from '../broker/broker-view.ts'
 import type { DiskWatchdog } from '../broker/disk/disk-watchdog.ts'
@@ -94,6 +94,7 @@ export class BrokerComponents {
   )
   /** The settings that can change at run time, as of the last applied metadata. */
   #runtime: RuntimeConfig
+  readonly #stopConnecting: () => void = () => undefined
   readonly #quotas: ClientQuotas
   readonly #env: Env
   readonly #config: BrokerConfig
@@ -156,8 +157,13 @@ export class BrokerComponents {
       onReplaced: fail,
       onFenced: () => this.#disconnectIfWithdrawn(),
     })
-    if (peers !== null) connectEarlyFailover(peers.exits, quorum, this.controller, this.membership)
-    resignWhenUnreachable(env, quorum, this.controller, config.brokerSessionTimeoutMs)
+    if (peers !== null) {
+      connectEarlyFailover(peers.exits, quorum, this.controller, this.membership)
+      const parts = { quorum, peers, controller: this.controller, sessionMs: config.brokerSessionTimeoutMs }
+      resignWhenUnreachable(env, parts)
+      if (config.isDedicatedController === true)
+        this.#stopConnecting = keepConnectedToLeader(env.clock, parts)
+    }
     this.replication = new ReplicationLinks(env, {
       config,
       image: () => this.follower.image,
@@ -346,6 +352,7 @@ export class BrokerComponents {
     this.authorizer.audit.flush()
     this.#resources.disk.stop()
     this.membership.stop()
+    this.#stopConnecting()
     this.gateway.close()
     this.upkeep.stop()
     for (const service of this.services.toReversed()) service.close?.()

@@ -5,43 +5,50 @@
  * connection to that port, and such a controller would fence every other broker, or never admit one.
  */
 import type { Controller } from '../../controller/controller.ts'
-import type { Clock, Logger } from '../../env/index.ts'
+import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import { liveBrokers } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RaftQuorum } from '../../raft/raft-quorum.ts'
+import type { Peers } from '../../rpc/peers.ts'
 
 /** Session timeouts between two resignations that prevent fencing. If brokers can reach no voter, one must still fence them in the end. */
 const SESSIONS_BETWEEN = 10
 
-/** Session timeouts that brokers get to join. A request to the previous controller can take one. */
-const SESSIONS_TO_JOIN = 2
+/** Session timeouts that nodes get to connect. A request to the previous controller can take one. */
+const SESSIONS_TO_CONNECT = 2
+
+interface Options {
+  readonly quorum: RaftQuorum
+  readonly peers: Pick<Peers, 'connect' | 'describe'>
+  readonly controller: Controller
+  readonly sessionMs: number
+}
 
 /**
  * It resigns instead of fencing when most of the other live brokers send no heartbeats, although one of them fetches. It also resigns
- * when most of the other running brokers keep fetching, but stay fenced or unregistered without contacting it.
+ * when most of the nodes that fetch have only connections that it has opened itself.
  */
 export function resignWhenUnreachable(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
-  quorum: RaftQuorum,
-  controller: Controller,
-  sessionMs: number,
+  { quorum, peers, controller, sessionMs }: Options,
 ): void {
   let resignedMs = -Infinity
   let lockout: { readonly epoch: number; readonly sinceMs: number } | null = null
 
-  const otherLiveIds = (): number[] =>
-    liveBrokers(controller.image).flatMap(({ id }) => (id === quorum.nodeId ? [] : [id]))
-
   /** Empty for a sole voter, which has no successor. */
-  const fetchingIds = (): Set<number> => {
+  const fetchingIds = (): number[] => {
     const { voters, replicas } = quorum.describe()
-    const recent = replicas.filter(({ lastFetchMs }) => clock.monotonicMs() - lastFetchMs < sessionMs / 2)
-    return new Set(voters.length < 2 ? [] : recent.map(({ id }) => id))
+    const recent = replicas.filter(
+      ({ lastFetchMs, refusesLeader }) =>
+        refusesLeader !== true && clock.monotonicMs() - lastFetchMs < sessionMs / 2,
+    )
+    return voters.length < 2 ? [] : recent.map(({ id }) => id)
   }
 
-  const resign = (brokerIds: readonly number[]): true => {
+  const resign = (ids: readonly number[]): true => {
     logger.warn(
-      'Cannot receive heartbeats from most brokers, although metadata is being fetched; resigning as the controller. Check the advertised listeners of this node and the firewall',
-      { event: 'controller.unreachable', brokerIds: brokerIds.join() },
+      'Cannot receive requests from most nodes, although metadata is being fetched; resigning as the controller. Check the advertised listeners of this node and the firewall',
+      { event: 'controller.unreachable', brokerIds: ids.join() },
     )
     quorum.resign()
     return true
@@ -49,26 +56,41 @@ export function resignWhenUnreachable(
 
   controller.resignsInsteadOfFencing = (isResponsive) => {
     if (clock.monotonicMs() - resignedMs < SESSIONS_BETWEEN * sessionMs) return false
-    const fetching = fetchingIds()
-    const liveIds = otherLiveIds()
+    const liveIds = liveBrokers(controller.image).flatMap(({ id }) => (id === quorum.nodeId ? [] : [id]))
     const brokerIds = liveIds.filter((id) => !isResponsive(id))
-    if (2 * brokerIds.length <= liveIds.length || !brokerIds.some((id) => fetching.has(id))) return false
+    if (2 * brokerIds.length <= liveIds.length || !fetchingIds().some((id) => brokerIds.includes(id)))
+      return false
     resignedMs = clock.monotonicMs()
     return resign(brokerIds)
   }
 
-  controller.resignsToAdmitBrokers = (isInContact) => {
+  controller.resignsIfUnreachable = () => {
     const { epoch, image } = controller
-    const liveIds = otherLiveIds()
-    const joiningIds = [...fetchingIds()].filter(
-      (id) => id !== quorum.nodeId && !liveIds.includes(id) && !image.dedicatedControllers.includes(id),
-    )
-    const brokerIds = joiningIds.filter((id) => !isInContact(id))
-    if (2 * brokerIds.length <= liveIds.length + joiningIds.length) {
+    const passiveIds = isVersionFinalized(image, VersionLevel.CONTROLLER_LINKS)
+      ? []
+      : image.dedicatedControllers
+    const ids = fetchingIds().filter((id) => !passiveIds.includes(id))
+    const isOnlyDialled = new Map<number, boolean>()
+    for (const { nodeId, isDialled } of peers.describe())
+      isOnlyDialled.set(nodeId, isDialled && isOnlyDialled.get(nodeId) !== false)
+    const lockedOutIds = ids.filter((id) => isOnlyDialled.get(id) === true)
+    if (2 * lockedOutIds.length <= ids.length) {
       lockout = null
       return false
     }
     if (lockout?.epoch !== epoch) lockout = { epoch, sinceMs: clock.monotonicMs() }
-    return clock.monotonicMs() - lockout.sinceMs >= SESSIONS_TO_JOIN * sessionMs && resign(brokerIds)
+    return clock.monotonicMs() - lockout.sinceMs >= SESSIONS_TO_CONNECT * sessionMs && resign(lockedOutIds)
   }
+}
+
+/** A dedicated controller sends no heartbeats, so it connects to the active one only to show that it can. */
+export function keepConnectedToLeader(clock: Clock, { quorum, peers, sessionMs }: Options): Cancel {
+  let cancel: Cancel
+  const connect = (): void => {
+    const { leaderId, nodeId } = quorum
+    if (leaderId !== null && leaderId !== nodeId) peers.connect(leaderId, 'control')
+    cancel = clock.after(sessionMs / 2, connect)
+  }
+  connect()
+  return () => cancel()
 }

@@ -119,6 +119,84 @@ it('R23: dedicated controllers, which send no heartbeats, do not make their lead
   expect(resignations(cluster)).toEqual([])
 })
 
+it('R23: brokers return after a clean stop with any one dedicated controller unreachable', async () => {
+  let resignedCount = 0
+  for (const id of [1, 2, 3]) {
+    const cluster = new SimCluster({ seed: 'dedicated' })
+    for (const host of cluster.hosts) host.settings = { 'process.roles': 'controller' }
+    const brokers = [cluster.addHost(), cluster.addHost()]
+    await cluster.begun()
+    for (const host of cluster.hosts.toReversed()) await cluster.run(cluster.end(host, 'close'))
+    block(cluster, cluster.host(id))
+    for (const host of cluster.hosts) void cluster.revive(host)
+    await cluster.run(() => areLive(brokers), 10 * SESSION_MS)
+    resignedCount += resignations(cluster).length
+  }
+  expect(resignedCount).toBeGreaterThan(0)
+})
+
+it('R23: brokers that the controller rejects do not make it resign', async () => {
+  const cluster = new SimCluster({ seed: 'rejected' })
+  for (const host of cluster.hosts) host.settings = { 'process.roles': 'controller' }
+  await cluster.begun()
+  cluster.restartMs = 200
+  for (let count = 0; count < 3; count++) {
+    const host = cluster.addHost()
+    host.features = new Map([['millrace.version', { min: 1, max: 3 }]])
+    void cluster.revive(host)
+  }
+  await cluster.pass(5 * SESSION_MS)
+  expect(cluster.ended.length).toBeGreaterThan(3)
+  expect(resignations(cluster)).toEqual([])
+})
+
+/** Broker 3 lacks the record `b`, and starts last. */
+async function restartWithout(id, how, isUnclean) {
+  const cluster = await SimCluster.start({ seed: 'restarted' })
+  const configs = { 'unclean.leader.election.enable': String(isUnclean) }
+  await cluster.createTopic('t', { assignments: [[1, 2, 3]], configs })
+  await sendEach(cluster, 't', ['a'])
+  await cluster.run(cluster.end(cluster.host(3), how))
+  await sendEach(cluster, 't', ['b'])
+  for (const other of [2, 1]) await cluster.run(cluster.end(cluster.host(other), how))
+  block(cluster, cluster.host(id))
+  for (const other of [1, 2]) void cluster.revive(cluster.host(other))
+  await cluster.pass(4 * SESSION_MS)
+  void cluster.revive(cluster.host(3))
+  await cluster.pass(10 * SESSION_MS)
+  return cluster
+}
+
+it.each([
+  ...[1, 2, 3].flatMap((id) => ['close', 'power cut'].map((how) => [id, how, false])),
+  [1, 'close', true],
+])(
+  'R23: a restarted replica takes over from broker %d after a %s, unclean %s',
+  async (id, how, isUnclean) => {
+    const cluster = await restartWithout(id, how, isUnclean)
+    const { leader, leaderEpoch, lossEpoch } = cluster.partition('t')
+    expect([null, id]).not.toContain(leader)
+    expect(lossEpoch).toBeUndefined()
+    await sendEach(cluster, 't', ['c'])
+    expect(await readIds(cluster, 't')).toEqual(['a', 'b', 'c'])
+    await cluster.pass(5 * SESSION_MS)
+    expect(cluster.partition('t').leaderEpoch).toBe(leaderEpoch)
+  },
+)
+
+it.each([
+  [2, 'close'],
+  [1, 'power cut'],
+  [2, 'power cut'],
+])('R23: broker %d stays after a %s if its unclean election left no other candidate', async (id, how) => {
+  const cluster = await restartWithout(id, how, true)
+  const { leader, leaderEpoch, lossEpoch } = cluster.partition('t')
+  expect([leader, lossEpoch]).toEqual([id, leaderEpoch])
+  cluster.simulation.network.heal()
+  await sendEach(cluster, 't', ['c'])
+  expect(await readIds(cluster, 't')).toEqual(['a', 'b', 'c'])
+})
+
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {
   const { cluster, ids, drop } = await start('shrunk', { lagMs: 300 })
   drop(ids.slice(1), [ids[0]])

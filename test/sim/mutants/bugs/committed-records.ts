@@ -155,7 +155,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   {
     id: 'unreachable-controller-admits-none',
     file: 'src/controller/controller.ts',
-    find: 'if (this.resignsToAdmitBrokers((id) => this.#sessions.isInContact(id))) return',
+    find: 'if (this.resignsIfUnreachable()) return',
     replace: '',
     what: 'A controller that no fenced or new broker reaches keeps its role.',
     breaks: ['R23'],
@@ -168,8 +168,23 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'unreachable-leader-is-elected-again',
+    file: 'src/controller/reachable-replicas.ts',
+    find: '!yielding.includes(id) && ',
+    replace: '',
+    what: 'An unreachable leader returns before the restarted replicas have reported their logs.',
+    breaks: ['R23'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        name: 'a restarted replica takes over',
+      },
+    },
+  },
+  {
     id: 'one-follower-deposes-leader',
-    file: 'src/controller/unreachable-leaders.ts',
+    file: 'src/controller/reachable-replicas.ts',
     find: 'if (live.length - cutOffCount >= neededCount) return undefined',
     replace: '',
     what: 'One follower that cannot reach the leader deposes it.',
@@ -184,7 +199,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'successor-need-not-be-reachable',
-    file: 'src/controller/unreachable-leaders.ts',
+    file: 'src/controller/reachable-replicas.ts',
     find: 'reaches(follower, id, context)).length >= neededCount',
     replace: 'reaches(follower, id, context)).length >= 1',
     what: 'Leadership circles among replicas that cannot reach each other.',

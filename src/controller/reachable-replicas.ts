@@ -1,0 +1,62 @@
+/** What the brokers' probes say about the replicas of one partition (docs/development/faults.md R23). Pure. */
+import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
+import type { PartitionImage } from '../metadata/cluster-image.ts'
+import type { DecisionContext } from './operation.ts'
+import type { ElectionRules } from './partition-change.ts'
+
+type ReachContext = Pick<DecisionContext, 'image' | 'reachOf'>
+
+/** The first of `ids` that could commit in place of `leader`; undefined if there is none, or if `leader` can commit. */
+export function findSuccessor(
+  partition: PartitionImage,
+  { leader, ids }: { readonly leader: number; readonly ids: readonly number[] },
+  rules: ElectionRules,
+  context: ReachContext,
+): number | undefined {
+  const { replicas } = partition
+  const live = replicas.filter((id) => context.image.brokers.get(id)?.isFenced === false)
+  const cutOffCount = live.filter((id) => context.reachOf(id).unreachableIds.includes(leader)).length
+  if (cutOffCount === 0) return undefined
+  const minIsr =
+    rules.isBalancing?.(partition) === true
+      ? minIsrWhileBalancing(rules.minInsyncReplicas, partition)
+      : rules.minInsyncReplicas
+  const neededCount = Math.min(minIsr, replicas.length)
+  if (live.length - cutOffCount >= neededCount) return undefined
+  return ids.find(
+    (id) =>
+      id !== leader &&
+      rules.mayLead(id) &&
+      live.filter((follower) => reaches(follower, id, context)).length >= neededCount,
+  )
+}
+
+/** Whether a replica is too hard to reach to lead, while a restarted candidate could prove its log complete and commit (R25, R26). */
+export function yieldsToComparison(
+  partition: PartitionImage,
+  leader: number,
+  rules: ElectionRules,
+  context: ReachContext,
+): boolean {
+  if (rules.comparison === undefined) return false
+  const { commitPoint, lastKnownEligibleLeaders, verifiedReplicas = [] } = partition
+  const ids = commitPoint === undefined ? verifiedReplicas : lastKnownEligibleLeaders
+  return findSuccessor(partition, { leader, ids }, rules, context) !== undefined
+}
+
+/** The rules for a partition without a leader. A replica that yields has every committed record, so no loss is accepted meanwhile. */
+export function withoutYielding(
+  partition: PartitionImage,
+  rules: ElectionRules,
+  context: ReachContext,
+): ElectionRules {
+  const yielding = partition.eligibleLeaderReplicas.filter(
+    (id) => rules.mayLead(id) && yieldsToComparison(partition, id, rules, context),
+  )
+  if (yielding.length === 0) return rules
+  return { ...rules, allowsUnclean: false, mayLead: (id) => !yielding.includes(id) && rules.mayLead(id) }
+}
+
+export function reaches(fromId: number, toId: number, { reachOf }: ReachContext): boolean {
+  return fromId === toId || reachOf(fromId).reachableIds.includes(toId)
+}
