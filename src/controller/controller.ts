@@ -59,6 +59,7 @@ import type { AllocateProducerIds, ProducerIdBlock } from './producer-ids.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
 import { createTopics, deleteTopics } from './topics.ts'
 import { replaceUnreachableLeaders } from './unreachable-leaders.ts'
+import type { Comparisons } from './unreachable-leaders.ts'
 
 interface Fenced {
   /** Monotonic time. */
@@ -78,6 +79,7 @@ export class Controller {
   #grownImage: ClusterImage | null = null
   #sessions: BrokerSessions
   #reports = new LogReports()
+  #comparisons: Comparisons = new Map()
   /** True from activation, or from the start of the first broker, until the first round after a session timeout. */
   #isNew = true
   /**
@@ -418,6 +420,7 @@ export class Controller {
           }
           await this.#relieveBrokers()
           if (this.hasUnreachableBroker) await this.#replaceUnreachableLeaders()
+          else this.#comparisons = new Map()
           this.#reports.prune(this.#processor.tip)
           await this.#replaceLostBrokers()
           if (this.#hasInternalTopicToGrow()) await this.#growInternalTopics()
@@ -468,7 +471,9 @@ export class Controller {
   }
 
   async #replaceUnreachableLeaders(): Promise<void> {
-    for (const brokerId of await this.#processor.run(replaceUnreachableLeaders, null))
+    const { brokerIds, comparisons } = await this.#processor.run(replaceUnreachableLeaders, this.#comparisons)
+    this.#comparisons = comparisons
+    for (const brokerId of brokerIds)
       this.#ports.logger.warn(
         'Followers cannot reach a broker; moved the leaderships that could not commit',
         {

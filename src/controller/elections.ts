@@ -233,7 +233,7 @@ export function changesIn(
       const reports = context.reportsOf?.(context.image, topic.id, partitionId) ?? []
       const rules =
         partition.leader === null && reachOf !== undefined
-          ? withoutYielding(partition, rulesOf(topic), { image, reachOf })
+          ? withoutYielding(partition, reports, rulesOf(topic), { image, reachOf })
           : rulesOf(topic)
       const change = changeOf(partition, { ...target, reports }, rules)
       if (change !== null)

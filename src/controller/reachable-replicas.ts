@@ -1,7 +1,10 @@
 /** What the brokers' probes say about the replicas of one partition (docs/development/faults.md R23). Pure. */
 import { minIsrWhileBalancing } from '../metadata/balanced-partitions.ts'
 import type { PartitionImage } from '../metadata/cluster-image.ts'
+import { findProvenReplica } from './log-comparison.ts'
+import type { LogReport } from './log-comparison.ts'
 import type { DecisionContext } from './operation.ts'
+import { candidatesOf } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
 
 type ReachContext = Pick<DecisionContext, 'image' | 'reachOf'>
@@ -44,17 +47,28 @@ export function yieldsToComparison(
   return findSuccessor(partition, { leader, ids }, rules, context) !== undefined
 }
 
-/** The rules for a partition without a leader. A replica that yields has every committed record, so no loss is accepted meanwhile. */
+/**
+ * The rules for a partition without a leader. A replica that yields has every committed record, so its successor needs proof. If the
+ * candidates have reported without one, it leads again.
+ */
 export function withoutYielding(
   partition: PartitionImage,
+  reports: readonly LogReport[],
   rules: ElectionRules,
   context: ReachContext,
 ): ElectionRules {
-  const yielding = partition.eligibleLeaderReplicas.filter(
-    (id) => rules.mayLead(id) && yieldsToComparison(partition, id, rules, context),
-  )
-  if (yielding.length === 0) return rules
-  return { ...rules, allowsUnclean: false, mayLead: (id) => !yielding.includes(id) && rules.mayLead(id) }
+  const { eligibleLeaderReplicas: elr } = partition
+  const leader = elr.find((id) => rules.mayLead(id) && yieldsToComparison(partition, id, rules, context))
+  if (leader === undefined) return rules
+  const mayLead = (id: number): boolean =>
+    findSuccessor(partition, { leader, ids: [id] }, rules, context) === id
+  const candidates = candidatesOf(partition)
+  const verdict = findProvenReplica({ ...rules.comparison!, candidates, mayLead }, partition, reports)
+  if (verdict !== null || elr.some(mayLead)) return { ...rules, mayLead, awaitsCandidates: false }
+  const haveReported = candidates
+    .filter(mayLead)
+    .every((id) => reports.some(({ brokerId }) => brokerId === id))
+  return haveReported ? rules : { ...rules, mayLead: () => false }
 }
 
 export function reaches(fromId: number, toId: number, { reachOf }: ReachContext): boolean {

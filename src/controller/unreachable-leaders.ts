@@ -3,10 +3,11 @@
  *
  * Invariants:
  * - A leader stays while it and the live replicas that do not report it unreachable satisfy `min.insync.replicas`.
- * - Its successor is in the ISR or the ELR, or wins a comparison of logs, so a false report loses no committed record.
+ * - Its successor is in the ISR or the ELR, or proves its log complete, so a false report loses no committed record.
  * - Enough replicas have reached the successor, so the same reports cannot depose it in turn.
  */
 import type { PartitionImage } from '../metadata/cluster-image.ts'
+import { NO_LEADER } from '../metadata/partition-fold.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { electionRules } from './elections.ts'
 import type { DecisionContext, Operation } from './operation.ts'
@@ -22,23 +23,43 @@ export interface Reach {
 
 export const NOT_PROBED: Reach = { reachableIds: [], unreachableIds: [] }
 
-/** The response lists the brokers that lost a leadership. */
-export const replaceUnreachableLeaders: Operation<null, readonly number[]> = {
-  decide(_request, context) {
+/** By partition, the leader and the broker epochs for which its logs were last compared. A repeat would have the same result. */
+export type Comparisons = ReadonlyMap<string, string>
+
+interface Replaced {
+  /** The brokers that lost a leadership. */
+  readonly brokerIds: readonly number[]
+  /** The request for the next round. */
+  readonly comparisons: Comparisons
+}
+
+export const replaceUnreachableLeaders: Operation<Comparisons, Replaced> = {
+  decide(earlier, context) {
+    const { topicsById, brokers } = context.image
     const rulesOf = electionRules(context)
     const records: MetadataRecordInput[] = []
     const deposed = new Set<number>()
-    for (const topic of context.image.topicsById.values()) {
+    const comparisons = new Map<string, string>()
+    for (const topic of topicsById.values()) {
       for (const [partitionId, partition] of topic.partitions.entries()) {
+        const key = `${topic.id}/${partitionId}`
+        if (earlier.has(key)) comparisons.set(key, earlier.get(key)!)
         const change = deposeLeader(partition, rulesOf(topic), context)
         if (change === null) continue
+        if (change.leader === NO_LEADER) {
+          comparisons.set(
+            key,
+            [partition.leader, ...partition.replicas.map((id) => brokers.get(id)?.epoch)].join(),
+          )
+          if (comparisons.get(key) === earlier.get(key)) continue
+        }
         records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
         deposed.add(partition.leader!)
       }
     }
-    return { records, response: [...deposed] }
+    return { records, response: { brokerIds: [...deposed], comparisons } }
   },
-  reject: () => [],
+  reject: (comparisons) => ({ brokerIds: [], comparisons }),
 }
 
 function deposeLeader(

@@ -197,6 +197,38 @@ it.each([
   expect(await readIds(cluster, 't')).toEqual(['a', 'b', 'c'])
 })
 
+it.each([2, 3])(
+  'R23: the leader of %d replicas returns, and stays, if the others restart from old disks',
+  async (replicaCount) => {
+    const { cluster, ids, drop } = await start('old disks', { replicaCount })
+    const followers = ids.slice(1).map((id) => cluster.host(id))
+    const copies = followers.map(({ node }) => node.disk.backUp())
+    await sendEach(cluster, 't', ['b'])
+    for (const host of followers) cluster.kill(host, 'power cut')
+    await cluster.pass(3 * SESSION_MS)
+    drop(ids.slice(1), [ids[0]])
+    for (const [index, host] of followers.entries()) {
+      host.node.disk.restore(copies[index])
+      void cluster.revive(host)
+    }
+    await cluster.pass(3 * TAKEOVER_MS)
+    expect(cluster.partition('t')).toMatchObject({ leader: ids[0], leaderEpoch: 2 })
+    expect(await readIds(cluster, 't')).toEqual(['a', 'b'])
+  },
+)
+
+it('R23: the reachable candidate takes over although an unreachable one reports first', async () => {
+  const { cluster, ids, drop } = await start('two unreachable')
+  for (const id of ids.slice(1)) cluster.kill(cluster.host(id), 'crash')
+  await cluster.pass(3 * SESSION_MS)
+  cluster.simulation.network.delay(`b${ids[2]}`, cluster.controller.name, [20, 21])
+  drop(ids, ids.slice(0, 2))
+  for (const id of ids.slice(1)) void cluster.revive(cluster.host(id))
+  await cluster.pass(2 * TAKEOVER_MS)
+  expect(cluster.partition('t')).toMatchObject({ leader: ids[2], leaderEpoch: 2 })
+  await sendEach(cluster, 't', ['b'])
+})
+
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {
   const { cluster, ids, drop } = await start('shrunk', { lagMs: 300 })
   drop(ids.slice(1), [ids[0]])
