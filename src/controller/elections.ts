@@ -37,7 +37,12 @@ export function isHealthy({ image, isMetadataStalled }: DecisionContext, brokerI
 
 /** What elections read. Without heartbeats and reports, no broker is responsive and no logs are compared. */
 export type ElectionContext = Pick<DecisionContext, 'image' | 'settings'> &
-  Partial<Pick<DecisionContext, 'isResponsive' | 'reportsOf' | 'isNewController' | 'isOutvoted' | 'reachOf'>>
+  Partial<
+    Pick<
+      DecisionContext,
+      'isResponsive' | 'reportsOf' | 'isNewController' | 'isOutvoted' | 'reachOf' | 'isMetadataStalled'
+    >
+  >
 
 /** A value other than the default lets an election drop committed records. */
 const LOSSY_SETTINGS = [topicConfigs.shape.uncleanLeaderElectionEnable, topicConfigs.shape.durability].map(
@@ -224,7 +229,7 @@ export function changesIn(
   targetOf: (partition: PartitionImage, topic: TopicImage, partitionId: number) => PartitionTarget | null,
 ): MetadataRecordInput[] {
   const records: MetadataRecordInput[] = []
-  const { image, reachOf } = context
+  const { image, reachOf, isMetadataStalled = (): boolean => false } = context
   const rulesOf = electionRules(context, mayLead)
   for (const topic of context.image.topicsById.values()) {
     for (const [partitionId, partition] of topic.partitions.entries()) {
@@ -233,7 +238,7 @@ export function changesIn(
       const reports = context.reportsOf?.(context.image, topic.id, partitionId) ?? []
       const rules =
         partition.leader === null && reachOf !== undefined
-          ? withoutYielding(partition, reports, rulesOf(topic), { image, reachOf })
+          ? withoutYielding(partition, reports, rulesOf(topic), { image, reachOf, isMetadataStalled })
           : rulesOf(topic)
       const change = changeOf(partition, { ...target, reports }, rules)
       if (change !== null)

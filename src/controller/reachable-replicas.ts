@@ -7,7 +7,7 @@ import type { DecisionContext } from './operation.ts'
 import { candidatesOf } from './partition-change.ts'
 import type { ElectionRules } from './partition-change.ts'
 
-type ReachContext = Pick<DecisionContext, 'image' | 'reachOf'>
+type ReachContext = Pick<DecisionContext, 'image' | 'reachOf' | 'isMetadataStalled'>
 
 /** The first of `ids` that could commit in place of `leader`; undefined if there is none, or if `leader` can commit. */
 export function findSuccessor(
@@ -30,6 +30,7 @@ export function findSuccessor(
     (id) =>
       id !== leader &&
       rules.mayLead(id) &&
+      !context.isMetadataStalled(id) &&
       live.filter((follower) => reaches(follower, id, context)).length >= neededCount,
   )
 }

@@ -229,6 +229,20 @@ it('R23: the reachable candidate takes over although an unreachable one reports 
   await sendEach(cluster, 't', ['b'])
 })
 
+it('R23: the leader returns if its successor cannot apply metadata, and so never reports', async () => {
+  const { cluster, ids, drop } = await start('full disk', { replicaCount: 2 })
+  const follower = cluster.host(ids[1])
+  await cluster.run(cluster.end(follower, 'close'))
+  drop([ids[1]], [ids[0]])
+  await cluster.run(cluster.revive(follower))
+  await cluster.pass(SESSION_MS)
+  // Another process takes whatever space the broker frees.
+  Object.defineProperty(follower.node.disk, 'freeBytes', { get: () => 0, set: () => undefined })
+  await cluster.pass(2 * TAKEOVER_MS)
+  expect(cluster.partition('t')).toMatchObject({ leader: ids[0], leaderEpoch: 2 })
+  expect(await readIds(cluster, 't')).toEqual(['a'])
+})
+
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {
   const { cluster, ids, drop } = await start('shrunk', { lagMs: 300 })
   drop(ids.slice(1), [ids[0]])
