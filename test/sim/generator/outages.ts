@@ -130,7 +130,7 @@ function comeBackInTime(world: World): void {
   for (const host of shuffled(world)) {
     atMs += random.between(0, anyOf(random, [1, 100, 2 * SESSION_MS, 10 * SESSION_MS]))
     cluster.simulation.schedule(atMs, `${host.name} has power again`, () => {
-      if (!host.node.isUp) void cluster.revive(host)
+      if (cluster.hosts.includes(host) && !host.node.isUp) void cluster.revive(host)
     })
   }
 }
