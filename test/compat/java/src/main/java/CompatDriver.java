@@ -110,6 +110,8 @@ public final class CompatDriver {
         return take(command.get("count").getAsInt(), command.get("ms").getAsLong());
       case "commit":
         member.commitSync(taken);
+        // A later commit would otherwise rewind partitions that have moved to another member.
+        taken.clear();
         return null;
       case "leave":
         leave();
