@@ -18,7 +18,7 @@ import type { Operation, DecisionContext } from './operation.ts'
 import { machineOf } from './failure-domains.ts'
 import { candidatesOf, changeOf } from './partition-change.ts'
 import type { ComparisonRules, ElectionRules, PartitionTarget } from './partition-change.ts'
-import { withoutYielding } from './reachable-replicas.ts'
+import { withoutUnreachable, withoutYielding } from './reachable-replicas.ts'
 
 /** Whether the broker may be given new leaderships and replicas. */
 export function isAvailable(image: ClusterImage, brokerId: number): boolean {
@@ -158,10 +158,18 @@ export function electForShutdown(brokerId: number, context: DecisionContext): Me
  */
 export const relieveBroker: Operation<{ readonly brokerId: number }, { readonly movedCount: number }> = {
   decide({ brokerId }, context) {
-    const mayLead = (id: number): boolean => isHealthy(context, id)
-    const records = changesIn(context, mayLead, ({ leader, isr }) =>
-      leader === brokerId && isr.some((id) => id !== brokerId && mayLead(id)) ? {} : null,
-    )
+    const rulesOf = electionRules(context, (id) => isHealthy(context, id))
+    const records: MetadataRecordInput[] = []
+    for (const topic of context.image.topicsById.values()) {
+      for (const [partitionId, partition] of topic.partitions.entries()) {
+        if (partition.leader !== brokerId) continue
+        const rules = withoutUnreachable(partition, rulesOf(topic), context)
+        if (!partition.isr.some((id) => id !== brokerId && rules.mayLead(id))) continue
+        const change = changeOf(partition, {}, rules)
+        if (change !== null)
+          records.push({ kind: 'partitionChange', topicId: topic.id, partitionId, ...change })
+      }
+    }
     return { records, response: { movedCount: records.length } }
   },
   reject: () => ({ movedCount: 0 }),

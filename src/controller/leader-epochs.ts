@@ -10,6 +10,7 @@ import type { ErrorName } from '../protocol/errors.ts'
 import type { Operation } from './operation.ts'
 import { electionRules, isHealthy } from './elections.ts'
 import { changeOf } from './partition-change.ts'
+import { withoutUnreachable } from './reachable-replicas.ts'
 
 export interface RenewLeaderEpochs {
   readonly brokerId: number
@@ -44,7 +45,7 @@ export const renewLeaderEpochs: Operation<RenewLeaderEpochs, LeaderEpochsRenewed
         if (topic === undefined || partition?.leader !== brokerId) return []
         if (partition.leaderEpoch !== leaderEpoch) return []
         // A record that names the leader starts a new leader epoch, even if the leader is unchanged.
-        const change = changeOf(partition, {}, rulesOf(topic))
+        const change = changeOf(partition, {}, withoutUnreachable(partition, rulesOf(topic), context))
         return [{ kind: 'partitionChange', topicId, partitionId, leader: brokerId, ...change }]
       },
     )

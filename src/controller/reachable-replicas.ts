@@ -16,16 +16,9 @@ export function findSuccessor(
   rules: ElectionRules,
   context: ReachContext,
 ): number | undefined {
-  const { replicas } = partition
-  const live = replicas.filter((id) => context.image.brokers.get(id)?.isFenced === false)
-  const cutOffCount = live.filter((id) => context.reachOf(id).unreachableIds.includes(leader)).length
-  if (cutOffCount === 0) return undefined
-  const minIsr =
-    rules.isBalancing?.(partition) === true
-      ? minIsrWhileBalancing(rules.minInsyncReplicas, partition)
-      : rules.minInsyncReplicas
-  const neededCount = Math.min(minIsr, replicas.length)
-  if (live.length - cutOffCount >= neededCount) return undefined
+  if (!isCutOff(partition, leader, rules, context)) return undefined
+  const live = liveReplicas(partition, context)
+  const neededCount = countToCommit(partition, rules)
   return ids.find(
     (id) =>
       id !== leader &&
@@ -33,6 +26,39 @@ export function findSuccessor(
       !context.isMetadataStalled(id) &&
       live.filter((follower) => reaches(follower, id, context)).length >= neededCount,
   )
+}
+
+/** The rules for a leader that hands over by choice. An unreachable successor would be deposed at once, perhaps in favour of that leader. */
+export function withoutUnreachable(
+  partition: PartitionImage,
+  rules: ElectionRules,
+  context: ReachContext,
+): ElectionRules {
+  return { ...rules, mayLead: (id) => rules.mayLead(id) && !isCutOff(partition, id, rules, context) }
+}
+
+/** Whether so many replicas report `leader` unreachable that it cannot commit. */
+function isCutOff(
+  partition: PartitionImage,
+  leader: number,
+  rules: ElectionRules,
+  context: ReachContext,
+): boolean {
+  const live = liveReplicas(partition, context)
+  const cutOffCount = live.filter((id) => context.reachOf(id).unreachableIds.includes(leader)).length
+  return cutOffCount > 0 && live.length - cutOffCount < countToCommit(partition, rules)
+}
+
+function liveReplicas({ replicas }: PartitionImage, { image }: ReachContext): number[] {
+  return replicas.filter((id) => image.brokers.get(id)?.isFenced === false)
+}
+
+function countToCommit(partition: PartitionImage, rules: ElectionRules): number {
+  const minIsr =
+    rules.isBalancing?.(partition) === true
+      ? minIsrWhileBalancing(rules.minInsyncReplicas, partition)
+      : rules.minInsyncReplicas
+  return Math.min(minIsr, partition.replicas.length)
 }
 
 /** Whether a replica is too hard to reach to lead, while a restarted candidate could prove its log complete and commit (R25, R26). */

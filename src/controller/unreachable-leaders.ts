@@ -23,7 +23,7 @@ export interface Reach {
 
 export const NOT_PROBED: Reach = { reachableIds: [], unreachableIds: [] }
 
-/** By partition, the leader and the broker epochs for which its logs were last compared. A repeat would have the same result. */
+/** By partition, the leader and the broker epochs for which its logs were last compared. Each gets one attempt, so that leadership cannot flap. */
 export type Comparisons = ReadonlyMap<string, string>
 
 interface Replaced {

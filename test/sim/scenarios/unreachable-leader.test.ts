@@ -2,16 +2,17 @@
 import { expect, it } from 'vitest'
 import { assessHealth } from '../../../src/health/assess-health.ts'
 import { describeDisks } from '../../../src/health/disk-findings.ts'
-import { readIds, sendEach } from '../support/records.ts'
+import { numbered, readIds, sendEach } from '../support/records.ts'
 import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
 const TAKEOVER_MS = 8000
 
 /** The controller holds no replica. The lag time is too long to help, and preferred leaders are restored every second. */
-async function start(seed, { replicaCount = 3, minIsr = 2, lagMs = 600_000 } = {}) {
+async function start(seed, { replicaCount = 3, minIsr = 2, lagMs = 600_000, own = {} } = {}) {
   const settings = {
     'replica.lag.time.max.ms': String(lagMs),
     'leader.imbalance.check.interval.seconds': '1',
+    ...own,
   }
   const cluster = await SimCluster.start({ seed, brokers: 5, settings })
   const ids = [1, 2, 3, 4, 5].filter((id) => id !== cluster.controller.id).slice(0, replicaCount)
@@ -241,6 +242,24 @@ it('R23: the leader returns if its successor cannot apply metadata, and so never
   await cluster.pass(2 * TAKEOVER_MS)
   expect(cluster.partition('t')).toMatchObject({ leader: ids[0], leaderEpoch: 2 })
   expect(await readIds(cluster, 't')).toEqual(['a'])
+})
+
+it.each([
+  ['full', (disk) => (disk.freeBytes = 2 ** 21 + 2 ** 20)],
+  ['slow', (disk) => (disk.latency = { ...disk.latency, sync: [400, 400] })],
+])('R23: a successor with a %s disk does not hand back to the unreachable leader', async (seed, impair) => {
+  const { cluster, ids, drop } = await start(seed, { own: { 'log.disk.reserve.bytes': String(2 ** 22) } })
+  drop(ids.slice(1), [ids[0]])
+  await cluster.run(() => cluster.partition('t').leader === ids[1], TAKEOVER_MS)
+  await cluster.run(() => cluster.partition('t').isr.length === 3, TAKEOVER_MS)
+  const { leaderEpoch } = cluster.partition('t')
+  impair(cluster.host(ids[1]).node.disk)
+  await cluster.pass(SESSION_MS)
+  const values = numbered('b', 20)
+  await sendEach(cluster, 't', values)
+  await cluster.pass(2 * TAKEOVER_MS)
+  expect(cluster.partition('t')).toMatchObject({ leader: ids[2], leaderEpoch: leaderEpoch + 1 })
+  expect(await readIds(cluster, 't')).toEqual(['a', ...values])
 })
 
 it('R23: an eligible replica takes over after the leader has shrunk the ISR', async () => {

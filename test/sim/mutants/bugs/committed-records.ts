@@ -185,8 +185,8 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
   {
     id: 'one-follower-deposes-leader',
     file: 'src/controller/reachable-replicas.ts',
-    find: 'if (live.length - cutOffCount >= neededCount) return undefined',
-    replace: '',
+    find: 'return cutOffCount > 0 && live.length - cutOffCount < countToCommit(partition, rules)',
+    replace: 'return cutOffCount > 0',
     what: 'One follower that cannot reach the leader deposes it.',
     breaks: ['R23'],
     scenarios: [],
@@ -209,6 +209,21 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
       test: {
         file: 'test/sim/scenarios/unreachable-leader.test.ts',
         name: 'no replica reaches another',
+      },
+    },
+  },
+  {
+    id: 'handover-to-unreachable-broker',
+    file: 'src/controller/reachable-replicas.ts',
+    find: 'rules.mayLead(id) && !isCutOff(partition, id, rules, context)',
+    replace: 'rules.mayLead(id)',
+    what: 'Leadership alternates between an unreachable broker and one with a full or slow disk.',
+    breaks: ['R23'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        name: 'does not hand back to the unreachable leader',
       },
     },
   },
