@@ -16,6 +16,7 @@ import type {
 } from './admin-group-types.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
+import { askCoordinators } from './ask-coordinators.ts'
 import { abortable, pause } from '../backoff.ts'
 import { checkList } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
@@ -43,7 +44,7 @@ const NOT_OF_THIS_PROTOCOL: ReadonlySet<string> = new Set([
   'CLIENT_UNSUPPORTED_BY_BROKER',
 ])
 
-/** Asks all brokers; anew, all of them, when one cannot answer: what it coordinated may be elsewhere meanwhile. */
+/** After a retriable failure all brokers are asked again, since groups move. */
 export async function listGroups(
   requests: AdminRequests,
   options: ListGroupsOptions,
@@ -54,19 +55,12 @@ export async function listGroups(
   await requests.refresh(options)
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
   for (let attempt = 1; ; attempt++) {
-    const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())
-    const failures: ItemFailure[] = []
-    const found = new Map<string, GroupListing>()
-    await Promise.all(
-      Array.from(cluster.nodes.keys(), async (brokerId) => {
-        try {
-          for (const listing of await groupsOf(requests, brokerId, options, requests.attemptMs(leftMs)))
-            found.set(listing.groupId, listing)
-        } catch (error) {
-          failures.push(asFailure(`broker ${brokerId}`, error))
-        }
-      }),
+    const timeoutMs = requests.attemptMs(Math.max(1, deadlineMs - clock.monotonicMs()))
+    const sent = { signal: options.signal, timeoutMs }
+    const { values, failures } = await askCoordinators(requests, 'group', sent, (brokerId) =>
+      groupsOf(requests, brokerId, options, timeoutMs),
     )
+    const found = new Map(values.flat().map((listing) => [listing.groupId, listing]))
     if (failures.length === 0) return [...found.values()].sort((a, b) => compare(a.groupId, b.groupId))
     const mayPass = failures.every(({ error }) => error.retriable)
     if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)

@@ -17,6 +17,7 @@ import type {
 } from './admin-transaction-types.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { isRequested } from './admin-validation.ts'
+import { askCoordinators } from './ask-coordinators.ts'
 
 /** The epoch that fences a producer never runs a transaction, so any valid timeout will do. */
 const FENCING_TIMEOUT_MS = 1
@@ -31,14 +32,14 @@ export async function listTransactions(
   await requests.refresh(options)
   return requests.withFreshMetadata(attempted, options, async (timeoutMs) => {
     const body = { stateFilters: states, producerIdFilters: producerIds }
-    const responses = await Promise.all(
-      Array.from(requests.cluster.nodes.keys(), (brokerId) =>
-        requests.link(brokerId).request('ListTransactions', { ...body, brokerId }, { signal, timeoutMs }),
-      ),
+    const sent = { signal, timeoutMs }
+    const { values, failures } = await askCoordinators(requests, 'transaction', sent, (brokerId) =>
+      requests.link(brokerId).request('ListTransactions', { ...body, brokerId }, sent),
     )
+    if (failures.length > 0) throw failures[0]!.error
     // Older brokers behind a shared WebSocket address each list the whole cluster.
     const found = new Map<string, TransactionListing>()
-    for (const { errorCode, unknownStateFilters, transactionStates } of responses) {
+    for (const { errorCode, unknownStateFilters, transactionStates } of values) {
       if (errorCode !== 0) throw brokerError(attempted, errorCode)
       if (unknownStateFilters.length > 0)
         throw new ClientError(

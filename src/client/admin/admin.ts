@@ -315,7 +315,7 @@ export class Admin {
   }
 
   /**
-   * Lists the groups of all brokers, sorted by ID. It fails rather than return an incomplete list.
+   * Lists the groups of all coordinators, sorted by ID. It fails rather than return an incomplete list.
    *
    * @throws {ClientError} `COORDINATOR_LOAD_IN_PROGRESS` and others; `failures` names the brokers.
    */

@@ -8,6 +8,7 @@ import { byPlace, groupsOf } from '../admin/admin-groups.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
 import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
+import { askCoordinators } from '../admin/ask-coordinators.ts'
 import { pause } from '../backoff.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { ItemFailure } from '../client-error.ts'
@@ -67,20 +68,14 @@ export async function readGroupPositions(
   const groups = new Map<string, GroupPositions>()
   for (let attempt = 1; ; attempt++) {
     await requests.refresh({ signal, timeoutMs: leftMs() })
-    const failures: ItemFailure[] = []
     const sent = { signal, timeoutMs: requests.attemptMs(leftMs()) }
-    await Promise.all(
-      Array.from(cluster.nodes.keys(), async (brokerId) => {
-        try {
-          for (const result of await readBroker(requests, brokerId, query.types, sent))
-            if ('error' in result) failures.push(result)
-            else groups.set(result.groupId, result)
-        } catch (error) {
-          if (!(error instanceof ClientError) || signal?.aborted === true) throw error
-          failures.push({ item: `broker ${brokerId}`, error })
-        }
-      }),
+    const { values, failures } = await askCoordinators(requests, 'group', sent, (brokerId) =>
+      readBroker(requests, brokerId, query.types, sent),
     )
+    if (signal?.aborted === true && failures.length > 0) throw failures[0]!.error
+    for (const result of values.flat())
+      if ('error' in result) failures.push(result)
+      else groups.set(result.groupId, result)
     const mayPass = failures.some(({ error }) => error.retriable)
     if (!mayPass || attempt >= attemptsMax || clock.monotonicMs() >= deadlineMs)
       return {
