@@ -1,7 +1,8 @@
 /** `millrace cluster storage` and `millrace cluster restore-point`: the sizes on disk and in the bucket, and uploads on demand. */
 import { Command } from 'commander'
 import { groupBy } from '../../src/base/group-by.ts'
-import type { LogDirDescription } from '../../src/index.ts'
+import { isNoResponse } from '../../src/health/disk-findings.ts'
+import type { Admin, LogDirDescription } from '../../src/index.ts'
 import { parseDuration } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { OutputOptions } from '../connect.ts'
@@ -47,7 +48,7 @@ export function storageCommand(context: Context): Command {
     withClient(context, options, async (client) => {
       const { out, err } = context
       if (topics.length > 0) await client.admin().describeTopics(topics)
-      const logDirs = await client.admin().describeLogDirs()
+      const logDirs = await describeReachable(context, client.admin())
       const rows = rowsOf(logDirs).filter(({ topic, remote }) =>
         topics.length === 0 ? remote !== undefined : topics.includes(topic),
       )
@@ -80,6 +81,21 @@ export function storageCommand(context: Context): Command {
       for (const problem of problems) await err.note(problem)
     }),
   )
+}
+
+/** An unreachable broker is left out with a note, as one that is down is left out of the metadata. */
+async function describeReachable({ err }: Context, admin: Admin): Promise<LogDirDescription[]> {
+  const live = (await admin.describeCluster()).brokers.filter(({ isFenced }) => !isFenced)
+  const results = await Promise.allSettled(live.map(({ id }) => admin.describeLogDirs([id])))
+  const logDirs = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+  for (const [index, result] of results.entries()) {
+    if (result.status === 'fulfilled') continue
+    if (logDirs.length === 0 || !isNoResponse(result.reason)) throw result.reason
+    await err.note(
+      `Cannot reach broker ${live[index]!.id}, so its replicas are left out. Run \`millrace cluster health\``,
+    )
+  }
+  return logDirs
 }
 
 function rowsOf(logDirs: readonly LogDirDescription[]): StorageRow[] {

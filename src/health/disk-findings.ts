@@ -15,6 +15,10 @@ const NO_RESPONSE: ReadonlySet<string> = new Set([
   'REQUEST_TIMED_OUT',
 ])
 
+export function isNoResponse(error: unknown): boolean {
+  return error instanceof ClientError && NO_RESPONSE.has(error.code)
+}
+
 export interface DiskFacts {
   readonly logDirs: readonly LogDirDescription[]
   /** Brokers that report a stalled or failed disk, in ascending order. */
@@ -35,7 +39,7 @@ export async function describeDisks(
     brokerIds.map((id) =>
       admin.describeLogDirs([id], options).catch((error: unknown): LogDirDescription[] => {
         if (error instanceof ClientError && error.code === 'KAFKA_STORAGE_ERROR') stalledIds.push(id)
-        if (error instanceof ClientError && NO_RESPONSE.has(error.code)) unresponsiveIds.push(id)
+        if (isNoResponse(error)) unresponsiveIds.push(id)
         return []
       }),
     ),
