@@ -27,6 +27,7 @@ const DEVIATIONS = [
   'AlterUserScramCredentials upsertions have Millrace-specific tagged fields, `storedKey` and `serverKey` (tags 30 and 31), which import the result of ExportCredentials.',
   'OpenShareState and WriteShareState replace the share coordinator APIs of Kafka (83 to 87). See [Share group design](share-design.md).',
   'DescribeLogDirs, ListGroups, ListTransactions, ShareFetch and ShareAcknowledge requests have a Millrace-specific tagged field, `brokerId` (tag 30). It lets a WebSocket client select a broker when all brokers share one address.',
+  'If a ListGroups or ListTransactions request has `brokerId`, its response names the leader of each partition of the internal topic in `coordinatorIds` (tag 30), and the partitions that it covers in `listedPartitions` (tag 31). The client retries while a partition with a leader is uncovered, and needs no response from a broker that leads none.',
   'A 64-bit integer beyond ±(2^53 - 1) is rounded to the nearest double. The extremes, -2^63 and 2^63 - 1, are preserved.',
   'An array length is checked against the remaining bytes of the frame before memory is allocated.',
   'Invalid UTF-8 is decoded as U+FFFD, as in Kafka. Topic name validation then rejects it.',

@@ -11,6 +11,8 @@ import { CoordinatorRuntime } from '../../coordinator/runtime.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { NO_LEADER } from '../../metadata/partition-fold.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { partitionOfKey } from './partition-of-key.ts'
 import { ReplicaLog } from './replica-log.ts'
@@ -85,6 +87,18 @@ export class Coordinators<R, S extends Shard<R>> {
   /** All shards that answer here. */
   shards(): IterableIterator<S> {
     return this.#runtime.shards()
+  }
+
+  /** What a listing of `shards()` covers, if it starts in this turn. */
+  get coverage(): ListingCoverage {
+    const { image, topic } = this.#options
+    const partitions = image().topicsByName.get(topic)?.partitions ?? []
+    return {
+      coordinatorIds: partitions.map(({ leader }) => leader ?? NO_LEADER),
+      listedPartitions: [...partitions.keys()].filter(
+        (index) => typeof this.#runtime.findShard(index) !== 'string',
+      ),
+    }
   }
 
   /** Ends all shards: whoever waits is told to look for the coordinator again. */

@@ -6,6 +6,7 @@
  */
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type {
   GroupDescription,
@@ -56,11 +57,10 @@ export async function listGroups(
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
   for (let attempt = 1; ; attempt++) {
     const timeoutMs = requests.attemptMs(Math.max(1, deadlineMs - clock.monotonicMs()))
-    const sent = { signal: options.signal, timeoutMs }
-    const { values, failures } = await askCoordinators(requests, 'group', sent, (brokerId) =>
+    const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       groupsOf(requests, brokerId, options, timeoutMs),
     )
-    const found = new Map(values.flat().map((listing) => [listing.groupId, listing]))
+    const found = new Map(values.flatMap(({ groups }) => groups).map((listing) => [listing.groupId, listing]))
     if (failures.length === 0) return [...found.values()].sort((a, b) => compare(a.groupId, b.groupId))
     const mayPass = failures.every(({ error }) => error.retriable)
     if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)
@@ -74,7 +74,7 @@ export async function groupsOf(
   brokerId: number,
   { states = [], kinds = [], signal }: ListGroupsOptions,
   timeoutMs: number,
-): Promise<GroupListing[]> {
+): Promise<ListingCoverage & { readonly groups: GroupListing[] }> {
   const attempted = `Cannot list the groups of broker ${brokerId}`
   const ready = await requests.link(brokerId).unthrottled(attempted, signal)
   const version = ready.version('ListGroups')
@@ -89,13 +89,14 @@ export async function groupsOf(
   }
   const answer = await ready.request('ListGroups', body, { signal, timeoutMs })
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode)
-  return answer.groups
+  const groups = answer.groups
     .map(({ groupId, protocolType, groupState, groupType }) => ({
       ...{ groupId, protocolType, coordinator: brokerId },
       kind: kindOf(groupType),
       state: groupState === '' ? null : groupState,
     }))
     .filter(({ kind }) => kinds.length === 0 || (kinds as readonly GroupKind[]).includes(kind))
+  return { ...answer, groups }
 }
 
 /** Brokers that do not tell the type have but one. */

@@ -32,15 +32,17 @@ export async function listTransactions(
   await requests.refresh(options)
   return requests.withFreshMetadata(attempted, options, async (timeoutMs) => {
     const body = { stateFilters: states, producerIdFilters: producerIds }
-    const sent = { signal, timeoutMs }
-    const { values, failures } = await askCoordinators(requests, 'transaction', sent, (brokerId) =>
-      requests.link(brokerId).request('ListTransactions', { ...body, brokerId }, sent),
-    )
+    const { values, failures } = await askCoordinators(requests.cluster, attempted, async (brokerId) => {
+      const response = await requests
+        .link(brokerId)
+        .request('ListTransactions', { ...body, brokerId }, { signal, timeoutMs })
+      if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
+      return response
+    })
     if (failures.length > 0) throw failures[0]!.error
     // Older brokers behind a shared WebSocket address each list the whole cluster.
     const found = new Map<string, TransactionListing>()
-    for (const { errorCode, unknownStateFilters, transactionStates } of values) {
-      if (errorCode !== 0) throw brokerError(attempted, errorCode)
+    for (const { unknownStateFilters, transactionStates } of values) {
       if (unknownStateFilters.length > 0)
         throw new ClientError(
           'CLIENT_BAD_ARGUMENT',

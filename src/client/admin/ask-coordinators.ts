@@ -1,85 +1,75 @@
 /**
- * Sends a listing to every broker, because any of them can be a coordinator. A broker that sends heartbeats stays in the metadata even
- * if its port is unreachable, so one that does not respond is left out if the others prove that it coordinates nothing. Control plane.
+ * Sends a listing to every broker, because any of them can be a coordinator. From 0.4.0, each response names the partitions of the
+ * coordinators' topic that it covers. That reveals a partition that is moving between two brokers, and shows that a broker that does not
+ * respond has nothing to list. Such a broker stays in the metadata for as long as it sends heartbeats. Control plane.
  */
 import { errorCode } from '../../protocol/errors.ts'
-import { ClientError } from '../client-error.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
+import { brokerError, ClientError } from '../client-error.ts'
 import type { ItemFailure } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
-import type { RequestOptions } from '../cluster/broker-link.ts'
+import type { Cluster } from '../cluster/cluster.ts'
 import { hedged } from '../cluster/hedge.ts'
-import type { AdminRequests } from './admin-requests.ts'
 
-export interface Responses<T> {
+export interface Listings<T> {
   readonly values: T[]
   /** The items are `broker ID`. */
   readonly failures: ItemFailure[]
 }
 
-/** The leaders of these topics' partitions are the coordinators. */
-const TOPICS = { group: '__consumer_offsets', transaction: '__transaction_state' }
+const NO_LEADER = -1
 
-/** @param ask - Only reads; it may be called twice for a broker. */
-export async function askCoordinators<T>(
-  requests: AdminRequests,
-  kind: keyof typeof TOPICS,
-  options: RequestOptions,
+export async function askCoordinators<T extends ListingCoverage>(
+  cluster: Cluster,
+  attempted: string,
   ask: (brokerId: number) => Promise<T>,
-): Promise<Responses<T>> {
-  const { cluster } = requests
-  const allIds = [...cluster.nodes.keys()]
-  const respondedIds: number[] = []
-  const fromAll = askEach(allIds, async (id) => {
-    const value = await ask(id)
-    respondedIds.push(id)
-    return value
-  })
-  const fromResponsive = async (): Promise<Responses<T>> => {
-    const ids = [...respondedIds]
-    // A minority can be cut off, with old metadata.
-    const suffice = 2 * ids.length >= allIds.length && (await leadAll(requests, ids, TOPICS[kind], options))
-    // Their first responses may precede a takeover.
-    return suffice ? askEach(ids, ask) : fromAll
+): Promise<Listings<T>> {
+  const ids = [...cluster.nodes.keys()]
+  const responses = new Map<number, T>()
+  const errors = new Map<number, unknown>()
+  const pending = new Map<number, Promise<unknown>>()
+  const send = async (id: number): Promise<unknown> => responses.set(id, await ask(id))
+  for (const id of ids) {
+    const settled = send(id).catch((error: unknown) => errors.set(id, error))
+    pending.set(
+      id,
+      settled.then(() => pending.delete(id)),
+    )
   }
-  const outcome = await hedged(cluster.ports.clock, [() => fromAll, fromResponsive], HEDGE_PATIENCE_MS)
-  if (outcome.kind === 'failed') throw outcome.errors[0]!
-  return outcome.value.failures.some(({ error }) => error.retriable) ? fromResponsive() : outcome.value
+  const waits = [() => Promise.all(pending.values()), () => Promise.resolve([])]
+  await hedged(cluster.ports.clock, waits, HEDGE_PATIENCE_MS)
+  while (pending.size > 0 && !suffice(responses, ids.length)) await Promise.race(pending.values())
+
+  const values = ids.flatMap((id) => responses.get(id) ?? [])
+  const failures = ids.flatMap((id) => {
+    if (!errors.has(id)) return []
+    const error = errors.get(id)
+    if (!(error instanceof ClientError)) throw error
+    return error.retriable && suffice(responses, ids.length) ? [] : { item: `broker ${id}`, error }
+  })
+  const lateId = failures.length === 0 ? findLateCoordinator(values) : undefined
+  if (lateId === undefined) return { values, failures }
+  const error = brokerError(attempted, errorCode('COORDINATOR_LOAD_IN_PROGRESS'))
+  return { values, failures: [{ item: `broker ${lateId}`, error }] }
 }
 
-async function askEach<T>(
-  ids: readonly number[],
-  ask: (brokerId: number) => Promise<T>,
-): Promise<Responses<T>> {
-  const responses: Responses<T> = { values: [], failures: [] }
-  for (const [index, result] of (await Promise.allSettled(ids.map(async (id) => ask(id)))).entries()) {
-    if (result.status === 'fulfilled') responses.values.push(result.value)
-    else if (result.reason instanceof ClientError)
-      responses.failures.push({ item: `broker ${ids[index]!}`, error: result.reason })
-    else throw result.reason
-  }
-  return responses
+/** Whether these brokers have listed every partition, and know no other coordinator. A minority may be cut off, with old metadata. */
+function suffice(responses: ReadonlyMap<number, ListingCoverage>, brokerCount: number): boolean {
+  const views = [...responses.values()]
+  return (
+    2 * views.length >= brokerCount &&
+    views.every(({ coordinatorIds }) => coordinatorIds?.every((id) => responses.has(id)) === true) &&
+    findLateCoordinator(views) === undefined
+  )
 }
 
-/** Whether one of the brokers names itself as the leader of each partition. Without DESCRIBE on the topic, that is unknown. */
-async function leadAll(
-  requests: AdminRequests,
-  ids: readonly number[],
-  name: string,
-  options: RequestOptions,
-): Promise<boolean> {
-  const { values: views, failures } = await askEach(ids, async (id) => {
-    const ready = await requests.link(id).unthrottled('Cannot find the coordinators', options.signal)
-    const body = { topics: [{ name }], allowAutoTopicCreation: false }
-    const [topic] = (await ready.request('Metadata', body, { ...options, isDenialFinal: () => true })).topics
-    const partitions = topic?.partitions ?? []
-    return {
-      // Other products may hide the topic. Only Millrace serves ChangeKeys.
-      isAbsent: topic?.errorCode === errorCode('UNKNOWN_TOPIC_OR_PARTITION') && ready.serves('ChangeKeys'),
-      count: partitions.length,
-      led: partitions.filter(({ leaderId }) => leaderId === id).map(({ partitionIndex }) => partitionIndex),
-    }
-  })
-  if (failures.length > 0) return false
-  const ledCount = new Set(views.flatMap(({ led }) => led)).size
-  return views.every(({ isAbsent, count }) => (ledCount === 0 ? isAbsent : count === ledCount))
+/** The leader of a partition that no response covers. A partition without a leader cannot be listed, and is not waited for. */
+function findLateCoordinator(views: readonly ListingCoverage[]): number | undefined {
+  if (views.some(({ coordinatorIds }) => coordinatorIds === null)) return undefined
+  const listed = new Set(views.flatMap(({ listedPartitions }) => listedPartitions))
+  const isOffline = (partition: number): boolean =>
+    views.some(({ coordinatorIds }) => coordinatorIds![partition] === NO_LEADER)
+  return views.flatMap(({ coordinatorIds }) =>
+    coordinatorIds!.filter((_, partition) => !listed.has(partition) && !isOffline(partition)),
+  )[0]
 }

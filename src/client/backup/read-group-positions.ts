@@ -3,6 +3,7 @@
  * (KIP-709), so the round trips do not grow with the number of groups. Control plane.
  */
 import { backoffMs } from '../../base/backoff.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { byPlace, groupsOf } from '../admin/admin-groups.ts'
 import type { GroupListing } from '../admin/admin-group-types.ts'
@@ -69,11 +70,11 @@ export async function readGroupPositions(
   for (let attempt = 1; ; attempt++) {
     await requests.refresh({ signal, timeoutMs: leftMs() })
     const sent = { signal, timeoutMs: requests.attemptMs(leftMs()) }
-    const { values, failures } = await askCoordinators(requests, 'group', sent, (brokerId) =>
+    const { values, failures } = await askCoordinators(cluster, 'Cannot read positions', (brokerId) =>
       readBroker(requests, brokerId, query.types, sent),
     )
     if (signal?.aborted === true && failures.length > 0) throw failures[0]!.error
-    for (const result of values.flat())
+    for (const result of values.flatMap(({ results }) => results))
       if ('error' in result) failures.push(result)
       else groups.set(result.groupId, result)
     const mayPass = failures.some(({ error }) => error.retriable)
@@ -97,11 +98,11 @@ async function readBroker(
   brokerId: number,
   types: readonly GroupType[],
   sent: RequestOptions & { readonly timeoutMs: number },
-): Promise<Result[]> {
-  const listed = await groupsOf(requests, brokerId, { signal: sent.signal }, sent.timeoutMs)
+): Promise<ListingCoverage & { readonly results: Result[] }> {
+  const listing = await groupsOf(requests, brokerId, { signal: sent.signal }, sent.timeoutMs)
   const ready = await requests.link(brokerId).unthrottled('Cannot read positions', sent.signal)
   const reads = types.flatMap((type) => {
-    const waiting = listed.filter(({ kind }) => (kind === 'share') === (type === 'share'))
+    const waiting = listing.groups.filter(({ kind }) => (kind === 'share') === (type === 'share'))
     const count = type === 'share' || takesSeveral(ready) ? GROUPS_PER_REQUEST : 1
     return Array.from({ length: Math.ceil(waiting.length / count) }, (_, index) =>
       (type === 'share' ? readShareGroups : readConsumerGroups)(
@@ -111,7 +112,7 @@ async function readBroker(
       ),
     )
   })
-  return (await Promise.all(reads)).flat()
+  return { ...listing, results: (await Promise.all(reads)).flat() }
 }
 
 function takesSeveral(ready: ReadyLink): boolean {

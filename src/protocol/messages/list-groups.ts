@@ -20,6 +20,14 @@ export const ListGroupsRequest = message(
 )
 export type ListGroupsRequest = Infer<typeof ListGroupsRequest>
 
+/** What a listing covers, if its request had a `brokerId`. The partitions are those of the coordinators' internal topic. */
+export interface ListingCoverage {
+  /** The leader of each partition in the broker's metadata, or -1. Null if the broker does not report its coverage. */
+  readonly coordinatorIds: number[] | null
+  /** The partitions whose contents the response lists. */
+  readonly listedPartitions: number[]
+}
+
 export const ListGroupsResponse = message(
   'ListGroupsResponse',
   { versions: '0-5', flexible: '3+' },
@@ -35,6 +43,15 @@ export const ListGroupsResponse = message(
         groupType: string({ versions: '5+', ignorable: true, fallback: '' }),
       }),
     ),
+    // Ours: see `ListingCoverage`.
+    coordinatorIds: array(int32(), {
+      versions: '3+',
+      tag: OWN_TAG_FIRST,
+      nullable: '3+',
+      ignorable: true,
+      fallback: null,
+    }),
+    listedPartitions: array(int32(), { versions: '3+', tag: OWN_TAG_FIRST + 1, ignorable: true }),
   },
 )
 export type ListGroupsResponse = Infer<typeof ListGroupsResponse>

@@ -29,5 +29,8 @@ export const ListTransactionsResponse = message(
     transactionStates: array(
       struct({ transactionalId: string(), producerId: int64(), transactionState: string() }),
     ),
+    // Ours: as in ListGroups.
+    coordinatorIds: array(int32(), { tag: OWN_TAG_FIRST, nullable: '0+', fallback: null }),
+    listedPartitions: array(int32(), { tag: OWN_TAG_FIRST + 1 }),
   },
 )

@@ -11,6 +11,7 @@ import { NO_OFFSET } from './state/share/stored-state.ts'
 import type { Clock, Logger, Random } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { CONSUMER_OFFSETS_TOPIC } from '../../metadata/topic-name.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { ControllerGateway } from '../../broker/cluster/controller-gateway.ts'
@@ -69,6 +70,11 @@ export class GroupCoordination {
   /** Shards led here that do not answer yet. */
   get loadingCount(): number {
     return this.#coordinators.loadingCount
+  }
+
+  /** @internal */
+  get coverage(): ListingCoverage {
+    return this.#coordinators.coverage
   }
 
   /** Follows a change of metadata, in order, in the turn in which it is in effect. */

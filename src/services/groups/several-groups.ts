@@ -142,8 +142,9 @@ export async function handleListGroups(
   }
   if (groups.loadingCount > 0) return refuse('COORDINATOR_LOAD_IN_PROGRESS')
   const list = async (): Promise<ResponseInputOf<'ListGroups'>> => {
+    const coverage = request.brokerId >= 0 ? groups.coverage : {}
     const listed = await Promise.all(Array.from(groups.shards(), (shard) => shard.listGroups(request)))
-    return { throttleTimeMs: 0, errorCode: errorCode('NONE'), groups: listed.flat() }
+    return { throttleTimeMs: 0, errorCode: errorCode('NONE'), groups: listed.flat(), ...coverage }
   }
   return answerOr(list(), refuse)
 }

@@ -13,6 +13,7 @@ import { partitionSets } from './state/transitions.ts'
 import type { Cancel } from '../../env/index.ts'
 import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import { TRANSACTION_STATE_TOPIC } from '../../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -111,6 +112,11 @@ export class TransactionCoordination {
 
   get loadingCount(): number {
     return this.#coordinators.loadingCount
+  }
+
+  /** @internal */
+  get coverage(): ListingCoverage {
+    return this.#coordinators.coverage
   }
 
   apply(delta: ImageDelta): void {

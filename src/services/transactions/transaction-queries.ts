@@ -99,7 +99,13 @@ export function handleListTransactions(
 
 async function list(
   { transactions, clock }: TransactionServices,
-  { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: RequestOf<'ListTransactions'>,
+  {
+    stateFilters,
+    producerIdFilters,
+    durationFilter,
+    transactionalIdPattern,
+    brokerId,
+  }: RequestOf<'ListTransactions'>,
   { connection }: RequestContext,
 ): Promise<Listing> {
   if (transactions.loadingCount > 0) return failedListing('COORDINATOR_LOAD_IN_PROGRESS')
@@ -112,6 +118,7 @@ async function list(
     (states.size === 0 || states.has(state)) &&
     (producerIds.size === 0 || producerIds.has(producerId)) &&
     (durationFilter < 0 || nowMs - startMs > durationFilter)
+  const coverage = brokerId >= 0 ? transactions.coverage : {}
   const lists = await Promise.all(Array.from(transactions.shards(), (shard) => shard.list(isIncluded)))
   const transactionStates: ResponseOf<'ListTransactions'>['transactionStates'] = []
   let sliceStartMs = clock.monotonicMs()
@@ -127,6 +134,7 @@ async function list(
     errorCode: 0,
     unknownStateFilters: [...states].filter((state) => !STATE_NAMES.has(state)),
     transactionStates,
+    ...coverage,
   }
 }
 

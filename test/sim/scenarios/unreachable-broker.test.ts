@@ -1,18 +1,21 @@
-/** Listings and backups while a broker sends heartbeats, but no client or broker can connect to it. */
+/** Listings and backups while coordinators move, or a broker sends heartbeats but cannot be reached. */
 import { expect, it } from 'vitest'
+import { partitionOfKey } from '../../../src/broker/coordinator/partition-of-key.ts'
 import { backUp } from '../../../src/transfer/backup/back-up.ts'
 import { BackupReader } from '../../../src/transfer/backup/backup-reader.ts'
+import { offsetKind } from '../../../src/transfer/state/positions.ts'
 import { memoryDirectory } from '../support/copy-world.ts'
 import { NEVER } from '../support/mirror-steps.ts'
 import { numbered, sendEach } from '../support/records.ts'
 import { SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
 const SETTINGS = { 'offsets.topic.num.partitions': '3', 'transaction.state.log.num.partitions': '3' }
+const TOPICS = ['__consumer_offsets', '__transaction_state']
 const IDS = numbered('id', 9)
 const CALL = { timeoutMs: 15_000 }
 
-async function start(ids) {
-  const cluster = await SimCluster.start({ seed: 'unreachable broker', settings: SETTINGS })
+async function start(ids, own = {}) {
+  const cluster = await SimCluster.start({ seed: 'unreachable broker', settings: { ...SETTINGS, ...own } })
   await cluster.createTopic('t', { partitions: 3 })
   await sendEach(cluster, 't', ['a'])
   const client = cluster.client('operator')
@@ -59,4 +62,50 @@ it('listings fail rather than omit a coordinator that only the client cannot rea
   const failures = [{ item: `broker ${victim.id}` }]
   await expect(cluster.run(admin.listGroups(CALL))).rejects.toMatchObject({ failures })
   await expect(cluster.run(admin.listTransactions(CALL))).rejects.toMatchObject({ retriable: true })
+})
+
+it.each([
+  ['every broker responds', []],
+  ['the client cannot reach the new one', ['operator']],
+])('a listing is never short while a coordinator moves and %s', async (_name, blocked) => {
+  const { cluster, client, admin, victim, block } = await start(IDS)
+  const mover = cluster.client('mover').admin()
+  const others = [1, 2, 3].filter((id) => id !== victim.id)
+  const partitions = TOPICS.flatMap((topic) => [0, 1, 2].map((partition) => ({ topic, partition })))
+  const moveTo = async (replicas) => {
+    await cluster.run(mover.alterPartitionReassignments(partitions.map((each) => ({ ...each, replicas }))))
+    await cluster.run(mover.electLeaders(partitions))
+    await cluster.pass(1500)
+  }
+  await moveTo([...others, victim.id])
+  block(blocked)
+  // The old coordinator resigns before the new one has the change.
+  cluster.simulation.network.delay(cluster.controller.name, victim.name, [100, 101])
+  const calls = [
+    () => admin.listGroups(CALL),
+    () => admin.listTransactions(CALL),
+    () => offsetKind.list(client, CALL),
+  ]
+  const counts = []
+  let isDone = false
+  const polling = calls.map(async (call) => {
+    while (!isDone) counts.push((await call()).length)
+  })
+  for (let round = 0; round < 2; round++) {
+    await moveTo([victim.id, ...others])
+    await moveTo([...others, victim.id])
+  }
+  isDone = true
+  await cluster.run(Promise.all(polling))
+  expect([...new Set(counts)]).toEqual([IDS.length])
+})
+
+it('lists the other groups while a partition of the coordinators has no leader', async () => {
+  const { cluster, admin, victim } = await start(IDS, { 'offsets.topic.replication.factor': '1' })
+  const isOnVictim = (id) => cluster.partition(TOPICS[0], partitionOfKey(id, 3)).leader === victim.id
+  const expected = IDS.filter((id) => !isOnVictim(id))
+  expect(expected).toHaveLength(6)
+  cluster.kill(victim, 'crash')
+  await cluster.pass(3 * SESSION_MS)
+  expect((await cluster.run(admin.listGroups(CALL))).map(({ groupId }) => groupId)).toEqual(expected)
 })

@@ -228,6 +228,33 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     },
   },
   {
+    id: 'listing-omits-moving-coordinator',
+    file: 'src/client/admin/ask-coordinators.ts',
+    find: 'if (lateId === undefined) return { values, failures }',
+    replace: 'if (true) return { values, failures }',
+    what: 'A backup omits the groups of a partition that is moving between two brokers.',
+    breaks: ['CP1'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/unreachable-broker.test.ts',
+        name: 'moves and every broker responds',
+      },
+    },
+  },
+  {
+    id: 'listing-omits-unreachable-coordinator',
+    file: 'src/client/admin/ask-coordinators.ts',
+    find: 'coordinatorIds?.every((id) => responses.has(id)) === true) && findLateCoordinator(views) === undefined',
+    replace: 'true)',
+    what: 'An unreachable broker is ignored although it is a coordinator.',
+    breaks: ['CP1'],
+    scenarios: [],
+    catcher: {
+      test: { file: 'test/sim/scenarios/unreachable-broker.test.ts', name: 'only the client cannot reach' },
+    },
+  },
+  {
     id: 'unreachable-broker-is-preferred',
     file: 'src/controller/elections.ts',
     find: 'if (isr.some((id) => context.reachOf(id).unreachableIds.includes(preferred))) return null',
