@@ -251,7 +251,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     breaks: ['CP1'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/unreachable-broker.test.ts', name: 'only the client cannot reach' },
+      test: { file: 'test/client/admin/ask-coordinators.test.ts', name: 'names it as a leader' },
     },
   },
   {
