@@ -122,6 +122,10 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'ListGroupsRequest.brokerId':
     'Whose groups, where all brokers have one address; Kafka answers for the broker that is asked',
   'ListTransactionsRequest.brokerId': 'As in ListGroupsRequest',
+  'ListGroupsResponse.coordinatorIds': 'The leaders of the internal topic, if the request had a brokerId',
+  'ListGroupsResponse.listedPartitions': 'The partitions of that topic that the listing covers',
+  'ListTransactionsResponse.coordinatorIds': 'As in ListGroupsResponse',
+  'ListTransactionsResponse.listedPartitions': 'As in ListGroupsResponse',
   'ShareFetchRequest.brokerId': 'The broker of the share session, where all brokers have one address',
   'ShareAcknowledgeRequest.brokerId': 'As in ShareFetchRequest',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.acquiredCount': 'Locked records',

@@ -238,7 +238,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/unreachable-broker.test.ts',
-        name: 'moves and every broker responds',
+        name: 'every broker responds',
       },
     },
   },
