@@ -122,6 +122,9 @@ skipUnless(program)('schemas in the console', () => {
       { type: 'AVRO', schema: record('R', money), values: ['99999999999999.99'], rounds: null },
       ...[0, 1, 2, 3].map((index) => exactCase(first + index, undefined, 3)),
     ]
+    // Half a surrogate pair is stored as U+FFFD, and the console shows the bytes of a payload with that character.
+    const jsonOf = (cell) =>
+      /^7b .*ef bf bd/.test(cell) ? Buffer.from(cell.replaceAll(' ', ''), 'hex').toString() : cell
     let count = 0
     for (const [index, one] of cases.entries()) {
       await client.admin().createTopics([{ name: `t${index}`, partitions: 1 }])
@@ -139,7 +142,7 @@ skipUnless(program)('schemas in the console', () => {
         else accepted.push(value)
       }
       const shown = async () =>
-        (await rows(page, 'Records')).toSorted((a, b) => a[1] - b[1]).map((cells) => cells[4])
+        (await rows(page, 'Records')).toSorted((a, b) => a[1] - b[1]).map((cells) => jsonOf(cells[4]))
       await eventually(async () =>
         (await shown()).map(
           (json, row) => (json.startsWith('{') && isKept(one, accepted[row], scalarOf(json))) || json,
