@@ -6,7 +6,7 @@ import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
 import { Client } from '../../../src/index.ts'
 import { LineProcess } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'
-import { buildPreviousRelease } from '../../support/previous-release.ts'
+import { buildPreviousRelease, RELEASE_LEVELS } from '../../support/previous-release.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
@@ -126,7 +126,8 @@ skipUnless(allOf([...ROOT_TOOLS, tool('buildah'), tool('systemd-nspawn')]))('On 
       const npm = (...args) =>
         succeed('npm', [...args, '--ignore-scripts', '--cache', join(home, '.npm')], { cwd: home })
       const pack = async (directory) => `./${await npm('pack', '--silent', directory)}`
-      const released = join(await buildPreviousRelease(3), '../../..')
+      const released = join(await buildPreviousRelease(RELEASE_LEVELS.at(-1)), '../../..')
+      const { version } = JSON.parse(readFileSync(join(released, 'package.json'), 'utf8'))
       await npm('install', '--global', '--prefix', join(root, 'usr/local'), await pack(released))
       // The image holds the new package. This installation only fills the cache.
       const tarball = await pack(join(await buildah('mount', container), 'opt/millrace'))
@@ -168,7 +169,7 @@ skipUnless(allOf([...ROOT_TOOLS, tool('buildah'), tool('systemd-nspawn')]))('On 
       await succeed('systemd-nspawn', [...flags, '--directory', root, '--', 'systemd.unit=scenario.service'])
       expect(existsSync(join(root, 'root/scenario.out'))).toBe(true)
       expect(readFileSync(join(root, 'root/scenario.out'), 'utf8').trim().split('\n')).toEqual([
-        'installed: 0.2.0',
+        `installed: ${version}`,
         `upgraded: ${PACKAGE_VERSION}`,
         'user: millrace',
         'CapEff: 0000000000000000 NoNewPrivs: 1 Seccomp: 2',
