@@ -37,7 +37,7 @@ job_kafka() {
 }
 
 # chaos_step <id> <arguments of chaos...>
-chaos_step() { step "$1" 1800 "chaos: ${*:2}" npm run --silent chaos -- "${@:2}"; }
+chaos_step() { test_step "$1" 1800 "chaos: ${*:2}" npm run --silent chaos -- "${@:2}"; }
 
 job_chaos() {
   case $1 in
@@ -57,7 +57,7 @@ job_chaos() {
 # Without SEED: each mutant names a test that catches it with its default seed.
 job_mutants() {
   local share="$1/${SHARD_COUNTS[mutants]}"
-  step "mutants-$1" 5400 "mutants: $share" env -u SEED npm run --silent sim -- --planted --share "$share"
+  test_step "mutants-$1" 5400 "mutants: $share" env -u SEED npm run --silent sim -- --planted --share "$share"
 }
 
 job_sweeps() {
@@ -71,7 +71,7 @@ job_sweeps() {
       ;;
     *)
       local from=$((SEED + ($1 - 9) * 500))
-      step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500
+      test_step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500
       ;;
   esac
 }

@@ -1,0 +1,42 @@
+/** The verdict of `.ci/run` on a single shard, as the hosted workflow runs it. Stubs replace the programs that it calls. */
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { run } from '../support/child-process.ts'
+import { REPOSITORY } from '../support/repository.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+
+async function runShard(shard, npm = 'exit 0') {
+  const root = temporaryDirectory('ci-run')
+  cpSync(join(REPOSITORY, '.ci'), join(root, '.ci'), { recursive: true })
+  for (const name of ['bin', 'node_modules/vitest']) mkdirSync(join(root, name), { recursive: true })
+  writeFileSync(join(root, 'node_modules/vitest/vitest.mjs'), '')
+  const stubs = { npm, 'apt-get': 'exit 1', sudo: 'exit 1', python3: 'exit 1' }
+  for (const [name, script] of Object.entries(stubs))
+    writeFileSync(join(root, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
+  const { code, out } = await run('bash', [join(root, '.ci/run'), shard], {
+    env: { PATH: `${join(root, 'bin')}:${process.env.PATH}`, SEED: '1' },
+  })
+  return [code, /^\d+ passed, \d+ failed/m.exec(out.toString())?.[0]]
+}
+
+describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
+  describe.each([
+    ['sweeps-9', 1],
+    ['mutants-1', 1],
+    ['chaos-2', 2],
+  ])('without vitest, such as %s,', (shard, count) => {
+    it('passes if its runs pass', async () => {
+      expect(await runShard(shard)).toEqual([0, `${count} passed, 0 failed`])
+    })
+
+    it('fails if its runs fail', async () => {
+      const npm = 'case $3 in sim | chaos) exit 1 ;; esac'
+      expect(await runShard(shard, npm)).toEqual([1, `0 passed, ${count} failed`])
+    })
+  })
+
+  it('fails if every step passes but no test ran', async () => {
+    expect(await runShard('sweeps-7')).toEqual([1, '0 passed, 1 failed'])
+  })
+})
