@@ -7,8 +7,7 @@ import { extractRelease, RELEASES } from '../support/previous-release.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { findBreaks } from './declaration-diff.ts'
-
-const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'protocol']
+import { entryPointsOf } from './entry-points.ts'
 
 /** Reported changes that are not breaks, each with its reason. */
 const ACCEPTED: readonly RegExp[] = [
@@ -28,7 +27,7 @@ it.each(Object.values(RELEASES).slice(1))(
   'the public declarations are compatible with those of %s',
   async (commit) => {
     const release = await extractRelease(commit)
-    const entries = ENTRY_POINTS.map(
+    const entries = entryPointsOf(release).map(
       (name) => [join(release, 'src', `${name}.ts`), join(REPOSITORY, 'src', `${name}.ts`)] as const,
     )
     const breaks = findBreaks(compile(entries.flat()), entries)

@@ -1,12 +1,12 @@
 /** Finds the types that a program can reach from the package's exports although they are not exported, in built declarations. */
 import { join } from 'node:path'
 import ts from 'typescript'
-
-const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'protocol']
+import { REPOSITORY } from '../support/repository.ts'
+import { entryPointsOf } from './entry-points.ts'
 
 /** @returns The name of each such class, and `Class.member` for each of its members. */
 export function findReachable(directory: string): { names: string[]; errors: string[] } {
-  const entries = ENTRY_POINTS.map((name) => join(directory, `${name}.d.ts`))
+  const entries = entryPointsOf(REPOSITORY).map((name) => join(directory, `${name}.d.ts`))
   const program = ts.createProgram(entries, {
     module: ts.ModuleKind.NodeNext,
     target: ts.ScriptTarget.ES2023,

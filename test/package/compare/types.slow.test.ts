@@ -6,11 +6,11 @@ import { expect, it } from 'vitest'
 import { compilePreviousRelease, RELEASE_LEVELS } from '../../support/previous-release.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
+import { entryPointsOf } from '../entry-points.ts'
 import { TYPE_CORRECTIONS } from './corrections.ts'
 import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
 import { deriveProgram, MODULE } from './type-programs.ts'
 
-const ENTRY_POINTS = ['index', 'client', 'browser', 'testing', 'kafkajs', 'protocol']
 const OPTIONS = {
   strict: true,
   noEmit: true,
@@ -56,9 +56,10 @@ it.each(RELEASE_LEVELS)(
   'programs that use the types of level %i compile',
   async (level) => {
     const dist = await compilePreviousRelease(level)
-    const entries = ENTRY_POINTS.map((entry) => join(dist, `src/${entry}.d.ts`))
+    const entryPoints = entryPointsOf(join(dist, '..'))
+    const entries = entryPoints.map((entry) => join(dist, `src/${entry}.d.ts`))
     const [declarations, seen] = [ts.createProgram(entries, OPTIONS, host), new Set()]
-    const programs = ENTRY_POINTS.map((entry, index) => ({
+    const programs = entryPoints.map((entry, index) => ({
       entry,
       ...deriveProgram(declarations, entries[index], seen),
     }))
