@@ -13,49 +13,10 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
 )
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
-const MOVED: Record<string, string> = {
-  '/cli/backup/checksums.ts': '/src/transfer/backup/checksums.ts',
-  '/cli/backup/record-codec.ts': '/src/transfer/backup/record-codec.ts',
-  '/cli/backup/key-section.ts': '/src/transfer/state/key-section.ts',
-  '/cli/mirror/state/copiers.ts': '/src/transfer/state/copiers.ts',
-  // The first backup format that this release does not read.
-  "version = 4)), 'format version is 4'": "version = 5)), 'format version is 5'",
-}
+const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
-  {
-    file: 'test/cli/topic/topics.test.ts',
-    title: /where most brokers are gone/,
-    reason: 'It fails if the command starts a second late, with that release too.',
-    mayPass: true,
-  },
-  {
-    file: 'test/cli/backup/backup.test.ts',
-    title: /A restore (closes the gaps|keeps append times|suspends a retention limit|applies cluster-wide)/,
-    reason: 'A restored topic keeps the retention that it inherited.',
-  },
-  {
-    file: 'test/cli/mirror/state.test.ts',
-    title: /keeps the target's own items/,
-    reason: 'The findings of a copy name no key.',
-  },
-  {
-    file: 'test/cli/cluster/health.test.ts',
-    title: /is a note, and leaves the cluster healthy/,
-    reason: 'A further note says that min.insync.replicas exceeds the replicas.',
-  },
-  {
-    file: 'test/client/admin/admin.test.ts',
-    title: /deleteRecords.* S3: knows of/,
-    reason: 'deleteRecords retries through a change of leader instead of failing.',
-  },
-  {
-    file: 'test/cli/cluster/health.test.ts',
-    title: /knows a voter that runs with a new disk/,
-    reason: 'The advice also says that the controller renews the vote.',
-  },
-]
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {
