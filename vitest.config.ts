@@ -20,6 +20,8 @@ const SIMULATED = [
   'test/{coordinator/groups,log/cleanup,log/journal,log/recovery,log/transactions}/**/*.slow.test.ts',
   'test/sim/scenarios/**/*.slow.test.ts',
 ]
+/** Slow tests that add network interfaces. Chromium then aborts its requests (ERR_NETWORK_CHANGED), so these run after all others. */
+const CHANGING_NETWORK = ['test/e2e/cluster-faults.slow.test.ts']
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** They put something else in the place of what the product loads. */
@@ -71,7 +73,7 @@ export default defineConfig(({ mode }) => {
           test: {
             name: 'slow',
             include: SLOW,
-            exclude: [...COMPAT, ...SIMULATED],
+            exclude: [...COMPAT, ...SIMULATED, ...CHANGING_NETWORK],
             execArgv: LARGE_NURSERY,
           },
         },
@@ -79,6 +81,17 @@ export default defineConfig(({ mode }) => {
           extends: true,
           plugins,
           test: { name: 'slow-sharing', include: SIMULATED, isolate: false, execArgv: LARGE_NURSERY },
+        },
+        {
+          extends: true,
+          plugins,
+          test: {
+            name: 'slow-network',
+            include: CHANGING_NETWORK,
+            sequence: { groupOrder: 1 },
+            env: { MAY_CHANGE_NETWORK: 'yes' },
+            execArgv: LARGE_NURSERY,
+          },
         },
         { extends: true, plugins, test: { name: 'long', include: LONG } },
       ],

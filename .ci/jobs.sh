@@ -44,7 +44,7 @@ job_chaos() {
     1)
       chaos_step chaos-processes --kills 30 --pauses 10 --restarts 3 --partitions 10 --network-faults 6 --disk-faults 0 --corruptions 0 --power-cuts 0
       chaos_step chaos-disks --kills 6 --pauses 2 --restarts 2 --partitions 2 --network-faults 2 --disk-faults 22 --corruptions 6 --power-cuts 5
-      LINK_CUTS=3 vitest_step link-cuts 1800 'every kind of network partition' --project slow test/e2e/cluster-faults.slow.test.ts
+      LINK_CUTS=3 vitest_step link-cuts 1800 'every kind of network partition' --project slow-network test/e2e/cluster-faults.slow.test.ts
       ;;
     2)
       chaos_step chaos-secure --secure

@@ -26,6 +26,10 @@ export class Namespaces {
   #cuts: (readonly string[])[] = []
 
   private constructor(count: number, pid = process.pid) {
+    if (process.env['MAY_CHANGE_NETWORK'] !== 'yes')
+      throw new Error(
+        'Cannot add network interfaces: a browser test may be running. Add this test to CHANGING_NETWORK in vitest.config.ts.',
+      )
     this.#count = count
     this.#id = PREFIX + pid.toString(36)
     this.#network = `198.18.${pid % NETWORKS}`
