@@ -8,6 +8,7 @@
 import {
   APPEND_OPERATION,
   DELETE_OPERATION,
+  SET_IF_ABSENT_OPERATION,
   SET_OPERATION,
   SUBTRACT_OPERATION,
 } from '../metadata/config-codes.ts'
@@ -222,10 +223,11 @@ function findTarget(
 
 function applyOperations(
   before: ConfigEntries,
-  operations: readonly ConfigOperation[],
+  requested: readonly ConfigOperation[],
   target: Target,
 ): ConfigEntries {
   const after = new Map(before)
+  const operations = withoutPresent(before, requested)
   // The request of a restricted user names the new setter. An unrestricted user needs none.
   if (operations.some(({ name }) => name === shareConfigShape.deadLetterTopic.name))
     after.delete(shareConfigShape.deadLetterSetter.name)
@@ -235,7 +237,7 @@ function applyOperations(
       continue
     }
     if (value === null) throw new Rejection('INVALID_REQUEST', `Cannot set ${quote(name)}: it has no value`)
-    if (configOperation === SET_OPERATION) {
+    if (configOperation === SET_OPERATION || configOperation === SET_IF_ABSENT_OPERATION) {
       after.set(name, value)
     } else if (configOperation === APPEND_OPERATION || configOperation === SUBTRACT_OPERATION) {
       const definition = target.table.get(name)
@@ -251,6 +253,22 @@ function applyOperations(
     }
   }
   return after
+}
+
+/** Drops the conditional operations that do not apply. A user whose dead-letter topic is not used does not become its setter. */
+function withoutPresent(
+  before: ConfigEntries,
+  requested: readonly ConfigOperation[],
+): readonly ConfigOperation[] {
+  const { deadLetterTopic, copiesDeadLetters, deadLetterSetter } = shareConfigShape
+  const operations = requested.filter(
+    ({ name, configOperation }) => configOperation !== SET_IF_ABSENT_OPERATION || !before.has(name),
+  )
+  const isChoice = operations.some(
+    ({ name }) => name === deadLetterTopic.name || name === copiesDeadLetters.name,
+  )
+  if (isChoice || operations.length === requested.length) return operations
+  return operations.filter(({ name }) => name !== deadLetterSetter.name)
 }
 
 function combine(items: readonly string[], given: readonly string[], appends: boolean): string {

@@ -30,6 +30,8 @@ export const SET_OPERATION = 0
 export const DELETE_OPERATION = 1
 export const APPEND_OPERATION = 2
 export const SUBTRACT_OPERATION = 3
+/** Millrace's own, from 0.5.0: sets a key unless the resource already has it. */
+export const SET_IF_ABSENT_OPERATION = 100
 
 /** One entry of a DescribeConfigs response; a CreateTopics response has the first five fields. */
 export interface DescribedConfig {

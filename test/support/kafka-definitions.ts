@@ -152,6 +152,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The first record of the key that fills the partition',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.hotKeyCount': 'The waiting records of that key',
   'AlterShareGroupOffsetsRequest.topics.partitions.delivery': 'The delivery state of a copy',
+  'AlterShareGroupOffsetsRequest.keepsPositions': 'Only partitions without a position get one',
   'AlterShareGroupOffsetsResponse.storesDelivery': 'The delivery states were stored',
 }
 

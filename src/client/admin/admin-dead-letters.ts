@@ -7,6 +7,11 @@
  */
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
+import {
+  checksumOf,
+  DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
+  NO_CHECKSUM,
+} from '../../records/dead-letter-marks.ts'
 import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -24,13 +29,15 @@ import { pendingRanges, progressOf, redriveGroupOf } from './dead-letter-ranges.
 import type { PendingRange } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
 
-const HEADER_PREFIX = '__dlq.errors.'
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
 const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true } as const
 
+/** `checksum` is null if the header is missing. */
+type Letter = DeadLetter & { readonly checksum: string | null }
+
 interface Page {
-  readonly letters: readonly DeadLetter[]
+  readonly letters: readonly Letter[]
   /** The progress after these letters and the records of other queues among them. */
   readonly progress: () => ReturnType<typeof progressOf>
 }
@@ -46,7 +53,7 @@ export async function listDeadLetters(
     ...options,
     limit: options.limit ?? (options.only === undefined ? LISTED_BY_DEFAULT : undefined),
   }))
-    found.push(...letters)
+    for (const { checksum: _, ...letter } of letters) found.push(letter)
   return found
 }
 
@@ -79,17 +86,22 @@ export async function redriveDeadLetters(
       : []
   const ownTopics = new Set(own.map((one) => one.topic))
 
-  const recordOf = async (letter: DeadLetter): Promise<ProducerRecord> => {
-    const { origin } = letter
+  const recordOf = async (letter: Letter): Promise<ProducerRecord> => {
+    const { origin, checksum } = letter
     if (topic === undefined && !ownTopics.has(origin.topic))
       throw cannotRedrive(
         letter,
         `the queue has no offsets in topic '${origin.topic}'; choose a destination topic`,
       )
     // Without the copy, a dead letter holds only a reference. The config may have changed since it was written.
-    const original =
-      letter.key === null && letter.value === null ? await findRecord(requests, origin, options) : letter
-    if (original === null && !isCopied)
+    const isReference = letter.key === null && letter.value === null && checksum !== NO_CHECKSUM.copy
+    const original = isReference ? await findRecord(requests, origin, options) : letter
+    if (isReference && original !== null && checksum !== null && checksum !== checksumOf(original))
+      throw cannotRedrive(
+        letter,
+        `it has no payload, and the record at offset ${origin.offset} of ${origin.topic}-${origin.partition} may be another job, as after a restore that renumbers offsets. Restore with --keep-offsets, or discard it and send the job again`,
+      )
+    if (original === null && (!isCopied || checksum !== null))
       throw cannotRedrive(
         letter,
         `it has no payload and the original record is gone; discard it, and set ${COPY_CONFIG}`,
@@ -122,7 +134,7 @@ async function consume(
   requests: AdminRequests,
   groupId: string,
   options: DeadLetterOptions,
-  handle: (letters: readonly DeadLetter[]) => Promise<void>,
+  handle: (letters: readonly Letter[]) => Promise<void>,
 ): Promise<number> {
   let count = 0
   for await (const { letters, progress } of pages(requests, groupId, options)) {
@@ -250,7 +262,7 @@ async function findRecord(
 }
 
 /** Returns null for a record that is no dead letter of this queue. */
-function deadLetterOf(record: ConsumerRecord, groupId: string): DeadLetter | null {
+function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
   // The last of each: the broker appends its headers to those of the original record.
   const text = (name: string): string | null => {
     const value = record.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value ?? null
@@ -266,6 +278,7 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): DeadLetter | nul
     origin: { topic, partition, offset },
     deliveryCount: number('delivery.count'),
     reason: text('message'),
+    checksum: text('checksum'),
     ...(error === null ? {} : { error }),
   }
 }

@@ -5,7 +5,7 @@ import { wholeNumber } from '../client-options.ts'
 import { groupConfigsOf, settingsOf } from '../queue-settings.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import { failuresOf } from './admin-answers.ts'
-import { alterConfigs, describeConfigs } from './admin-configs.ts'
+import { describeConfigs } from './admin-configs.ts'
 import { describeFeatures } from './admin-features.ts'
 import { describeShareGroup, forEachGroup } from './admin-groups.ts'
 import type { CreatedQueue, NewQueue } from './admin-queue-types.ts'
@@ -13,7 +13,7 @@ import { ADMIN_OPTIONS, changeEmptyGroup, describePartitions } from './admin-que
 import { listOffsets } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { createTopics, describeTopics } from './admin-topics.ts'
-import type { AdminOptions, ConfigResource } from './admin-types.ts'
+import type { AdminOptions, ConfigResource, ValidatingOptions } from './admin-types.ts'
 import { pause } from '../backoff.ts'
 
 /** Nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
@@ -31,9 +31,12 @@ const WINDOW = 'deduplication.window.ms'
 const RETAINING_GROUPS = 'retention.share.groups'
 const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
-/** The codes of IncrementalAlterConfigs for a topic, and for adding to a list. */
-const TOPIC_RESOURCE = 2
-const APPEND = 2
+const TIERED = 'remote.storage.enable'
+/** What a dead-letter topic takes from a tiered topic, so that it is in the bucket too. */
+const TIERING_CONFIGS = [TIERED, 'local.retention.ms', 'local.retention.bytes']
+/** The codes of IncrementalAlterConfigs. */
+const RESOURCE_TYPES = { topic: 2, group: 32 } as const
+const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100 } as const
 const FEATURE_LEVEL = 5
 const UNSUPPORTED: ReadonlySet<string> = new Set([
   'INVALID_CONFIG',
@@ -47,9 +50,17 @@ const LOOKUP_PAUSE_MS = 100
 
 type Configs = Readonly<Record<string, string | number | boolean | null>>
 
+type Resource = ConfigResource & { readonly type: keyof typeof RESOURCE_TYPES }
+
+interface Operation {
+  readonly name: string
+  readonly configOperation: number
+  readonly value: string | null
+}
+
 interface Call {
   readonly requests: AdminRequests
-  readonly options: AdminOptions
+  readonly options: ValidatingOptions
   readonly attempted: string
   readonly groupId: string
   readonly topic: string
@@ -89,26 +100,19 @@ export async function createQueue(
   const isNew = !(await exists(call).catch(explain))
   const group = { type: 'group', name: groupId } as const
   const own = await ownConfigs(call, group).catch(explain)
-  const target = {
-    ...groupConfigsOf({ ...DEFAULTS, deadLetterTopic: `${groupId}-dead-letters` }),
-    ...own,
-    ...given,
-  }
-  const { from, deadLetterTopic = '' } = settingsOf(
-    Object.entries(target).map(([name, value]) => ({ name, value })),
-  )
+  const ownDeadLetterTopic = `${groupId}-dead-letters`
+  const defaults = groupConfigsOf({ ...DEFAULTS, deadLetterTopic: ownDeadLetterTopic })
+  const settingsWith = (stored: typeof own): Partial<QueueSettings> =>
+    settingsOf(Object.entries({ ...defaults, ...stored, ...given }).map(([name, value]) => ({ name, value })))
+  const { deadLetterTopic = '' } = settingsWith(own)
   const misnamed = [topic, deadLetterTopic].find((name) => typeof name !== 'string' || !TOPIC_NAME.test(name))
   if (misnamed !== undefined)
     throw invalid(
       `${show(misnamed)} cannot name a topic. Use up to 249 letters, digits, '.', '_' and '-', or name its topic and dead-letter topic yourself`,
     )
   if (deadLetterTopic === topic) throw invalid('its dead-letter topic is its own topic')
-  await change(
-    { ...call, options: { ...options, validateOnly: true } as AdminOptions },
-    group,
-    own,
-    target,
-  ).catch(explain)
+  const dryRun = { ...call, options: { ...options, validateOnly: true } }
+  await change(dryRun, group, own, defaults, given).catch(explain)
 
   const creation = { ...options, ifNotExists: true }
   const configs = {
@@ -122,16 +126,30 @@ export async function createQueue(
     [{ name: topic, partitions, replicationFactor, configs }],
     creation,
   )
-  if (created.length === 0) await onceKnown(call, () => adoptTopic(call, givenToTopic))
-  if (deadLetterTopic !== '')
-    await createTopics(
+  const topicOwn =
+    created.length === 0 ? await onceKnown(call, () => adoptTopic(call, givenToTopic)) : configs
+  if (deadLetterTopic !== '') {
+    const tiering = tieringOf(topicOwn)
+    const isMade = await createTopics(
       requests,
-      [{ name: deadLetterTopic, partitions: 1, replicationFactor, configs: DEAD_LETTER_CONFIGS }],
+      [
+        {
+          name: deadLetterTopic,
+          partitions: 1,
+          replicationFactor,
+          configs: { ...DEAD_LETTER_CONFIGS, ...tiering },
+        },
+      ],
       creation,
     )
-  await change(call, group, own, target)
-  await onceKnown(call, () => storePositions(call, from))
-  return { groupId, topic, deadLetterTopic, isNew }
+    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic && TIERED in tiering)
+      await onceKnown(call, () => tierDeadLetters(call, deadLetterTopic, tiering))
+  }
+  const hasChanged = await change(call, group, own, defaults, given)
+  // Another call may have given a setting for which this one had only a default.
+  const final = settingsWith(hasChanged ? await ownConfigs(call, group) : own)
+  await onceKnown(call, () => storePositions(call, final.from))
+  return { groupId, topic, deadLetterTopic: final.deadLetterTopic ?? '', isNew }
 }
 
 /** Older brokers and Kafka only report a config or a request that they do not know. This names what they lack. */
@@ -155,7 +173,7 @@ async function exists({ requests, attempted, groupId, options }: Call): Promise<
     )
     return true
   } catch (error) {
-    if (!hasCode(error, 'GROUP_ID_NOT_FOUND') || error.message.includes('not a share group')) throw error
+    if (!hasCode(error, 'GROUP_ID_NOT_FOUND') || String(error).includes('not a share group')) throw error
     return false
   }
 }
@@ -169,36 +187,87 @@ async function ownConfigs(
   return Object.fromEntries(own.map(({ name, value }) => [name, value]))
 }
 
+/**
+ * Applies the given configs, and the defaults that the resource lacks. The controller decides what it lacks, because another call may
+ * have set a config since `own` was read.
+ *
+ * @returns Whether there was anything to do.
+ */
 async function change(
-  { requests, options }: Call,
-  resource: ConfigResource,
+  call: Call,
+  resource: Resource,
   own: Configs,
-  target: Configs,
-): Promise<void> {
-  const changed = Object.entries(target).filter(
-    ([name, value]) => String(own[name] ?? null) !== String(value),
-  )
-  if (changed.length > 0)
-    await alterConfigs(requests, [{ ...resource, set: Object.fromEntries(changed) }], options)
+  defaults: Configs,
+  given: Configs,
+): Promise<boolean> {
+  const operationsWith = (forDefaults: number): Operation[] =>
+    Object.entries({ ...defaults, ...own, ...given })
+      .filter(([name, value]) => String(own[name] ?? null) !== String(value))
+      .map(([name, value]) =>
+        value === null
+          ? { name, configOperation: OPERATIONS.delete, value }
+          : { name, configOperation: name in given ? OPERATIONS.set : forDefaults, value: String(value) },
+      )
+  const operations = operationsWith(OPERATIONS.setIfAbsent)
+  if (operations.length === 0) return false
+  try {
+    await alter(call, resource, operations)
+  } catch (error) {
+    // Controllers before 0.5.0, and Kafka, do not know the operation.
+    if (!hasCode(error, 'INVALID_REQUEST')) throw error
+    await alter(call, resource, operationsWith(OPERATIONS.set))
+  }
+  return true
 }
 
-async function adoptTopic(call: Call, given: Configs): Promise<void> {
-  const { requests, options, attempted, groupId, topic } = call
-  const resource = { type: 'topic', name: topic } as const
-  const own = await ownConfigs(call, resource)
-  await change(call, resource, own, { ...TOPIC_DEFAULTS, ...own, ...given })
-  if (RETAINING_GROUPS in given || own[RETAINING_GROUPS]?.split(',').includes(groupId) === true) return
-  // The controller appends, so two queues that adopt a topic at once both get into the list.
-  const configs = [{ name: RETAINING_GROUPS, configOperation: APPEND, value: groupId }]
-  const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configs }]
+async function alter(
+  { requests, options, attempted }: Call,
+  { type, name }: Resource,
+  configs: readonly Operation[],
+): Promise<void> {
   const { responses } = await requests.change('IncrementalAlterConfigs', attempted, options, () => ({
-    resources,
-    validateOnly: false,
+    resources: [{ resourceType: RESOURCE_TYPES[type], resourceName: name, configs: [...configs] }],
+    validateOnly: options.validateOnly ?? false,
   }))
   throwFailures(
     attempted,
-    failuresOf(responses, () => [topic, attempted, { topic }]),
+    failuresOf(responses, () => [name, attempted, type === 'topic' ? { topic: name } : {}]),
   )
+}
+
+/** @returns The topic's own configs. */
+async function adoptTopic(call: Call, given: Configs): Promise<Configs> {
+  const { groupId, topic } = call
+  const resource = { type: 'topic', name: topic } as const
+  const own = await ownConfigs(call, resource)
+  await change(call, resource, own, TOPIC_DEFAULTS, given)
+  // The controller appends, so two queues that adopt a topic at once both get into the list.
+  if (!(RETAINING_GROUPS in given) && own[RETAINING_GROUPS]?.split(',').includes(groupId) !== true)
+    await alter(call, resource, [
+      { name: RETAINING_GROUPS, configOperation: OPERATIONS.append, value: groupId },
+    ])
+  return { ...own, ...given }
+}
+
+function tieringOf(configs: Configs): Record<string, string> {
+  if (String(configs[TIERED]).trim().toLowerCase() !== 'true') return {}
+  return Object.fromEntries(
+    TIERING_CONFIGS.flatMap((name) =>
+      (configs[name] ?? null) === null ? [] : [[name, String(configs[name])]],
+    ),
+  )
+}
+
+/** For a queue that was tiered after it was created. */
+async function tierDeadLetters(call: Call, name: string, tiering: Configs): Promise<void> {
+  const resource = { type: 'topic', name } as const
+  try {
+    const own = await ownConfigs(call, resource)
+    if (!(TIERED in own)) await change(call, resource, own, tiering, {})
+  } catch (error) {
+    // Creating a queue needs no right to change an existing dead-letter topic, whose other configs may also rule tiering out.
+    if (!hasCode(error, 'TOPIC_AUTHORIZATION_FAILED') && !hasCode(error, 'INVALID_CONFIG')) throw error
+  }
 }
 
 /** Gives each partition without a position one, so that the queue is listed with its depth. */
@@ -237,7 +306,7 @@ async function storePositions(
       (coordinator, timeoutMs) =>
         coordinator.request(
           'AlterShareGroupOffsets',
-          () => ({ groupId, topics: [{ topicName: topic, partitions }] }),
+          () => ({ groupId, topics: [{ topicName: topic, partitions }], keepsPositions: true }),
           { timeoutMs, signal: options.signal },
         ),
     )
@@ -254,11 +323,10 @@ async function storePositions(
   }
 }
 
-async function onceKnown({ requests, attempted, options }: Call, step: () => Promise<void>): Promise<void> {
+async function onceKnown<T>({ requests, attempted, options }: Call, step: () => Promise<T>): Promise<T> {
   for (let count = 1; ; count++) {
     try {
-      await step()
-      return
+      return await step()
     } catch (error) {
       if (count === LOOKUPS_MAX || !hasCode(error, 'UNKNOWN_TOPIC_OR_PARTITION')) throw error
     }
@@ -266,6 +334,6 @@ async function onceKnown({ requests, attempted, options }: Call, step: () => Pro
   }
 }
 
-function hasCode(error: unknown, code: ClientError['code']): error is ClientError {
+function hasCode(error: unknown, code: ClientError['code']): boolean {
   return error instanceof ClientError && error.code === code
 }

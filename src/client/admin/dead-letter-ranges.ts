@@ -6,6 +6,7 @@
  *
  *   metadata := "handled:" gap "+" length ( "," gap "+" length )*     gap: from the committed offset, or from the previous run
  */
+import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { listGroupOffsets } from './admin-group-offsets.ts'
@@ -29,7 +30,7 @@ const HANDLED_MAX = 100_000
 
 /** It begins with the queue's ID, so a prefixed ACL on that covers it. */
 export function redriveGroupOf(groupId: string): string {
-  return `${groupId}.millrace-redrive`
+  return groupId + REDRIVE_GROUP_SUFFIX
 }
 
 /** @returns The ranges that are not empty, by partition. */

@@ -23,6 +23,7 @@ export const AlterShareGroupOffsetsRequest = message(
         ),
       }),
     ),
+    keepsPositions: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: a partition that has a position is left alone
   },
 )
 export type AlterShareGroupOffsetsRequest = Infer<typeof AlterShareGroupOffsetsRequest>

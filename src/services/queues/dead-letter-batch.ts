@@ -8,12 +8,18 @@ import { attributesAt, baseOffsetAt, lastOffsetAt } from '../../records/batch-he
 import type { CodecName } from '../../records/compression/codec.ts'
 import { loadCodec } from '../../records/compression/codec-set.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
+import {
+  CHECKSUM_HEADER,
+  checksumOf,
+  DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
+  NO_CHECKSUM,
+} from '../../records/dead-letter-marks.ts'
+import { RecordError } from '../../records/record-error.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
 import type { RecordView } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
 
-const HEADER_PREFIX = '__dlq.errors.'
 /** A quarter of the default `max.message.bytes`. One record may exceed it. */
 const BATCH_BYTES = 262_144
 const encoder = new TextEncoder()
@@ -48,7 +54,7 @@ export async function buildDeadLetters(
 ): Promise<DeadLetterBatch> {
   const builder = new BatchBuilder()
   const spans: OffsetSpan[] = []
-  let originals: Originals = { endOffset: source.copiesRecords ? 0 : Infinity, records: new Map() }
+  let originals: Originals = { endOffset: 0, records: new Map() }
   let last: Original | undefined
   const seal = async (): Promise<DeadLetterBatch> => {
     const codec = last === undefined || last.codec === null ? null : await loadCodec(last.codec)
@@ -57,12 +63,17 @@ export async function buildDeadLetters(
   for (const range of failed) {
     for (let offset = range.startOffset; offset < range.endOffset; offset++) {
       if (spans.length === countMax) return seal()
-      if (offset >= originals.endOffset) originals = await readOriginals(source, offset, failed)
+      if (offset >= originals.endOffset)
+        originals = await readOriginals(source, offset, failed).catch((error: unknown) => {
+          // A reference needs the original only for its checksum, and is the way to get a corrupt record out of a queue.
+          if (source.copiesRecords || !(error instanceof RecordError)) throw error
+          return { endOffset: offset + 1, records: new Map() }
+        })
       const original = originals.records.get(offset)
       const letter = letterOf(source, range, offset, original?.record)
       const isFull = spans.length > 0 && builder.sizeBytes + builder.sizeOf(letter) > BATCH_BYTES
       if (isFull) return seal()
-      last = original
+      if (source.copiesRecords) last = original
       builder.append(letter)
       spans.push({ startOffset: offset, endOffset: offset + 1 })
     }
@@ -113,7 +124,7 @@ async function readOriginals(
 }
 
 function letterOf(
-  { groupId, partition, nowMs }: DeadLetterSource,
+  { groupId, partition, copiesRecords, nowMs }: DeadLetterSource,
   { state, deliveryCount, reason }: RecordRange,
   offset: number,
   original: RecordView | undefined,
@@ -130,10 +141,17 @@ function letterOf(
         : 'Offset delivery count exceeded the threshold.',
     ...(reason === '' ? {} : { detail: reason }),
   }
+  const copied = copiesRecords ? original : undefined
+  const [key, value] = [copied?.key ?? null, copied?.value ?? null]
   // A redriven record may still carry the origin of an earlier failure.
   const headers: RecordHeader[] =
-    original?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX) && !isOffsetCondition(key)) ?? []
-  for (const [name, value] of Object.entries(origin))
-    headers.push({ key: HEADER_PREFIX + name, value: encoder.encode(String(value)) })
-  return { key: original?.key ?? null, value: original?.value ?? null, timestamp: Math.floor(nowMs), headers }
+    copied?.headers.filter(({ key: name }) => !name.startsWith(HEADER_PREFIX) && !isOffsetCondition(name)) ??
+    []
+  for (const [name, text] of Object.entries(origin))
+    headers.push({ key: HEADER_PREFIX + name, value: encoder.encode(String(text)) })
+  if (key === null && value === null) {
+    const checksum = copiesRecords ? NO_CHECKSUM.copy : original && checksumOf(original)
+    headers.push({ key: CHECKSUM_HEADER, value: encoder.encode(checksum ?? NO_CHECKSUM.unknown) })
+  }
+  return { key, value, timestamp: Math.floor(nowMs), headers }
 }

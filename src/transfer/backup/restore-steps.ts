@@ -20,6 +20,7 @@ import { encodedSize } from './record-codec.ts'
 import { newTopic } from './restore-plan.ts'
 import type { RestorePlan, TopicPlan } from './restore-plan.ts'
 import { loadingConfigs } from './restored-configs.ts'
+import { markStaleReference } from './stale-references.ts'
 import { isSendableTimestamp } from './verification.ts'
 
 export interface StepOptions {
@@ -115,7 +116,11 @@ async function writePartition(
         key,
         value,
         headers:
-          headers.length === 0 ? undefined : headers.map((header) => [header.key, header.value] as const),
+          headers.length === 0
+            ? undefined
+            : markStaleReference({ key, value, headers }, reader.manifest.topics).map(
+                (header) => [header.key, header.value] as const,
+              ),
         timestamp: isSendableTimestamp(timestamp) ? timestamp : -1,
       })),
       { signal },

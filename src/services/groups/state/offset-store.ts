@@ -13,6 +13,7 @@
  * A commit by name cannot say which topic it means: it goes to the one that has the name here now. Retention that a commit
  * asks for itself (before v5) is not heeded: the record that would carry it has no room for the topic id.
  */
+import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
@@ -247,6 +248,8 @@ export class OffsetStore {
   ): OffsetRecord[] {
     const emptySinceMs = group?.emptySinceMs ?? 0
     const hasMembers = group !== null && !group.isEmpty
+    // Without its offsets, a queue's handled dead letters would be redriven again. They go with the dead-letter topic.
+    const isPermanent = groupId.endsWith(REDRIVE_GROUP_SUFFIX)
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
       const current = image.topicsByName.get(topic)
@@ -255,7 +258,7 @@ export class OffsetStore {
       for (const [index, offset] of partitions) {
         // A tombstone would also remove the pending offset.
         if (this.#pending.has({ group: groupId, topic, partition: index })) continue
-        if (!isOf(current, offset) || (!isRead && isOld(offset)))
+        if (!isOf(current, offset) || (!isRead && !isPermanent && isOld(offset)))
           records.push(tombstone(groupId, topic, index))
       }
     }

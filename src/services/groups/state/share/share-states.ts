@@ -160,6 +160,7 @@ export class ShareStates {
         if (topic === undefined || leaderEpoch === undefined) return result('UNKNOWN_TOPIC_OR_PARTITION')
         if (!Number.isSafeInteger(startOffset) || startOffset < NO_OFFSET) return result('INVALID_REQUEST')
         const state = group.stateOf(topic.id, partitionIndex)
+        if (request.keepsPositions && state.head.nextOffset !== NO_OFFSET) return result('NONE')
         const hasDelivery = allowsDelivery && delivery.nextOffset !== NO_OFFSET
         const problem = hasDelivery
           ? (findDeliveryProblem(delivery) ?? findLevelProblem(this.#context.image(), delivery))
