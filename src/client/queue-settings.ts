@@ -28,6 +28,12 @@ export interface QueueSettings {
   readonly orderByKey?: boolean
   /** Whether workers without `prefetch` acquire up to 128 jobs ahead while their handlers take only milliseconds. Default false. */
   readonly adaptivePrefetch?: boolean
+  /** Whether no worker gets new jobs. Default false. */
+  readonly paused?: boolean
+  /** Deliveries in each `rateLimitIntervalMs`, over all workers and partitions, including retries. Default 0: no limit. */
+  readonly rateLimit?: number
+  /** The interval over which the deliveries of `rateLimit` are spread evenly, in ms. Default 1,000. */
+  readonly rateLimitIntervalMs?: number
   /** An existing topic for rejected records and those at the delivery limit. Default '': they are dropped. */
   readonly deadLetterTopic: string
 }
@@ -50,6 +56,9 @@ const CONFIGS: Readonly<
   delays: ['share.not.before.enable', 'boolean'],
   orderByKey: ['share.key.order.enable', 'boolean'],
   adaptivePrefetch: ['share.adaptive.prefetch.enable', 'boolean'],
+  paused: ['share.paused', 'boolean'],
+  rateLimit: ['share.rate.limit.records', 'number'],
+  rateLimitIntervalMs: ['share.rate.limit.interval.ms', 'number'],
   deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
 }
 

@@ -27,7 +27,7 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
 
 /** @param nowMs - Wall clock. Without it, losses of any age have a note. */
 export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): Note[] {
-  return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue)])
+  return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue), ...pauseNotes(queue)])
 }
 
 /** Null if the brokers do not count them. */
@@ -54,6 +54,18 @@ function lossNotes({ groupId, partitions }: QueueDescription, nowMs: number): No
           ]
     return { message, advice, partitions: affected.map(({ topic, partition }) => `${topic}-${partition}`) }
   })
+}
+
+function pauseNotes({ groupId, settings, depth }: QueueDescription): Note[] {
+  if (settings.paused !== true) return []
+  const message = `Queue ${groupId} is paused${depth === null ? '' : `, with ${countJobs(depth)} unfinished`}`
+  return [
+    {
+      message,
+      advice: `Run \`millrace queue resume ${argumentOf(groupId)}\` to deliver its jobs again`,
+      partitions: [],
+    },
+  ]
 }
 
 function hotKeyNotes({ groupId, partitions }: QueueDescription): Note[] {

@@ -161,7 +161,9 @@ export function checkGroupConstraints(
       new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${value}: ${rule}`)
     const min = `${property}Min` as const
     const max = `${property}Max` as const
-    if (value < bounds[min])
+    // Kafka's default bound forbids a single attempt. Here only a bound that an operator has set does.
+    const hasMin = property !== 'deliveryCountLimit' || staticEntries.has(groupBoundShape[min].name)
+    if (hasMin && value < bounds[min])
       throw invalid(`it must be at least ${groupBoundShape[min].name} (${bounds[min]})`)
     if (value > bounds[max]) throw invalid(`it must be at most ${groupBoundShape[max].name} (${bounds[max]})`)
     for (const type of ['consumer', 'share'] as const) {

@@ -63,6 +63,9 @@ const CONDITION_CONFIGS = [
   [topicConfigs.shape.retentionShareGroups, VersionLevel.JOB_TOPICS],
   [shareConfigShape.ordersByKey, VersionLevel.JOB_TOPICS],
   [shareConfigShape.adaptsPrefetch, VersionLevel.JOB_TOPICS],
+  [shareConfigShape.isPaused, VersionLevel.QUEUE_CONTROLS],
+  [shareConfigShape.rateLimit, VersionLevel.QUEUE_CONTROLS],
+  [shareConfigShape.rateLimitIntervalMs, VersionLevel.QUEUE_CONTROLS],
 ] as const
 
 /** A broker of level 2 would ignore them. */
@@ -93,6 +96,13 @@ export function checkConfigLevel(image: ClusterImage, resourceType: number, entr
     const cause = upgradeRequired(image, level)
     throw new ConfigError('CONFIG_INVALID', name, `Cannot set ${name} to ${quote(value)}: ${cause}`)
   }
+  const limit = shareConfigShape.deliveryCountLimit.name
+  if (Number(entries.get(limit)) === 1 && !isVersionFinalized(image, VersionLevel.QUEUE_CONTROLS))
+    throw new ConfigError(
+      'CONFIG_INVALID',
+      limit,
+      `Cannot set ${limit} to 1: ${upgradeRequired(image, VersionLevel.QUEUE_CONTROLS)}`,
+    )
   for (const { name } of isVersionFinalized(image, VersionLevel.BALANCER) ? [] : RUNTIME_CONFIGS) {
     if (resourceType !== BROKER_RESOURCE || !entries.has(name)) continue
     throw new ConfigError(

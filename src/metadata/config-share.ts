@@ -40,7 +40,7 @@ export const shareConfigShape = {
   }),
   deliveryCountLimit: intConfig({
     name: 'share.delivery.count.limit',
-    min: 2,
+    min: 1,
     fallback: '5',
     synonyms: ['group.share.delivery.count.limit'],
     documentation: 'Deliveries of a record after which it is dead-lettered or archived.',
@@ -88,6 +88,24 @@ export const shareConfigShape = {
     fallback: 'false',
     documentation:
       "Whether Millrace's workers acquire records ahead while their handlers take only milliseconds.",
+  }),
+  isPaused: booleanConfig({
+    name: 'share.paused',
+    fallback: 'false',
+    documentation: 'Whether delivery to all members is paused. They can still acknowledge what they hold.',
+  }),
+  rateLimit: intConfig({
+    name: 'share.rate.limit.records',
+    min: 0,
+    fallback: '0',
+    documentation:
+      'Deliveries in each share.rate.limit.interval.ms, over all members and partitions. 0 is no limit.',
+  }),
+  rateLimitIntervalMs: intConfig({
+    name: 'share.rate.limit.interval.ms',
+    min: 1,
+    fallback: '1000',
+    documentation: 'The interval over which the deliveries of share.rate.limit.records are spread evenly.',
   }),
   deadLetterTopic: defineConfig(
     {

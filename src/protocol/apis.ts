@@ -171,6 +171,8 @@ import { UpdateFeaturesRequest, UpdateFeaturesResponse } from './messages/update
 import {
   OpenShareStateRequest,
   OpenShareStateResponse,
+  TakePermitsRequest,
+  TakePermitsResponse,
   WriteShareStateRequest,
   WriteShareStateResponse,
 } from './messages/share-state.ts'
@@ -204,6 +206,8 @@ import { DescribeRetentionRequest, DescribeRetentionResponse } from './messages/
 import {
   CancelJobRequest,
   CancelJobResponse,
+  ChangeJobsRequest,
+  ChangeJobsResponse,
   ListJobsRequest,
   ListJobsResponse,
 } from './messages/queue-jobs.ts'
@@ -438,6 +442,8 @@ const extensionApis = {
   // Queues: 1070 to 1079.
   ListJobs: api('ListJobs', 1070, ListJobsRequest, ListJobsResponse),
   CancelJob: api('CancelJob', 1071, CancelJobRequest, CancelJobResponse),
+  ChangeJobs: api('ChangeJobs', 1072, ChangeJobsRequest, ChangeJobsResponse),
+  TakePermits: peerApi('TakePermits', 1073, TakePermitsRequest, TakePermitsResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

@@ -1,11 +1,29 @@
-/** Lists and cancels the unfinished jobs of a queue, at the leaders of its partitions. Control plane. */
+/** Lists, cancels and moves the unfinished jobs of a queue, at the leaders of its partitions. Control plane. */
+import { groupBy } from '../../base/group-by.ts'
+import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { JOB_STATES, LISTED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
+import {
+  CHANGED_JOBS_MAX,
+  JOB_ACTIONS,
+  JOB_STATES,
+  LISTED_JOBS_MAX,
+} from '../../protocol/messages/queue-jobs.ts'
 import { checkList, checkOptions, checkPartitions, INT64_MAX, oneOf } from '../check-options.ts'
-import { brokerError } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+import { dueMsOf } from '../producer/job-options.ts'
+import { listOffsets } from './admin-records.ts'
 import { wholeNumber } from '../client-options.ts'
 import { byPlace, describeShareGroup, forEachGroup } from './admin-groups.ts'
-import type { Job, JobState, ListJobsOptions, QueueOffset } from './admin-queue-types.ts'
+import type {
+  CancelledJobs,
+  Job,
+  JobSelection,
+  JobState,
+  ListJobsOptions,
+  QueueOffset,
+  QueuePartition,
+} from './admin-queue-types.ts'
 import { ADMIN_OPTIONS, describePartitions } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
@@ -13,6 +31,19 @@ import { callLeader } from './leader-call.ts'
 
 const STATES = Object.keys(JOB_STATES) as JobState[]
 const DEFAULT_LIMIT = 100
+
+interface Call {
+  readonly requests: AdminRequests
+  readonly groupId: string
+  readonly attempted: string
+  readonly options: AdminOptions
+}
+
+interface Tally {
+  cancelledCount: number
+  readonly missing: QueueOffset[]
+  readonly started: QueueOffset[]
+}
 
 export async function listJobs(
   requests: AdminRequests,
@@ -26,44 +57,24 @@ export async function listJobs(
     limit: true,
     after: true,
   })
-  const { after, signal, states: names = STATES } = options
+  const { after, states: names = STATES } = options
   const limit = wholeNumber('limit', options.limit ?? DEFAULT_LIMIT, 1)
   checkList(attempted, names, 'delayed')
   const states = names.reduce((bits, name) => bits | JOB_STATES[oneOf('a state', name, STATES)], 0)
   if (after !== undefined) checkJob(attempted, after)
-  const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
-    // Only this call fails for a queue that does not exist.
-    await describeShareGroup(requests, coordinator, options)
-    return describePartitions(requests, coordinator, options)
-  })
+  const call = { requests, groupId, attempted, options }
   const jobs: Job[] = []
-  for (const { topic, partition, depth } of partitions!) {
+  for (const { topic, partition, depth } of await partitionsOf(call)) {
     const location = { topic, partition }
     const order = after === undefined ? 1 : byPlace(location, after)
     if (order < 0 || depth === 0 || states === 0) continue
     for (let fromOffset = order === 0 ? after!.offset + 1 : 0; fromOffset >= 0 && jobs.length < limit;) {
-      const request = {
-        groupId,
-        topicName: topic,
-        partition,
+      const page = await readPage(call, location, {
         fromOffset,
         states,
         limit: Math.min(LISTED_JOBS_MAX, limit - jobs.length),
-      }
-      const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
-        const response = await link.request('ListJobs', request, { signal, timeoutMs })
-        if (response.errorCode !== 0)
-          throw brokerError(attempted, response.errorCode, response.errorMessage, location)
-        return response
       })
-      for (const { state, dueMs, memberId, ...job } of page.jobs)
-        jobs.push({
-          ...location,
-          ...job,
-          state: STATES.find((name) => JOB_STATES[name] === state)!,
-          dueMs: dueMs === 0 ? null : dueMs,
-          memberId: memberId === '' ? null : memberId,
-        })
+      jobs.push(...page.jobs)
       fromOffset = page.nextOffset
     }
   }
@@ -91,6 +102,157 @@ export function cancelJob(
       throw brokerError(attempted, code, errorMessage, { topic, partition })
     return code === 0
   })
+}
+
+export async function cancelJobs(
+  requests: AdminRequests,
+  groupId: string,
+  jobs: readonly QueueOffset[] | JobSelection,
+  options: AdminOptions,
+): Promise<CancelledJobs> {
+  const attempted = `Cannot cancel jobs of queue '${groupId}'`
+  checkOptions('the options of cancelJobs', options, ADMIN_OPTIONS)
+  checkList(attempted, [groupId], 'emails')
+  const call = { requests, groupId, attempted, options }
+  const tally: Tally = { cancelledCount: 0, missing: [], started: [] }
+  if (!Array.isArray(jobs)) {
+    checkOptions('the jobs of cancelJobs', jobs, { states: true })
+    await cancelSelection(call, (jobs as JobSelection).states, tally)
+    return tally
+  }
+  const listed = jobs as readonly QueueOffset[]
+  for (const job of listed) checkJob(attempted, job)
+  for (const some of groupBy(listed, ({ topic, partition }) => `${topic} ${partition}`).values()) {
+    const offsets = [...new Set(some.map(({ offset }) => offset))].sort((a, b) => a - b)
+    for (let index = 0; index < offsets.length; index += CHANGED_JOBS_MAX)
+      await cancelOffsets(call, some[0]!, offsets.slice(index, index + CHANGED_JOBS_MAX), tally)
+  }
+  return tally
+}
+
+/** @param notBefore - Null is now, by the clock of the partition's leader. */
+export function moveJob(
+  requests: AdminRequests,
+  groupId: string,
+  job: QueueOffset,
+  notBefore: { readonly time: Date | number } | null,
+  options: AdminOptions,
+): Promise<boolean> {
+  const attempted = `Cannot move a job of queue '${groupId}'`
+  checkOptions(`the options of ${notBefore === null ? 'runJobNow' : 'rescheduleJob'}`, options, ADMIN_OPTIONS)
+  checkList(attempted, [groupId], 'emails')
+  checkJob(attempted, job)
+  const dueMs = notBefore === null ? 0 : dueMsOf(notBefore.time)
+  if (dueMs instanceof ClientError) throw dueMs
+  const { topic, partition, offset } = job
+  const request = { groupId, topicName: topic, partition, action: JOB_ACTIONS.move, dueMs, offsets: [offset] }
+  return callLeader(requests, job, attempted, options, async (link, timeoutMs) => {
+    const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
+    const { errorCode: code, errorMessage } = response.results[0] ?? response
+    if (code !== 0 && code !== errorCode('OFFSET_OUT_OF_RANGE'))
+      throw brokerError(attempted, code, errorMessage, { topic, partition })
+    return code === 0
+  })
+}
+
+/** Stops at the end offsets that it finds first, so it ends even while jobs keep arriving. */
+async function cancelSelection(call: Call, names: JobSelection['states'], tally: Tally): Promise<void> {
+  checkList(call.attempted, names, 'delayed')
+  const states = names.reduce(
+    (bits, name) => bits | JOB_STATES[oneOf('a state', name, ['waiting', 'delayed'])],
+    0,
+  )
+  const partitions = (await partitionsOf(call)).map(({ topic, partition }) => ({
+    topic,
+    partition,
+    at: 'latest' as const,
+  }))
+  if (states === 0 || partitions.length === 0) return
+  for (const { topic, partition, offset: endOffset } of await listOffsets(
+    call.requests,
+    partitions,
+    call.options,
+  )) {
+    const isInRange = (offset: number): boolean => offset >= 0 && offset < (endOffset ?? 0)
+    for (let fromOffset = 0; isInRange(fromOffset);) {
+      const page = await readPage(call, { topic, partition }, { fromOffset, states, limit: CHANGED_JOBS_MAX })
+      const offsets = page.jobs.map(({ offset }) => offset).filter(isInRange)
+      if (offsets.length > 0) await cancelOffsets(call, { topic, partition }, offsets, tally)
+      fromOffset = page.nextOffset
+    }
+  }
+}
+
+/** A retry names only the jobs without an outcome, so that those already cancelled are not reported as missing. */
+function cancelOffsets(
+  { requests, groupId, attempted, options }: Call,
+  { topic, partition }: TopicPartition,
+  offsets: readonly number[],
+  tally: Tally,
+): Promise<void> {
+  const left = new Set(offsets)
+  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
+    const request = {
+      groupId,
+      topicName: topic,
+      partition,
+      action: JOB_ACTIONS.cancel,
+      dueMs: 0,
+      offsets: [...left],
+    }
+    const response = await link.request('ChangeJobs', request, { signal: options.signal, timeoutMs })
+    let failure: { errorCode: number; errorMessage: string | null } | undefined
+    for (const [index, offset] of request.offsets.entries()) {
+      const result = response.results[index] ?? response
+      if (result.errorCode === 0) tally.cancelledCount++
+      else if (result.errorCode === errorCode('OFFSET_OUT_OF_RANGE'))
+        tally.missing.push({ topic, partition, offset })
+      else if (result.errorCode === errorCode('INVALID_RECORD_STATE'))
+        tally.started.push({ topic, partition, offset })
+      else {
+        failure ??= result
+        continue
+      }
+      left.delete(offset)
+    }
+    if (failure === undefined) return
+    const context =
+      tally.cancelledCount === 0 ? attempted : `${attempted} after cancelling ${tally.cancelledCount}`
+    throw brokerError(context, failure.errorCode, failure.errorMessage, { topic, partition })
+  })
+}
+
+async function partitionsOf({ requests, attempted, groupId, options }: Call): Promise<QueuePartition[]> {
+  const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
+    // Only this call fails for a queue that does not exist.
+    await describeShareGroup(requests, coordinator, options)
+    return describePartitions(requests, coordinator, options)
+  })
+  return partitions!
+}
+
+async function readPage(
+  { requests, groupId, attempted, options }: Call,
+  location: TopicPartition,
+  query: { readonly fromOffset: number; readonly states: number; readonly limit: number },
+): Promise<{ jobs: Job[]; nextOffset: number }> {
+  const request = { groupId, topicName: location.topic, partition: location.partition, ...query }
+  const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
+    const response = await link.request('ListJobs', request, { signal: options.signal, timeoutMs })
+    if (response.errorCode !== 0)
+      throw brokerError(attempted, response.errorCode, response.errorMessage, location)
+    return response
+  })
+  const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, ...job }): Job => ({
+    ...location,
+    ...job,
+    state: STATES.find((name) => JOB_STATES[name] === state)!,
+    dueMs: dueMs === 0 ? null : dueMs,
+    memberId: memberId === '' ? null : memberId,
+    ...(id.length > 0 && { id: decodeUtf8(id, 0, id.length) }),
+    ...(error !== '' && { error }),
+  }))
+  return { jobs, nextOffset: page.nextOffset }
 }
 
 function checkJob(attempted: string, job: QueueOffset): void {

@@ -113,6 +113,24 @@ export interface Job extends QueueOffset {
   readonly value: Uint8Array | null
   /** The size of the whole value. */
   readonly valueBytes: number
+  /** The `id` with which it was sent. Absent if it has none, and on brokers before 0.5.0. */
+  readonly id?: string
+  /** Why its last attempt failed. Absent if that is unknown. */
+  readonly error?: string
+}
+
+/** All jobs in these states, for `cancelJobs`. */
+export interface JobSelection {
+  readonly states: readonly ('waiting' | 'delayed')[]
+}
+
+/** The result of `cancelJobs`. */
+export interface CancelledJobs {
+  readonly cancelledCount: number
+  /** Already finished, or not in the queue. After a lost response, that can be the effect of this very call. */
+  readonly missing: readonly QueueOffset[]
+  /** Running, or being dead-lettered, and so not cancelled. */
+  readonly started: readonly QueueOffset[]
 }
 
 /** Options of `listJobs`. */

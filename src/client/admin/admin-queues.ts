@@ -187,6 +187,21 @@ export async function configureQueue(
   await alterConfigs(requests, [{ type: 'group', name: groupId, set: groupConfigsOf(change) }], options)
 }
 
+/** Unlike `configureQueue`, it fails for a queue that does not exist: a misspelt name must not look like a stopped queue. */
+export async function setPaused(
+  requests: AdminRequests,
+  groupId: string,
+  isPaused: boolean,
+  options: AdminOptions,
+): Promise<void> {
+  checkOptions(`the options of ${isPaused ? 'pauseQueue' : 'resumeQueue'}`, options, ADMIN_OPTIONS)
+  const attempted = `Cannot ${isPaused ? 'pause' : 'resume'} a queue`
+  await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
+    describeShareGroup(requests, coordinator, options),
+  )
+  await configureQueue(requests, groupId, { paused: isPaused || null }, options)
+}
+
 /**
  * Sets the positions of a queue without members, with their delivery states. Large ones take several requests.
  *

@@ -33,6 +33,8 @@ import type {
   DeadLetter,
   DeadLetterOptions,
   Job,
+  CancelledJobs,
+  JobSelection,
   ListJobsOptions,
   NewQueue,
   QueueDescription,
@@ -428,6 +430,21 @@ export class Admin {
   }
 
   /**
+   * Stops deliveries to all workers of a queue, whichever client they use, until `resumeQueue`. Workers finish the jobs that they hold,
+   * and sending continues. Each broker obeys as soon as it has the setting, normally within milliseconds.
+   *
+   * @throws {ClientError} `GROUP_ID_NOT_FOUND`; `INVALID_CONFIG` below feature level 6; and others.
+   */
+  pauseQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
+    return queues.setPaused(this.#requests, groupId, true, options)
+  }
+
+  /** Ends `pauseQueue`. @throws {ClientError} `GROUP_ID_NOT_FOUND` and others. */
+  resumeQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
+    return queues.setPaused(this.#requests, groupId, false, options)
+  }
+
+  /**
    * Sets start offsets of a queue without workers, creating it if needed. Every record from there on is delivered again.
    *
    * @throws {ClientError} `NON_EMPTY_GROUP`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
@@ -474,6 +491,63 @@ export class Admin {
       this.#requests,
       groupId,
       job,
+      options,
+    )
+  }
+
+  /**
+   * Cancels the given jobs, or all that are in some states when the call reaches them, a thousand in each request. It is not atomic: after
+   * an error, repeat it. Needs feature level 6.
+   *
+   * @throws {ClientError} `GROUP_ID_NOT_FOUND`, `POLICY_VIOLATION` and others.
+   */
+  async cancelJobs(
+    groupId: string,
+    jobs: readonly QueueOffset[] | JobSelection,
+    options: AdminOptions = {},
+  ): Promise<CancelledJobs> {
+    return (await loadModule(() => import('./admin-jobs.ts'))).cancelJobs(
+      this.#requests,
+      groupId,
+      jobs,
+      options,
+    )
+  }
+
+  /**
+   * Ends a job's delay or retry backoff. A pause, a rate limit and the order of its key still apply. Needs feature level 6.
+   *
+   * @returns False if the queue has no such unfinished job.
+   * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running or has failed, `POLICY_VIOLATION` and others.
+   */
+  async runJobNow(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
+    return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
+      this.#requests,
+      groupId,
+      job,
+      null,
+      options,
+    )
+  }
+
+  /**
+   * Gives a waiting or delayed job an earlier or later due time. It keeps its offset and its count of deliveries. Needs feature level 6.
+   *
+   * @param notBefore - A `Date`, or ms since the Unix epoch.
+   * @returns False if the queue has no such unfinished job.
+   * @throws {ClientError} As `runJobNow`.
+   */
+  async rescheduleJob(
+    groupId: string,
+    job: QueueOffset,
+    notBefore: Date | number,
+    options: AdminOptions = {},
+  ): Promise<boolean> {
+    return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
+      this.#requests,
+      groupId,
+      job,
+      { time: notBefore },
       options,
     )
   }

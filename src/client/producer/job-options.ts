@@ -23,17 +23,9 @@ export function jobOptionsOf(options: WriteOptions, recordCount: number): JobOpt
   if (text === undefined && notBefore === undefined) return null
   const headers: RecordHeader[] = []
   if (notBefore !== undefined) {
-    const timeMs =
-      typeof notBefore === 'number'
-        ? notBefore
-        : isDate(notBefore)
-          ? Math.max(TIME_MS_MIN, notBefore.getTime())
-          : NaN
-    if (!(timeMs >= TIME_MS_MIN && timeMs < TIME_MS_MAX))
-      return invalid(
-        `notBefore: ${show(notBefore)}, expected a Date or ms since the Unix epoch, such as Date.now() + 60_000`,
-      )
-    headers.push({ key: NOT_BEFORE_HEADER, value: encoder.encode(String(Math.ceil(timeMs))) })
+    const timeMs = dueMsOf(notBefore)
+    if (timeMs instanceof ClientError) return timeMs
+    headers.push({ key: NOT_BEFORE_HEADER, value: encoder.encode(String(timeMs)) })
   }
   if (text === undefined) return { id: null, headers }
   const id = encoder.encode(typeof text === 'string' && !LONE_SURROGATE.test(text) ? text : '')
@@ -44,6 +36,20 @@ export function jobOptionsOf(options: WriteOptions, recordCount: number): JobOpt
   if ((options.expectedOffset ?? options.keyUnchangedSince) !== undefined)
     return invalid('id with expectedOffset or keyUnchangedSince: choose one')
   return { id, headers: [...headers, { key: DEDUPLICATION_ID_HEADER, value: id }] }
+}
+
+/** A `notBefore` in whole ms since the Unix epoch. */
+export function dueMsOf(notBefore: Date | number): number | ClientError {
+  const timeMs =
+    typeof notBefore === 'number'
+      ? notBefore
+      : isDate(notBefore)
+        ? Math.max(TIME_MS_MIN, notBefore.getTime())
+        : NaN
+  if (timeMs >= TIME_MS_MIN && timeMs < TIME_MS_MAX) return Math.ceil(timeMs)
+  return invalid(
+    `notBefore: ${show(notBefore)}, expected a Date or ms since the Unix epoch, such as Date.now() + 60_000`,
+  )
 }
 
 /** Replaces the record's own headers of these names. */

@@ -67,7 +67,9 @@ const RENEWAL_SINCE_VERSION = 2
 const IDLE_WAIT_MS = 500
 /** The same while records are held, in ms: their acknowledgements queue behind the fetch. */
 const BUSY_WAIT_MS = 50
-/** The same for a fetch whose grant other sessions may need, in ms. */
+/** While a record waits for the key of a held one, a fetch does not wait at the broker. The session polls this often instead, in ms. */
+const AWAITED_POLL_MS = 20
+/** How long a fetch waits if it has a grant that other sessions may need, in ms. */
 const SHARED_WAIT_MS = 10
 /** The pause between such fetches at an idle broker that does not support probes, in ms. */
 const POLL_MS = 100
@@ -115,6 +117,8 @@ export class ShareSession {
   #hasProbes = false
   /** From when on the broker may have records, on the monotonic clock; Infinity until a probe reports some. */
   #expectedAtMs = 0
+  /** Set while a record waits for the key of one that this worker holds: when to poll next, on the monotonic clock. */
+  #awaitedPollMs: number | null = null
   #isClosing = false
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
@@ -209,10 +213,16 @@ export class ShareSession {
   #plan(due: Due, nowMs: number): FetchPlan | 'queued' | null {
     const host = this.#host
     const isOnlySession = host.hasOneBroker()
-    const waitMs = this.#leases.hasAny(this.#led) ? BUSY_WAIT_MS : IDLE_WAIT_MS
+    const isBusy = this.#leases.hasAny(this.#led)
+    const pollMs = isBusy ? this.#awaitedPollMs : null
+    if (pollMs !== null && nowMs < pollMs && due.size === 0 && this.#expectedAtMs > nowMs) {
+      this.#wakeAlarm.set(pollMs)
+      return null
+    }
+    const waitMs = pollMs !== null ? 0 : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS
     let settlingCount = 0
     for (const { entries } of due.values()) settlingCount += entries.length
-    const hasRecords = isOnlySession || nowMs >= this.#expectedAtMs
+    const hasRecords = isOnlySession || nowMs >= this.#expectedAtMs || (pollMs !== null && settlingCount > 0)
     const grant = host.slots.request(this, {
       hasRecords,
       hasBacklog: hasRecords && this.#hasBacklog,
@@ -220,7 +230,7 @@ export class ShareSession {
       settlingCount,
     })
     if (grant !== null && grant !== 'unneeded')
-      return { ...grant, waitMs: isOnlySession ? waitMs : SHARED_WAIT_MS }
+      return { ...grant, waitMs: isOnlySession ? waitMs : Math.min(waitMs, SHARED_WAIT_MS) }
     // The first fetch of a partition fixes where a new group starts, so it must not wait for a free handler.
     const isUnregistered =
       this.#registered !== this.#assigned &&
@@ -314,6 +324,9 @@ export class ShareSession {
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
     this.#host.ahead.isEnabled = has(BACKLOG_BITS.mayPrefetch)
+    this.#awaitedPollMs = has(BACKLOG_BITS.awaitsMember)
+      ? cluster.ports.clock.monotonicMs() + AWAITED_POLL_MS
+      : null
     slots.noteSuspects(this, {
       isWaiting: has(BACKLOG_BITS.suspectWaits),
       wasAcquired: has(BACKLOG_BITS.suspectSent),

@@ -24,6 +24,7 @@ export const deliveryShape = {
       deliveryCount: int16(),
       dueMs: int64(),
       isSuspect: bool(),
+      isMoved: bool({ tag: 0 }), // a retry whose time an operator chose
     }),
   ),
   spans: array(delaySpan),

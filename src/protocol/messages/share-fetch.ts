@@ -32,9 +32,15 @@ export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
 
 /**
  * Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect;
- * the group has `share.adaptive.prefetch.enable`.
+ * the group has `share.adaptive.prefetch.enable`; a record waits for one of its key that the member holds.
  */
-export const BACKLOG_BITS = { ready: 1, suspectWaits: 2, suspectSent: 4, mayPrefetch: 8 } as const
+export const BACKLOG_BITS = {
+  ready: 1,
+  suspectWaits: 2,
+  suspectSent: 4,
+  mayPrefetch: 8,
+  awaitsMember: 16,
+} as const
 
 export const ShareFetchRequest = message(
   'ShareFetchRequest',

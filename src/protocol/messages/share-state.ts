@@ -4,7 +4,19 @@
  * (ReadShareGroupState, WriteShareGroupState) cannot carry locks or delays.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bool, int16, int32, int64, int8, message, string, struct, uuid } from '../schema/fields.ts'
+import {
+  array,
+  bool,
+  bytes,
+  int16,
+  int32,
+  int64,
+  int8,
+  message,
+  string,
+  struct,
+  uuid,
+} from '../schema/fields.ts'
 import { delaySpan } from './queue-delivery.ts'
 
 /** Consecutive offsets in one state. Ascending and disjoint; `endOffset` is exclusive. */
@@ -18,6 +30,7 @@ export const recordRanges = array(
     dueMs: int64(), // wall clock: the end of a delay, or 0
     isSuspect: bool({ tag: 0 }),
     reason: string({ tag: 1 }),
+    isMoved: bool({ tag: 2 }),
   }),
 )
 
@@ -68,6 +81,7 @@ export const OpenShareStateResponse = message(
     spans: delaySpans,
     counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST }),
     deadLetterError: string({ tag: OWN_TAG_FIRST + 1, nullable: '0+', fallback: null }),
+    marks: bytes({ tag: OWN_TAG_FIRST + 2 }), // packed cancellations, from `millrace.version` 6
   },
 )
 
@@ -91,4 +105,25 @@ export const WriteShareStateResponse = message(
   'WriteShareStateResponse',
   { versions: '0', flexible: '0+' },
   { errorCode: int16() },
+)
+
+/** TakePermits (API key 1073): a leader asks for its turn under the rate limit of a group. Needs `millrace.version` 6. */
+export const TakePermitsRequest = message(
+  'TakePermitsRequest',
+  { versions: '0', flexible: '0+' },
+  {
+    ...sharePartition,
+    count: int32(), // the records that it could deliver
+    unusedCount: int32(), // of its previous permits
+  },
+)
+
+export const TakePermitsResponse = message(
+  'TakePermitsResponse',
+  { versions: '0', flexible: '0+' },
+  {
+    errorCode: int16(),
+    count: int32({ fallback: 0 }), // 0: ask again later
+    waitMs: int32({ fallback: 0 }), // until the permits may be used
+  },
 )

@@ -95,7 +95,7 @@ export class Acquisition {
       if (!isDeliverable) continue
       let indexed: IndexedBatch | undefined
       const index = (): IndexedBatch => (indexed ??= this.#cache.index(batch))
-      this.#admit(span, index, nowMs)
+      admitBatch(window, this.#config, span, index, nowMs)
       const locked = this.#lock(
         { ...span, endOffset: Math.min(span.endOffset, endOffset) },
         (_, count) => count,
@@ -112,7 +112,7 @@ export class Acquisition {
     let leftBytes = this.#request.bytesMax - this.#bytes - BATCH_HEADER_BYTES
     if (batch.sizeAt(batch.indexOf(readOffset)) > leftBytes || batch.storedBytes > this.#request.bytesMax)
       return false
-    if (batch.isWhole) this.#admit(batch, () => batch, nowMs)
+    if (batch.isWhole) admitBatch(this.#window, this.#config, batch, () => batch, nowMs)
     const span = { startOffset: readOffset, endOffset: Math.min(batch.endOffset, this.#endOffset()) }
     const locked = this.#lock(span, (startOffset, countMax) => {
       let index = batch.indexOf(startOffset)
@@ -137,30 +137,6 @@ export class Acquisition {
     return (
       this.#isThrottled || this.#recordCount >= this.#request.recordsMax || this.#window.freeLockCount === 0
     )
-  }
-
-  #admit(span: OffsetSpan, indexed: () => IndexedBatch, nowMs: number): void {
-    const window = this.#window
-    const { order } = window
-    const { honorsNotBefore } = this.#config
-    const isFull = (): boolean => window.freeWaitingCount === 0
-    if (span.endOffset <= window.nextOffset || span.startOffset > window.nextOffset || isFull()) return
-    // Otherwise a span would claim the records that have the header, and they would be delivered twice.
-    if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
-    if (honorsNotBefore || order !== null) {
-      const batch = indexed()
-      for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
-        if (isFull()) return
-        const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
-        if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
-        if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
-        if (order === null) continue
-        window.admit(record.offset + 1)
-        if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)
-      }
-    }
-    if (order === null) window.admit(span.endOffset)
-    else window.skip({ startOffset: window.nextOffset, endOffset: span.endOffset })
   }
 
   /** @param fit - How many of some consecutive offsets can be sent. */
@@ -208,6 +184,36 @@ export class Acquisition {
     if (range.deliveryCount >= deliveryCountLimit - 1) return 1
     return Math.max(1, Math.floor(sizeOf(range) / 2))
   }
+}
+
+/** Admits the new records of a batch, as far as the window has room. @param nowMs - Wall clock. */
+export function admitBatch(
+  window: DeliveryWindow,
+  config: ShareConfig,
+  span: OffsetSpan,
+  indexed: () => IndexedBatch,
+  nowMs: number,
+): void {
+  const { order } = window
+  const { honorsNotBefore } = config
+  const isFull = (): boolean => window.freeWaitingCount === 0
+  if (span.endOffset <= window.nextOffset || span.startOffset > window.nextOffset || isFull()) return
+  // Otherwise a span would claim the records that have the header, and they would be delivered twice.
+  if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
+  if (honorsNotBefore || order !== null) {
+    const batch = indexed()
+    for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
+      if (isFull()) return
+      const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
+      if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
+      if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
+      if (order === null) continue
+      window.admit(record.offset + 1)
+      if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)
+    }
+  }
+  if (order === null) window.admit(span.endOffset)
+  else window.skip({ startOffset: window.nextOffset, endOffset: span.endOffset })
 }
 
 function chunkOf(stored: Uint8Array, locked: readonly OffsetSpan[], indexed: () => IndexedBatch): Uint8Array {

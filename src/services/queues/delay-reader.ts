@@ -96,6 +96,7 @@ export class DelayReader {
     const endOffset = (): number => Math.min(span.endOffset, window.nextOffset)
     const countMax = window.spans.loadCountMax
     const { cancelledCount } = window.counts
+    const firstEndOffset = span.endOffset
     const isShortened = span.startOffset < partition.startOffset
     let earliest: DelayedRecord[] = []
     let waitingCount = 0
@@ -116,6 +117,8 @@ export class DelayReader {
       offset = untilOffset
     }
     if (this.#isClosed) return false
+    // It was split or joined meanwhile, so it is read again.
+    if (span.endOffset !== firstEndOffset) return true
     // A record may have been cancelled after it was counted.
     if (window.counts.cancelledCount !== cancelledCount)
       waitingCount = Math.min(waitingCount, span.recordCount)

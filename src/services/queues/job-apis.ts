@@ -1,4 +1,4 @@
-/** ListJobs and CancelJob, on the partition's leader. Both need the rights of a worker. Control plane. */
+/** ListJobs, CancelJob and ChangeJobs, on the partition's leader. All need the rights of a worker. Control plane. */
 import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
 import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
 import { BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts'
@@ -11,7 +11,12 @@ import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadat
 import { isCopy } from '../../metadata/mirrored-topics.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { JOB_STATES, LISTED_JOBS_MAX } from '../../protocol/messages/queue-jobs.ts'
+import {
+  CHANGED_JOBS_MAX,
+  JOB_ACTIONS,
+  JOB_STATES,
+  LISTED_JOBS_MAX,
+} from '../../protocol/messages/queue-jobs.ts'
 import type { QueueServices } from './parts.ts'
 import { SUCCESS } from './share-acknowledge.ts'
 import { readFailure } from './share-fetch.ts'
@@ -19,17 +24,18 @@ import { SharePartition } from './share-partition.ts'
 import { COORDINATOR_WAIT_MS } from './state-writer.ts'
 import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 
-export type JobApi = 'ListJobs' | 'CancelJob'
+export type JobApi = 'ListJobs' | 'CancelJob' | 'ChangeJobs'
 type Request = RequestOf<JobApi>
-/** It fits both APIs. */
-type Response = ResponseInputOf<'ListJobs'>
+/** It fits all of the APIs. */
+type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'ChangeJobs'>
 
 const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
 /** The memory of a page. */
 const LIST_WORK_BYTES = 524_288
+const EMPTY = { jobs: [], results: [] }
 const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
 
-const forwarding: Forwarding<'ListJobs'> & Forwarding<'CancelJob'> = {
+const forwarding: Forwarding<'ListJobs'> & Forwarding<'CancelJob'> & Forwarding<'ChangeJobs'> = {
   route: (ports: Parameters<typeof toLeader>[0], { topicName, partition }: Request) =>
     toLeader(ports, [{ name: topicName, indexes: [partition] }]),
   errorResponse: () => responseOf(RETRY),
@@ -68,11 +74,29 @@ export const jobApis: ApiDeclarations<JobApi, QueueServices> = {
     ],
     forwarding,
   },
+  ChangeJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleChangeJobs,
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    isReadOnly: false,
+    audit: ({ groupId, topicName, partition, action, dueMs, offsets }, { errorCode, results }) =>
+      offsets.slice(0, CHANGED_JOBS_MAX).map((offset, index) => ({
+        groupId,
+        topic: topicName,
+        partition,
+        offset,
+        ...(action === JOB_ACTIONS.move && { dueMs }),
+        errorCode: results[index]?.errorCode ?? errorCode,
+      })),
+    forwarding,
+  },
 }
 
 function findDenial(access: Access, { groupId, topicName }: Request): Response | null {
-  if (!access.check('READ', 'GROUP', groupId)) return { ...GROUP_DENIED, jobs: [] }
-  return access.check('READ', 'TOPIC', topicName) ? null : { ...TOPIC_DENIED, jobs: [] }
+  if (!access.check('READ', 'GROUP', groupId)) return { ...GROUP_DENIED, ...EMPTY }
+  return access.check('READ', 'TOPIC', topicName) ? null : { ...TOPIC_DENIED, ...EMPTY }
 }
 
 async function handleListJobs(services: QueueServices, request: RequestOf<'ListJobs'>): Promise<Response> {
@@ -88,18 +112,57 @@ async function handleListJobs(services: QueueServices, request: RequestOf<'ListJ
 }
 
 async function handleCancelJob(services: QueueServices, request: RequestOf<'CancelJob'>): Promise<Response> {
-  const image = services.image()
-  if (!isVersionFinalized(image, VersionLevel.JOB_TOPICS)) {
-    const message = `Cannot cancel the job: ${upgradeRequired(image, VersionLevel.JOB_TOPICS)}`
-    return responseOf({ error: 'UNSUPPORTED_VERSION', message })
-  }
-  if (isCopy(image.mirrors.get(image.topicsByName.get(request.topicName)?.id ?? ZERO_UUID))) {
-    const message = "Cannot cancel the job: the topic is a mirror's copy. Cancel it in the source cluster"
-    return responseOf({ error: 'POLICY_VIOLATION', message })
-  }
+  const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
+  if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>
-    responseOf(await source.cancelJob(request.offset)),
+    responseOf((await source.changeJobs([request.offset], null))[0]!),
   )
+}
+
+async function handleChangeJobs(
+  services: QueueServices,
+  request: RequestOf<'ChangeJobs'>,
+): Promise<Response> {
+  const { action, offsets, dueMs } = request
+  const isMove = action === JOB_ACTIONS.move
+  if (
+    (!isMove && action !== JOB_ACTIONS.cancel) ||
+    offsets.length > (isMove ? 1 : CHANGED_JOBS_MAX) ||
+    dueMs < 0 ||
+    !Number.isSafeInteger(dueMs)
+  ) {
+    const message = `Cannot change the jobs: expected up to ${CHANGED_JOBS_MAX} jobs to cancel, or one job and a time to move it to`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  const refusal = findRefusal(
+    services,
+    request,
+    isMove ? 'move the job' : 'cancel the jobs',
+    VersionLevel.QUEUE_CONTROLS,
+  )
+  if (refusal !== null) return responseOf(refusal)
+  return withPartition(services, request, async (source) => {
+    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null)
+    const results = outcomes.map(({ error, message }) => ({
+      errorCode: errorCode(error),
+      errorMessage: message,
+    }))
+    return { ...responseOf(SUCCESS), results }
+  })
+}
+
+function findRefusal(
+  services: QueueServices,
+  { topicName }: Request,
+  attempted: string,
+  level: VersionLevel,
+): ShareFailure | null {
+  const image = services.image()
+  if (!isVersionFinalized(image, level))
+    return { error: 'UNSUPPORTED_VERSION', message: `Cannot ${attempted}: ${upgradeRequired(image, level)}` }
+  if (!isCopy(image.mirrors.get(image.topicsByName.get(topicName)?.id ?? ZERO_UUID))) return null
+  const message = `Cannot ${attempted}: the topic is a mirror's copy. Do that in the source cluster`
+  return { error: 'POLICY_VIOLATION', message }
 }
 
 async function withPartition(
@@ -127,5 +190,5 @@ async function withPartition(
 }
 
 function responseOf({ error, message }: ShareFailure): Response {
-  return { errorCode: errorCode(error), errorMessage: message, jobs: [] }
+  return { errorCode: errorCode(error), errorMessage: message, ...EMPTY }
 }

@@ -1,6 +1,7 @@
 /** One page of the unfinished records of a share partition, from its delivery window and its log. Control plane. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { JOB_PREVIEW_BYTES, JOB_STATES } from '../../protocol/messages/queue-jobs.ts'
+import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX } from '../../records/record-ids.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
 import { indexAfter, RecordState } from '../groups/state/delivery/record-ranges.ts'
 import type { ReadBatches } from './delay-reader.ts'
@@ -9,7 +10,7 @@ import type { ReadBatches } from './delay-reader.ts'
 const READS_MAX = 1000
 const RECORDS_MAX = 100_000
 const READ_BYTES_MAX = 16 * 2 ** 20
-/** Keys and values in one page. */
+/** Keys, values, IDs and errors in one page. */
 const PAGE_BYTES_MAX = 262_144
 
 const STATE_BITS: Readonly<Record<number, number>> = {
@@ -56,10 +57,23 @@ export async function listJobs(
         const record = batch.recordAt(index)
         const key = record.key?.slice(0, JOB_PREVIEW_BYTES) ?? null
         const value = record.value?.slice(0, JOB_PREVIEW_BYTES) ?? null
-        const { deliveryCount, dueMs, memberId } = job
+        const id =
+          record.headers
+            .findLast((header) => header.key === DEDUPLICATION_ID_HEADER)
+            ?.value?.slice(0, ID_BYTES_MAX) ?? new Uint8Array()
+        const { deliveryCount, dueMs, memberId, reason: error } = job
         const contents = { timestamp: record.timestamp, key, value, valueBytes: record.value?.length ?? 0 }
-        jobs.push({ offset, state: STATE_BITS[job.state]!, deliveryCount, dueMs, memberId, ...contents })
-        pageBytes += (key?.length ?? 0) + (value?.length ?? 0)
+        jobs.push({
+          offset,
+          state: STATE_BITS[job.state]!,
+          deliveryCount,
+          dueMs,
+          memberId,
+          id,
+          error,
+          ...contents,
+        })
+        pageBytes += (key?.length ?? 0) + (value?.length ?? 0) + id.length + error.length
       }
     }
     nextOffset = findCandidate(window, slice.endOffset, states)

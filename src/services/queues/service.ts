@@ -17,6 +17,7 @@ import {
   DESCRIBE_QUEUE,
   FIND_TRUNCATION,
   OPEN_STATE,
+  TAKE_PERMITS,
   WRITE_DEAD_LETTERS,
   WRITE_STATE,
 } from './share-calls.ts'
@@ -29,7 +30,7 @@ export const queueService: ServiceDefinition<
   keyof typeof shareApis
 > = {
   apis: shareApis,
-  calls: [OPEN_STATE, WRITE_STATE, FIND_TRUNCATION, WRITE_DEAD_LETTERS, DESCRIBE_QUEUE],
+  calls: [OPEN_STATE, WRITE_STATE, TAKE_PERMITS, FIND_TRUNCATION, WRITE_DEAD_LETTERS, DESCRIBE_QUEUE],
   topic: null,
   http: null,
   recovery: 'issues no numbers',

@@ -45,6 +45,21 @@ export const WRITE_STATE: PeerCall<'WriteShareState', QueueServices> = {
   },
 }
 
+export const TAKE_PERMITS: PeerCall<'TakePermits', QueueServices> = {
+  ...STATE_CALL,
+  api: 'TakePermits',
+  level: VersionLevel.QUEUE_CONTROLS,
+  handle({ groups, shares }, request) {
+    const shard = groups.findShard(request.groupId)
+    if (typeof shard === 'string') return { errorCode: errorCode(shard) }
+    const group = shard.shareGroups.find(request.groupId)
+    // A leader that was replaced must not use up the turns of its successor.
+    if (group?.stateOf(request.topicId, request.partition).head.ownerId !== request.ownerId)
+      return { errorCode: errorCode('FENCED_STATE_EPOCH') }
+    return { errorCode: errorCode('NONE'), ...shares.takePermits(request.groupId, group, request) }
+  },
+}
+
 /** It uses the handler for clients, which also knows the leader epochs of a copy's source. */
 export const FIND_TRUNCATION: PeerCall<'OffsetForLeaderEpoch'> = {
   api: 'OffsetForLeaderEpoch',

@@ -30,6 +30,9 @@ import { DUE_TIMES_BYTES_MAX } from '../groups/state/delivery/due-times.ts'
 import { CACHED_BATCH_BYTES_MAX } from './batch-cache.ts'
 import type { BatchCache } from './batch-cache.ts'
 import { LogStarts } from './log-starts.ts'
+import { RateSchedule } from './rate-schedule.ts'
+import type { PermitRequest } from './rate-schedule.ts'
+import type { ShareGroup } from '../groups/state/share/share-group.ts'
 
 /** A truncation is noticed if a worker returns within this many leader epochs that have records. */
 const EPOCHS_MAX = 1000
@@ -56,6 +59,8 @@ export class ShareCoordination {
   readonly #parts: ShareCoordinationParts
   /** By group id. A promise is a load in progress. */
   readonly #loaded = new Map<string, Map<Partition, SharePartition | Promise<Loaded>>>()
+  /** As a coordinator. An entry goes with its group or its shard. */
+  readonly #schedules = new WeakMap<ShareGroup, RateSchedule>()
   readonly #configs = new WeakMap<ConfigEntries, ShareConfig>()
   #isClosed = false
 
@@ -101,6 +106,13 @@ export class ShareCoordination {
       this.#configs.set(entries, config)
     }
     return config
+  }
+
+  /** As the group's coordinator. */
+  takePermits(groupId: string, group: ShareGroup, request: PermitRequest): { count: number; waitMs: number } {
+    const schedule = this.#schedules.get(group) ?? new RateSchedule()
+    this.#schedules.set(group, schedule)
+    return schedule.take(request, this.configOf(groupId), this.#ports.clock.monotonicMs())
   }
 
   /** The topics that a share group reads. @returns Null if its coordinator cannot tell. */
@@ -174,7 +186,15 @@ export class ShareCoordination {
     if (typeof stored === 'string') return loadFailure('COORDINATOR_NOT_AVAILABLE')
     const error = errorByCode(stored.errorCode).name
     if (error !== 'NONE') return loadFailure(error)
-    const { nextOffset: storedOffset, deadLetteredCount, deadLetterError, counts, ranges, spans } = stored
+    const {
+      nextOffset: storedOffset,
+      deadLetteredCount,
+      deadLetterError,
+      counts,
+      ranges,
+      spans,
+      marks,
+    } = stored
     const nextOffset =
       storedOffset === NO_OFFSET ? await this.#initialOffset(groupId, partition) : storedOffset
     if (typeof nextOffset === 'string') return { error: nextOffset, message: null }
@@ -189,6 +209,7 @@ export class ShareCoordination {
       nextOffset,
       ranges,
       spans,
+      marks,
       deadLetteredCount,
       consumer,
       deadLetterError,

@@ -71,14 +71,22 @@ export async function handleShareFetch(
   for (const target of targets) deliver(call, target)
   shares.sessions.keepAlive(session, 0)
   const response = respond(call, targets, acknowledged, request.batchSize)
-  return request.workerState === WORKER_STATES.unknown
-    ? response
-    : {
-        ...response,
-        backlog:
-          backlogOf(targets) |
-          (shares.configOf(session.groupId).adaptsPrefetch ? BACKLOG_BITS.mayPrefetch : 0),
-      }
+  if (request.workerState === WORKER_STATES.unknown) return response
+  const { adaptsPrefetch, deliveryCountLimit } = shares.configOf(session.groupId)
+  // With a single attempt, a crash would fail every job that was acquired ahead.
+  const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
+  session.isAwaited = isAwaited(session, targets)
+  return {
+    ...response,
+    backlog:
+      backlogOf(targets) |
+      (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
+      (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
+  }
+}
+
+function isAwaited({ memberId }: ShareSession, targets: readonly Target[]): boolean {
+  return targets.some(({ source }) => source?.awaits(memberId) === true)
 }
 
 function enterSession(
@@ -171,6 +179,9 @@ async function fetchRecords(
     )
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
+    // The acknowledgement that frees a key would queue behind this fetch. A worker that has been told so does not wait here.
+    const isOurs = request.workerState !== WORKER_STATES.unknown
+    if (isOurs && session.isAwaited !== true && isAwaited(session, targets)) return targets
     // After the deadline, one more attempt takes what is there, however little.
     if (clock.monotonicMs() >= deadlineMs && minBytes <= 1) return targets
     const isLoading = targets.some(({ source, failure }) => source === null && failure === SUCCESS)

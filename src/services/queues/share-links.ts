@@ -8,7 +8,13 @@ import { isVersionFinalized } from '../../metadata/features.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
-import { FIND_TRUNCATION, PRODUCE_TIMEOUT_MS, WRITE_DEAD_LETTERS, WRITE_STATE } from './share-calls.ts'
+import {
+  FIND_TRUNCATION,
+  PRODUCE_TIMEOUT_MS,
+  TAKE_PERMITS,
+  WRITE_DEAD_LETTERS,
+  WRITE_STATE,
+} from './share-calls.ts'
 import type { StoredState } from '../groups/state/share/stored-state.ts'
 
 const ACKS_ALL = -1
@@ -36,6 +42,12 @@ export class ShareLinks {
   async writeState(request: RequestOf<'WriteShareState'>): Promise<ErrorName> {
     const outcome = await this.#calls.toCoordinator(GROUP_KEY_TYPE, request.groupId, WRITE_STATE, request)
     return typeof outcome === 'string' ? 'COORDINATOR_NOT_AVAILABLE' : errorByCode(outcome.errorCode).name
+  }
+
+  /** A failure grants none. */
+  async takePermits(request: RequestOf<'TakePermits'>): Promise<{ count: number; waitMs: number }> {
+    const outcome = await this.#calls.toCoordinator(GROUP_KEY_TYPE, request.groupId, TAKE_PERMITS, request)
+    return typeof outcome === 'string' ? { count: 0, waitMs: 0 } : outcome
   }
 
   /** Appends a batch with acks=all. The caller has checked that this is authorized. */

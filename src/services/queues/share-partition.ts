@@ -8,8 +8,8 @@
 import { Alarm } from '../../base/alarm.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 import type { DelaySpan, SpanPorts } from '../groups/state/delivery/delay-spans.ts'
-import { CANCELLED_RECORDS_MAX, DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
-import { findSpan, RANGE_BYTES, RecordState } from '../groups/state/delivery/record-ranges.ts'
+import { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
+import { findSpan, RANGE_BYTES, RecordState, SUSPECT } from '../groups/state/delivery/record-ranges.ts'
 import type { RecordRange } from '../groups/state/delivery/record-ranges.ts'
 import type { LogSlice } from '../../log/partition-log.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
@@ -32,7 +32,11 @@ import { NOTHING_BLOCKED } from '../groups/state/delivery/key-order.ts'
 import { BatchCache } from './batch-cache.ts'
 import type { BatchBudget } from './batch-cache.ts'
 import type { ReadBatches } from './delay-reader.ts'
-import type { IndexedBatch } from './indexed-batch.ts'
+import { DeliveryGate } from './delivery-gate.ts'
+import { IndexedBatch } from './indexed-batch.ts'
+import { JobChanges } from './job-changes.ts'
+import { readAhead } from './read-ahead.ts'
+import { OffsetRuns } from '../groups/state/delivery/offset-runs.ts'
 import { listJobs } from './job-list.ts'
 import type { JobPage, JobQuery } from './job-list.ts'
 
@@ -63,6 +67,8 @@ export interface SharePartitionOptions {
   readonly nextOffset: number
   readonly ranges: readonly RecordRange[]
   readonly spans: readonly DelaySpan[]
+  /** Packed. */
+  readonly marks: Uint8Array
   readonly deadLetteredCount: number
   /** The consumer for which it is opened; null for an admin request. */
   readonly consumer: Requester | null
@@ -79,6 +85,7 @@ export class SharePartition {
   readonly #writer: StateWriter
   readonly #deadLetters: DeadLetters
   readonly #delayReader: DelayReader
+  readonly #gate: DeliveryGate
   readonly #alarm: Alarm
   readonly #cache: BatchCache
   /** Decides which batches the cache may hold. */
@@ -101,12 +108,14 @@ export class SharePartition {
     const { clock, random, onDefect } = ports
     const { groupId, partition, config } = options
     const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
+    const allowsPacking = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_CONTROLS)
     const window = new DeliveryWindow(
-      { clock, config, allowsSpans, timesBudget: options.budgets.times },
+      { clock, config, allowsSpans, allowsPacking, timesBudget: options.budgets.times },
       options.nextOffset,
       options.ranges,
       options.spans,
       options.counts,
+      OffsetRuns.unpack(options.marks),
     )
     this.#ports = ports
     this.#options = options
@@ -136,6 +145,19 @@ export class SharePartition {
       read: this.#readBatches,
       onChange: () => this.#changed(),
     })
+    const sender = {
+      groupId,
+      topicId: partition.topicId,
+      partition: partition.index,
+      ownerId: options.ownerId,
+    }
+    this.#gate = new DeliveryGate({
+      clock,
+      random,
+      config,
+      ask: (count, unusedCount) => ports.links.takePermits({ ...sender, count, unusedCount }),
+      wake: () => this.#wake(),
+    })
     this.#alarm = new Alarm(clock, () => this.#tick())
     this.#nextCheckMs = clock.monotonicMs() + CHECK_INTERVAL_MS
     // After an unclean election, or a restart with a topic in memory, the log may be shorter than what was delivered.
@@ -155,13 +177,13 @@ export class SharePartition {
   }
 
   get mayHaveRecords(): boolean {
-    const offset = this.#window.findReadOffset(0)
+    const offset = this.#gate.isOpen ? this.#window.findReadOffset(0) : null
     return offset !== null && offset < this.#visibleEndOffset()
   }
 
   /** Whether a suspect is ready for a member that holds nothing else. */
   get hasSuspect(): boolean {
-    const offset = this.#window.findSuspect(0)
+    const offset = this.#gate.isOpen ? this.#window.findSuspect(0) : null
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
   }
 
@@ -181,6 +203,15 @@ export class SharePartition {
 
   locksOf(memberId: string): RecordRange[] {
     return this.#window.ranges.all.filter((range) => range.memberId === memberId)
+  }
+
+  /** Whether the member's next acknowledgement may free a record of the same key. */
+  awaits(memberId: string): boolean {
+    const { order } = this.#window
+    if (order === null || !this.#gate.isOpen) return false
+    for (const { startOffset, endOffset } of this.locksOf(memberId))
+      for (let offset = startOffset; offset < endOffset; offset++) if (order.hasSuccessor(offset)) return true
+    return false
   }
 
   /** Called for each request that uses the partition. */
@@ -205,7 +236,7 @@ export class SharePartition {
    * @throws {LogError | FileError | RecordError} if the log cannot be read; nothing is locked then.
    */
   acquire(request: AcquireRequest): Promise<Acquisition> {
-    const run = (): Promise<Acquisition> => this.#acquire(request)
+    const run = (): Promise<Acquisition> => this.#acquireWithinLimit(request)
     const acquisition = this.#lastAcquisition.then(run)
     // The caller gets the error. The records are dropped too, so that an idle partition holds none.
     const forget = (): void => undefined
@@ -257,30 +288,39 @@ export class SharePartition {
     })
   }
 
-  /** Succeeds once the change is committed. @throws {LogError | FileError | RecordError} */
-  async cancelJob(offset: number): Promise<ShareFailure> {
-    const failure = (error: ErrorName, cause: string): ShareFailure => ({
-      error,
-      message: `Cannot cancel the job at offset ${offset}: ${cause}`,
+  /**
+   * Cancels jobs, or moves them. The outcomes are committed.
+   *
+   * @param dueMs - Wall clock; null cancels.
+   * @returns One outcome for each offset.
+   * @throws {LogError | FileError | RecordError}
+   */
+  async changeJobs(offsets: readonly number[], dueMs: number | null): Promise<ShareFailure[]> {
+    const { partition, config } = this.#options
+    const changes = new JobChanges({
+      clock: this.#ports.clock,
+      partition,
+      window: this.#window,
+      config,
+      read: this.#readBatches,
+      readUnstable: this.#readUnstable,
+      stableEndOffset: () => this.#visibleEndOffset(),
     })
-    const isInLog = offset >= this.#options.partition.startOffset && offset < this.#visibleEndOffset()
-    const slice = isInLog ? await this.#readBatches(offset) : { batches: [] }
-    if (slice === null) return failure('NOT_LEADER_OR_FOLLOWER', 'the leader is changing')
-    const batch = slice.batches.find((each) => each.has(offset))
-    const state = batch && this.#window.findJob(offset, batch.dueAt(batch.indexOf(offset)))?.state
-    if (state === undefined) return failure('OFFSET_OUT_OF_RANGE', 'it is finished or does not exist')
-    if (state === RecordState.ACQUIRED) return failure('INVALID_RECORD_STATE', 'it is running')
-    // Its copy may be in flight.
-    if (state === RecordState.REJECTED || state === RecordState.EXHAUSTED)
-      return failure('INVALID_RECORD_STATE', 'it has failed, and is being dead-lettered')
-    if (!this.#window.cancelJob(offset))
-      return failure(
-        'POLICY_VIOLATION',
-        `the partition has ${CANCELLED_RECORDS_MAX} cancelled jobs that are not yet due or that no worker has reached. Try again when some are`,
-      )
-    this.#changed()
-    const error = await this.commit()
-    return error === 'NONE' ? { error, message: null } : failure(error, 'the change may or may not be stored')
+    const outcomes: ShareFailure[] = []
+    this.#forgetDeleted()
+    try {
+      for (const offset of offsets)
+        outcomes.push(await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs)))
+    } finally {
+      this.#changed()
+    }
+    // Also without a change: a job is not finished for certain before its acknowledgement is stored.
+    const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
+    return outcomes.map((outcome, index) => {
+      const { error, message } = unsure.error === 'NONE' ? outcome : unsure
+      const attempted = `Cannot ${dueMs === null ? 'cancel' : 'move'} the job at offset ${offsets[index]!}`
+      return { error, message: message && `${attempted}: ${message}` }
+    })
   }
 
   /** Stores all changes so far. @returns NONE, or an error if the outcome is unknown. */
@@ -290,6 +330,7 @@ export class SharePartition {
 
   watch(watcher: () => void, memberId: string): void {
     this.#watchers.set(watcher, memberId)
+    this.#gate.watch()
   }
 
   unwatch(watcher: () => void): void {
@@ -301,6 +342,7 @@ export class SharePartition {
     this.#isClosed = true
     this.#options.partition.unwatch(this.#logChanged)
     this.#alarm.clear()
+    this.#gate.close()
     this.#writer.close()
     this.#deadLetters.close()
     this.#delayReader.close()
@@ -308,6 +350,32 @@ export class SharePartition {
     this.#window.spans.close()
     this.#options.onClosed()
     this.#wake()
+  }
+
+  async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
+    const { isPaused, rateLimit } = this.#options.config()
+    if (!isPaused && rateLimit === 0) return this.#acquire(request)
+    // Permits are taken only for records that are ready: one for a marker or a delayed record would cost another partition its turn.
+    const recordsMax = await this.#gate.take(this.#gate.isOpen ? await this.#countReady(request) : 0)
+    const acquisition = await this.#acquire({ ...request, recordsMax, isLimitExact: true })
+    this.#gate.spend(acquisition.recordCount)
+    return acquisition
+  }
+
+  /** Admits records until the request can be filled. @returns How many it could take. */
+  async #countReady({ recordsMax, takesSuspects }: AcquireRequest): Promise<number> {
+    const window = this.#window
+    const nowMs = this.#ports.clock.wallTimeMs()
+    const wantedCount = Math.min(recordsMax, window.freeLockCount)
+    const readyCount = (): number =>
+      window.deliverable?.count(takesSuspects ? SUSPECT : RecordState.AVAILABLE) ?? 0
+    if (window.expire()) this.#wake()
+    this.#forgetDeleted()
+    if (window.deliverable === null) await this.#readKeys()
+    const source = { window, config: this.#options.config, read: this.#readBatches }
+    const isEnough = (): boolean => takesSuspects || readyCount() >= wantedCount
+    if (await readAhead(source, nowMs, isEnough)) this.#wake()
+    return Math.min(wantedCount, readyCount())
   }
 
   async #acquire(request: AcquireRequest): Promise<Acquisition> {
@@ -440,6 +508,19 @@ export class SharePartition {
       if (memoryBytes >= SCAN_MEMORY_BYTES) return { batches, endOffset: batch.endOffset }
     }
     return { batches, endOffset: slice.endOffset }
+  }
+
+  /** Bypasses the cache, from which records are delivered: these may yet be aborted. */
+  readonly #readUnstable: ReadBatches = async (offset) => {
+    if (!this.isOpen) return null
+    const slice = await this.#options.partition.readToHighWatermark(offset, 0, true)
+    await loadCodecs(this.#ports.codecs, slice)
+    if (slice.endOffset <= offset || !this.#isLed()) return null
+    const stored = [...batchesOf(slice)].filter((batch) => hasRecordsToDeliver(batch, slice))
+    return {
+      batches: stored.map((batch) => IndexedBatch.of(batch, this.#ports.codecs)),
+      endOffset: slice.endOffset,
+    }
   }
 
   #read(offset: number, bytesMax: number, atLeastOneBatch: boolean): LogSlice | Promise<LogSlice> {

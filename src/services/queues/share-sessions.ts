@@ -42,6 +42,8 @@ export interface ShareSession {
   readonly epoch: number
   /** False once it is closed or replaced. */
   readonly isOpen: boolean
+  /** Whether the last response told the member that a record waits for one that it holds. */
+  isAwaited?: boolean
 }
 
 interface Entry extends ShareSession {

@@ -57,6 +57,7 @@ export function parseDelivery(value: unknown, at: string): QueueDelivery {
     ranges: list(ranges, `${at}.ranges`, (item, path) => ({
       ...numbers(item, path, ['startOffset', 'endOffset', 'state', 'deliveryCount', 'dueMs']),
       isSuspect: object(item, path)['isSuspect'] === true,
+      isMoved: object(item, path)['isMoved'] === true,
     })),
     spans: list(spans, `${at}.spans`, (item, path) =>
       numbers(item, path, ['startOffset', 'endOffset', 'recordCount', 'dueMs', 'cutMs', 'cutOffset']),

@@ -4,10 +4,15 @@ import { Prng } from '../../../src/env/sim/prng.ts'
 import { resolveConfigs } from '../../../src/metadata/config-resolution.ts'
 import { shareConfigShape } from '../../../src/metadata/config-share.ts'
 import { DelaySpans, isWaitingIn } from '../../../src/services/groups/state/delivery/delay-spans.ts'
+import { ZERO_UUID } from '../../../src/bytes/uuid.ts'
+import { encodeCoordinatorRecord } from '../../../src/services/groups/state/records/coordinator-record.ts'
+import { StoredState } from '../../../src/services/groups/state/share/stored-state.ts'
 import {
   CANCELLED_RECORDS_MAX,
-  DeliveryWindow,
-} from '../../../src/services/groups/state/delivery/delivery-window.ts'
+  findSpan,
+  PACKED_MARKS_MAX,
+} from '../../../src/services/groups/state/delivery/record-ranges.ts'
+import { DeliveryWindow } from '../../../src/services/groups/state/delivery/delivery-window.ts'
 import { byDueTime } from '../../../src/services/groups/state/delivery/due-times.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 
@@ -55,4 +60,49 @@ it('refuses to mark more cancelled records than its budget, until they are passe
   expect(window.cancelJob(9000)).toBe(false)
   window.admit(2)
   expect(window.cancelJob(9000)).toBe(true)
+})
+
+/** A window at level 6 whose records wait in spans, from offset 2,000 on. */
+function delayedWindow(count) {
+  const config = { ...resolveConfigs(shareConfigShape, []), honorsNotBefore: true }
+  const clock = { monotonicMs: () => 0, wallTimeMs: () => 0 }
+  const ports = { clock, config: () => config, allowsSpans: () => true, allowsPacking: () => true }
+  const window = new DeliveryWindow(ports, 0, [])
+  for (let offset = 0; offset < count; offset++) window.offer({ offset, dueMs: 1e9 + offset }, 0)
+  return window
+}
+
+it('Q9: packs the marks of four in five of a million records into one snapshot, and refuses beyond its budget', () => {
+  const random = new Prng(seedFromEnv('marks'), 'marks')
+  const window = delayedWindow(0)
+  let [offset, isAccepted] = [1, true]
+  for (; isAccepted; offset++) if (random.chance(0.8)) isAccepted = window.cancelJob(offset)
+  expect(offset).toBeGreaterThan(1_000_000)
+  const stored = new StoredState({ groupId: 'g', topicId: ZERO_UUID, partition: 0 })
+  const record = stored.update(
+    { ...stored.head, nextOffset: 0, ranges: window.takeChanges(), spans: [] },
+    true,
+  )
+  expect(encodeCoordinatorRecord(record).value.length).toBeLessThan(PACKED_MARKS_MAX.bytes + 1024)
+  stored.replay(record.key.slot, record.value)
+  expect(stored.ranges.marks.count).toBe(window.counts.cancelledCount)
+})
+
+it('Q10: refuses a move when too many spans are split, until moved records have finished', () => {
+  const window = delayedWindow(20_000)
+  const move = (offset) => {
+    window.joinSpans()
+    const { startOffset } = findSpan(window.spans.all, offset)
+    const countBefore =
+      offset - startOffset - window.ranges.marks.countWithin({ startOffset, endOffset: offset })
+    return window.moveJob(offset, 0, countBefore)
+  }
+  let offset = 2001
+  while (window.spans.canSplit) expect(move((offset += 2))).toBe(true)
+  expect(move(offset + 2)).toBe(false)
+  for (const { startOffset } of window.ranges.all.slice(2000)) window.cancelJob(startOffset)
+  expect(move(offset + 2)).toBe(true)
+  expect(window.spans.all.length).toBeLessThan(100)
+  const waitingCount = window.spans.all.reduce((sum, { recordCount }) => sum + recordCount, 0)
+  expect(waitingCount + window.ranges.recordCount + window.counts.cancelledCount).toBe(20_000)
 })

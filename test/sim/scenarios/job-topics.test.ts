@@ -94,7 +94,7 @@ describe('createQueue', () => {
       ['taken', {}, 'not a share group'],
       ['a b', {}, 'cannot name a topic'],
       ['a,b', { topic: 'x' }, 'comma'],
-      ['x', { deliveryLimit: 1 }, 'share.delivery.count.limit'],
+      ['x', { deliveryLimit: 0 }, 'share.delivery.count.limit'],
       ['x', { deadLetterTopic: 'x' }, 'its own topic'],
       ['x', { retries: 3 }, 'retries'],
       ['x', { partitions: 1.5 }, 'partitions'],

@@ -150,7 +150,9 @@ it('Q3: a topic that is restored from the bucket gets the state of its queues', 
   const world = await TieredWorld.start('queue', { brokers: 1, settings })
   await world.cluster.createTopic(TOPIC, { configs: TIERED })
   await world.produce(TOPIC, 0, 9)
-  const ranges = [{ startOffset: 1, endOffset: 2, state: 0, deliveryCount: 2, dueMs: 0, isSuspect: false }]
+  const ranges = [
+    { startOffset: 1, endOffset: 2, state: 0, deliveryCount: 2, dueMs: 0, isSuspect: false, isMoved: false },
+  ]
   const delivery = { nextOffset: 7, deadLetteredCount: 1, ranges, spans: [] }
   const positions = [{ topic: TOPIC, partition: 0, offset: 1, metadata: '', delivery }]
   await write(world.cluster, positions)

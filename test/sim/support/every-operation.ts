@@ -123,7 +123,12 @@ async function useQueues(scene) {
   await admin.createQueue('reports', { partitions: 1 })
   const job = await client.producer().send({ topic: 'reports', value: 'a' }, { id: 'a' })
   expect(await admin.listJobs('reports')).toHaveLength(1)
+  await admin.pauseQueue('reports')
+  expect(await admin.rescheduleJob('reports', job, Date.parse('2999-01-01'))).toBe(true)
+  expect(await admin.runJobNow('reports', job)).toBe(true)
   expect(await admin.cancelJob('reports', job)).toBe(true)
+  expect(await admin.cancelJobs('reports', [job])).toMatchObject({ cancelledCount: 0 })
+  await admin.resumeQueue('reports')
 }
 
 async function useSchedules({ admin, client, until }) {

@@ -8,6 +8,8 @@ export const GROUP_BYTES = { simple: 896, share: 1536, withMembers: 3072 } as co
 const RECORD_BYTES = 384
 /** An update of share state is merged into the snapshot in slot 0. */
 const UPDATE_BYTES = 128
+/** One byte of packed marks becomes up to this many in memory. */
+const MARK_FACTOR = 16
 const OBJECT_BYTES = 96
 const FIELD_BYTES = 32
 
@@ -43,7 +45,14 @@ export class GroupSizes {
     const name = `${kind} ${rest.join(' ')}`
     const isUpdate = 'slot' in key && key.slot !== 0
     const bytes =
-      value === null ? 0 : isUpdate ? UPDATE_BYTES : RECORD_BYTES + estimate(key) + estimate(value)
+      value === null
+        ? 0
+        : isUpdate
+          ? UPDATE_BYTES
+          : RECORD_BYTES +
+            estimate(key) +
+            estimate(value) +
+            ('marks' in value ? value.marks.length * MARK_FACTOR : 0)
     this.add(groupId, bytes - (this.#groups.get(groupId)?.records?.get(name) ?? 0))
     const group = this.#groups.get(groupId)
     if (group === undefined) return

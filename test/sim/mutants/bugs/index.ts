@@ -20,6 +20,7 @@ import { KEY_CONDITION_BUGS } from './key-conditions.ts'
 import { LOG_CONTENT_BUGS } from './log-content.ts'
 import { LOG_BUGS } from './log.ts'
 import { LOG_TRANSACTION_BUGS } from './log-transactions.ts'
+import { QUEUE_CONTROL_BUGS } from './queue-controls.ts'
 import { RAFT_BUGS } from './raft.ts'
 import { UPGRADE_BUGS } from './raft-upgrade.ts'
 import { REPLICATION_BUGS } from './replication.ts'
@@ -62,6 +63,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...COMMIT_POINT_BUGS,
   ...GROUP_BUGS,
   ...SHARE_GROUP_BUGS,
+  ...QUEUE_CONTROL_BUGS,
   ...TRANSACTION_COORDINATOR_BUGS,
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,

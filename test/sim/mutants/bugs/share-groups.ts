@@ -25,7 +25,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-copy-only-start',
     file: 'src/services/groups/state/share/share-states.ts',
-    find: 'state.replace(delivery, leaderEpoch)',
+    find: 'state.replace(delivery, leaderEpoch, this.#mayPack())',
     replace: 'state.reset(startOffset, leaderEpoch)',
     what: 'a copy of a queue gets only its start offset',
     breaks: ['Q3'],
@@ -154,8 +154,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-updates-share-a-key',
     file: 'src/services/groups/state/share/stored-state.ts',
-    find: 'this.#record(this.#lastSlot + 1, value)',
-    replace: 'this.#record(1, value)',
+    find: 'this.#record(this.#lastSlot + 1,',
+    replace: 'this.#record(1,',
     what: 'all updates have one key, so compaction removes some that are needed',
     breaks: ['Q3'],
     scenarios: [],
@@ -286,8 +286,8 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'share-cancelled-job-admitted',
     file: WINDOW,
-    find: 'const cancelled = this.#cancelledIn(range)',
-    replace: 'const cancelled = []',
+    find: 'const marks = this.#ranges.marks.within(admitted)',
+    replace: 'const marks = []',
     what: 'a job that was cancelled before a worker reached it runs',
     breaks: ['Q9'],
     scenarios: [],

@@ -11,7 +11,8 @@
  */
 import { byDueTime, DUE_TIME_BYTES, DueTimes } from './due-times.ts'
 import type { DelayedRecord } from './due-times.ts'
-import { findSpan } from './record-ranges.ts'
+import { findSpan, sizeOf } from './record-ranges.ts'
+import type { OffsetSpan } from './record-ranges.ts'
 
 /** As it is stored. */
 export interface DelaySpan {
@@ -31,6 +32,10 @@ const FIRST_SPAN_LENGTH = 256
 const SPANS_PER_DOUBLING = 128
 /** Reached only if spans are ended early again and again. */
 const SPANS_MAX = 4096
+/** No span is split from this many on, which leaves room for new ones. */
+const SPLIT_SPANS_MAX = 3500
+/** Two spans are joined only across a short gap, and only into one that is cheap to read again. In offsets. */
+const JOIN_MAX = { gap: 256, length: 16_384 }
 /** The times that one reading of a span yields: even without a budget, and at most. */
 const READ_TIMES = { min: 256, max: 65_536 }
 /** A span is read this long before it is due, in ms. */
@@ -73,6 +78,10 @@ export class DelaySpans {
     return this.#spans.length >= SPANS_MAX
   }
 
+  get canSplit(): boolean {
+    return this.#spans.length < SPLIT_SPANS_MAX
+  }
+
   get hasChanges(): boolean {
     return this.#changed.size > 0
   }
@@ -102,7 +111,12 @@ export class DelaySpans {
     // A future time before the cut means that the wall clock has gone back.
     if (isCovered) this.endAt(offset)
     if (!mayStart) return false
-    const length = FIRST_SPAN_LENGTH * 2 ** Math.floor(this.#spans.length / SPANS_PER_DOUBLING)
+    // Splits add spans but no offsets, and must not make the next spans huge.
+    const coveredCount = this.#spans.reduce((sum, each) => sum + sizeOf(each), 0)
+    const length = Math.min(
+      FIRST_SPAN_LENGTH * 2 ** Math.floor(this.#spans.length / SPANS_PER_DOUBLING),
+      FIRST_SPAN_LENGTH + Math.floor((2 * coveredCount) / SPANS_PER_DOUBLING),
+    )
     const cut = { cutMs: Math.floor(nowMs) + 1, cutOffset: 0 }
     const span = { startOffset: offset, endOffset: offset + length, recordCount: 1, dueMs, ...cut }
     this.#spans.push(span)
@@ -170,6 +184,54 @@ export class DelaySpans {
   /** For a record that waited in the span and is now marked as cancelled. */
   noteCancelled(span: DelaySpan): void {
     this.#recount(span, span.recordCount - 1)
+  }
+
+  /**
+   * Takes a waiting record out of its span, so that the time in the log no longer counts for it. The parts are read again when due.
+   *
+   * @param countBefore - The waiting records of the span below the offset.
+   */
+  splitAt(offset: number, countBefore: number, nextOffset: number): void {
+    const span = findSpan(this.#spans, offset)!
+    const startOffset = offset + 1
+    const recordCount = Math.min(
+      span.recordCount - countBefore - 1,
+      Math.min(span.endOffset, nextOffset) - startOffset,
+    )
+    const after = { ...span, startOffset, recordCount }
+    this.#cache(span, null)
+    this.#update(span, { endOffset: offset, recordCount: countBefore })
+    if (recordCount <= 0) this.#ports.onRemoved(after)
+    else {
+      this.#spans.splice(this.#spans.indexOf(span) + 1, 0, after)
+      this.#update(after, {})
+    }
+    if (countBefore === 0) this.#remove((each) => each === span)
+  }
+
+  /**
+   * Joins neighbours again, to make room for splits.
+   *
+   * @param cover - Marks every offset of a gap as finished. It returns false if it cannot.
+   */
+  join(cover: (gap: OffsetSpan) => boolean): void {
+    const joined: DelaySpan[] = []
+    for (const next of this.#spans) {
+      const span = joined.at(-1)
+      const gap = { startOffset: span?.endOffset ?? next.startOffset, endOffset: next.startOffset }
+      if (span === undefined || !canJoin(span, next) || !cover(gap)) {
+        joined.push(next)
+        continue
+      }
+      const isLater = isWaitingIn(span, { dueMs: next.cutMs, offset: next.cutOffset })
+      const { cutMs, cutOffset } = isLater ? next : span
+      const [recordCount, dueMs] = [span.recordCount + next.recordCount, Math.min(span.dueMs, next.dueMs)]
+      this.#update(span, { endOffset: next.endOffset, recordCount, dueMs, cutMs, cutOffset })
+      this.#update(next, { recordCount: 0 })
+      this.#cache(span, null)
+      this.#cache(next, null)
+    }
+    this.#spans = joined
   }
 
   /** Returns the cached times to the budget. */
@@ -253,6 +315,17 @@ export class DelaySpans {
     }
     this.#spans = this.#spans.filter(({ recordCount }) => recordCount > 0)
   }
+}
+
+/** The later of their cuts must precede every waiting record of both. */
+function canJoin(first: DelaySpan, second: DelaySpan): boolean {
+  const gap = second.startOffset - first.endOffset
+  return (
+    gap > 0 &&
+    gap <= JOIN_MAX.gap &&
+    second.endOffset - first.startOffset <= JOIN_MAX.length &&
+    Math.max(first.cutMs, second.cutMs) < Math.min(first.dueMs, second.dueMs)
+  )
 }
 
 /** For a record that lies in the span. */

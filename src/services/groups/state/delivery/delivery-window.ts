@@ -22,7 +22,9 @@ import type { Acknowledgement, AcknowledgementBatch, ShareFailure } from './ackn
 import { DelaySpans, isWaitingIn } from './delay-spans.ts'
 import type { DelaySpan, SpanPorts } from './delay-spans.ts'
 import {
+  CANCELLED_RECORDS_MAX,
   findSpan,
+  gapsOf,
   isBackoff,
   kindOf,
   plainRange,
@@ -38,6 +40,7 @@ import type { DelayedRecord } from './due-times.ts'
 import { NO_COUNTS } from './job-counts.ts'
 import type { JobCounts } from './job-counts.ts'
 import { KeyOrder } from './key-order.ts'
+import type { OffsetRuns } from './offset-runs.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
@@ -53,14 +56,16 @@ const BACKOFF_STEPS = 16
 const TRACKED_DELAYS_MAX = 2000
 /** Due records leave the spans in rounds of one fetch, within these bounds. A round is delivered before the next, so the earliest go first. */
 const ROUND_RECORDS = { min: 256, max: 4096 }
-/** While there are spans, not-before times end at multiples of this, in ms, so that records share fetches and writes. */
-const SPAN_STEP_MS = 750
-/** Cancelled records that are still marked. It bounds a snapshot. */
-export const CANCELLED_RECORDS_MAX = 5000
+/** While there are spans, not-before times end at multiples of this, in ms, so that records share fetches and writes. It bounds their lateness. */
+const SPAN_STEP_MS = 125
+/** No record is moved to a later time while this many wait outside spans, which leaves room for new records and retries. */
+const MOVED_RECORDS_MAX = 7000
 /** The pause of a record that a worker returned unstarted, in ms. Without it, the same request would take it again. */
 const UNSTARTED_BACKOFF_MS = 1000
 /** Failure reasons are kept for this many records that await dead-lettering. */
 const REASONS_MAX = 2048
+/** The characters of its last error that a record keeps until its retry. It keeps none from `EXACT_BACKOFFS_MAX` ranges on. */
+const LAST_ERROR_LENGTH_MAX = 256
 /** How soon a step of the wall clock is noticed while records wait for it, in ms. */
 const WALL_CHECK_MS = 1000
 
@@ -75,13 +80,15 @@ export interface WindowPorts {
   readonly config: () => ShareConfig
   /** Whether delay spans may be stored. Default false. */
   readonly allowsSpans?: () => boolean
+  /** Whether marks may be stored packed. Default false. */
+  readonly allowsPacking?: () => boolean
   /** Default: no limit. */
   readonly timesBudget?: SpanPorts['budget']
 }
 
 export class DeliveryWindow {
   readonly #ports: WindowPorts
-  readonly #ranges = new RecordRanges()
+  readonly #ranges: RecordRanges
   readonly spans: DelaySpans
   #nextOffset: number
   /** Offsets that changed since the last `takeChanges`. */
@@ -108,18 +115,15 @@ export class DeliveryWindow {
     stored: readonly RecordRange[],
     spans: readonly DelaySpan[] = [],
     counts: JobCounts = NO_COUNTS,
+    marks?: OffsetRuns,
   ) {
     this.#ports = ports
+    this.#ranges = new RecordRanges(marks)
     this.spans = new DelaySpans(spans, {
       budget: ports.timesBudget ?? { freeBytes: Infinity },
       isCancelled: (offset) => this.isCancelled(offset),
-      onRemoved: ({ startOffset, endOffset }) => {
-        for (const range of this.#cancelledIn({
-          startOffset,
-          endOffset: Math.min(endOffset, this.#nextOffset),
-        }))
-          this.#finish(range)
-      },
+      onRemoved: ({ startOffset, endOffset }) =>
+        this.#unmark({ startOffset, endOffset: Math.min(endOffset, this.#nextOffset) }),
     })
     this.#counts = { ...counts }
     this.#nextOffset = nextOffset
@@ -220,13 +224,13 @@ export class DeliveryWindow {
   }
 
   isCancelled(offset: number): boolean {
-    return this.#ranges.count(CANCELLED) > 0 && findSpan(this.#ranges.all, offset)?.state === CANCELLED
+    return this.#ranges.marks.has(offset)
   }
 
   /** For a record of the log. @param dueMs - Its not-before time, or 0. */
   isUnfinished(offset: number, dueMs: number): boolean {
-    const range = findSpan(this.#ranges.all, offset)
-    if (range !== null) return range.state !== CANCELLED
+    if (this.isCancelled(offset)) return false
+    if (findSpan(this.#ranges.all, offset) !== null) return true
     const span = findSpan(this.spans.all, offset)
     return offset >= this.#nextOffset || (span !== null && isWaitingIn(span, { offset, dueMs }))
   }
@@ -246,27 +250,61 @@ export class DeliveryWindow {
   /** Finishes an unfinished record that is not locked. @returns False if it needs a mark, and there are too many. */
   cancelJob(offset: number): boolean {
     const needsMark = findSpan(this.#ranges.all, offset) === null
-    if (needsMark && this.#ranges.count(CANCELLED) >= CANCELLED_RECORDS_MAX) return false
+    if (needsMark && !this.#canMark()) return false
     this.#set(plainRange(spanOf(offset), needsMark ? CANCELLED : FINISHED))
     if (needsMark && offset < this.#nextOffset) this.spans.noteCancelled(findSpan(this.spans.all, offset)!)
     this.#counts.cancelledCount++
     // Without a worker nothing is admitted, and a cancelled record would hold back the start offset.
-    if (offset === this.#nextOffset) this.admit(this.#ranges.at(offset).endOffset)
+    if (offset === this.#nextOffset) this.admit(this.#ranges.marks.skip(offset))
     return true
+  }
+
+  /**
+   * Gives an admitted record that is available or delayed a new due time.
+   *
+   * @param dueMs - Wall clock.
+   * @param countBefore - If the record waits in a span: the waiting records of that span below it.
+   * @returns False if too many records have been moved.
+   */
+  moveJob(offset: number, dueMs: number, countBefore: number): boolean {
+    const known = findSpan(this.#ranges.all, offset)
+    const isDue = dueMs <= this.#ports.clock.wallTimeMs()
+    if (isDue && known?.state === AVAILABLE) return true
+    const addsWaiting = !isDue && known?.state !== DELAYED
+    const addsRange = known === null || sizeOf(known) > 1
+    if (addsWaiting && this.#waitingCount() >= MOVED_RECORDS_MAX) return false
+    if (addsRange && this.#ranges.all.length >= WAITING_RECORDS_MAX) return false
+    if (known === null && !this.spans.canSplit) return false
+    if (known === null) this.spans.splitAt(offset, countBefore, this.#nextOffset)
+    const range = availableAgain({ ...(known ?? plainRange(spanOf(offset), AVAILABLE)), ...spanOf(offset) })
+    this.#set(isDue ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
+    return true
+  }
+
+  /** Makes room for `moveJob` if that is needed: a moved record that is finished becomes a mark, and its span one again. */
+  joinSpans(): void {
+    if (this.spans.canSplit) return
+    this.spans.join((gap) => {
+      if (this.#ranges.within(gap).length > 0 || !this.#canMark()) return false
+      this.#set(plainRange(gap, CANCELLED))
+      return true
+    })
   }
 
   /** Admits the records from `nextOffset` up to `endOffset`. @param notBeforeMs - Wall clock; 0 for no delay. */
   admit(endOffset: number, notBeforeMs = 0): void {
     if (endOffset <= this.#nextOffset) return
-    const range = plainRange({ startOffset: this.#nextOffset, endOffset }, AVAILABLE)
-    const cancelled = this.#cancelledIn(range)
+    const admitted = { startOffset: this.#nextOffset, endOffset }
+    const marks = this.#ranges.marks.within(admitted)
     this.#nextOffset = endOffset
-    this.#set(notBeforeMs > 0 ? { ...range, state: DELAYED, dueMs: notBeforeMs } : range)
-    for (const mark of cancelled) {
-      this.#finish(mark)
-      // A later reading of the span would take the record for a waiting one.
-      const span = findSpan(this.spans.all, mark.startOffset)
-      if (span !== null) this.#set({ ...mark, endOffset: Math.min(mark.endOffset, span.endOffset) })
+    if (marks.length > 0) {
+      // The marks in a span stay, or a later reading of it would take their records for waiting ones.
+      const startOffset = findSpan(this.spans.all, admitted.startOffset)?.endOffset ?? admitted.startOffset
+      this.#unmark({ startOffset, endOffset })
+    }
+    for (const gap of gapsOf(admitted, marks)) {
+      const range = plainRange(gap, AVAILABLE)
+      this.#set(notBeforeMs > 0 ? { ...range, state: DELAYED, dueMs: notBeforeMs } : range)
     }
   }
 
@@ -308,7 +346,7 @@ export class DeliveryWindow {
 
   /** Forgets the offsets from `endOffset` on, because the log ends there and will reuse them. */
   truncate(endOffset: number): void {
-    for (const mark of this.#cancelledIn({ startOffset: endOffset, endOffset: Infinity })) this.#finish(mark)
+    this.#unmark({ startOffset: endOffset, endOffset: this.#ranges.marks.endOffset })
     if (endOffset >= this.#nextOffset) return
     this.spans.endAt(endOffset)
     this.#finish({ startOffset: endOffset, endOffset: this.#nextOffset })
@@ -331,7 +369,8 @@ export class DeliveryWindow {
         memberId,
         dueMs,
         isSuspect: range.isSuspect,
-        reason: '',
+        reason: range.reason,
+        isMoved: false,
       }
       this.#set(locked)
       acquired.push(locked)
@@ -413,8 +452,11 @@ export class DeliveryWindow {
   #promote(wallMs: number): boolean {
     const countMax = Math.min(ROUND_RECORDS.max, Math.max(ROUND_RECORDS.min, this.fetchRecordsMax))
     const taken = this.spans.takeDue(wallMs, countMax, this.order !== null)
+    // Packed marks stay until their span ends. Removing them one by one would split their runs beyond the budget.
+    const keepsMarks = this.#ports.allowsPacking?.() === true
     for (const [offset, isCancelled] of taken)
-      this.#set(plainRange(spanOf(offset), isCancelled ? FINISHED : AVAILABLE))
+      if (!isCancelled || !keepsMarks)
+        this.#set(plainRange(spanOf(offset), isCancelled ? FINISHED : AVAILABLE))
     this.#round = taken.map(([offset]) => offset)
     return taken.length > 0
   }
@@ -454,7 +496,7 @@ export class DeliveryWindow {
     const changes: RecordRange[] = []
     for (const span of union(this.#changed)) {
       let offset = span.startOffset
-      for (const range of this.#ranges.within(span)) {
+      for (const range of this.#ranges.withMarks(span)) {
         if (offset < range.startOffset)
           changes.push(plainRange({ startOffset: offset, endOffset: range.startOffset }, FINISHED))
         changes.push(this.#stored(range))
@@ -515,7 +557,10 @@ export class DeliveryWindow {
 
   #release(range: RecordRange, backoffMs: number, reason: string): void {
     const { config } = this.#ports
-    const available = availableAgain(range)
+    // Different reasons would keep the backoffs of a large outage from merging.
+    const lastError =
+      this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
+    const available = { ...availableAgain(range), reason: lastError }
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
     else if (backoffMs === 0) this.#set(available)
     else this.#backOff(available, backoffMs)
@@ -551,10 +596,17 @@ export class DeliveryWindow {
     return this.spans.all.length > 0 && this.#order === null ? SPAN_STEP_MS : 1
   }
 
-  #cancelledIn(span: OffsetSpan): RecordRange[] {
-    return this.#ranges.count(CANCELLED) === 0
-      ? []
-      : this.#ranges.within(span).filter(({ state }) => state === CANCELLED)
+  #canMark(): boolean {
+    if (this.#ports.allowsPacking?.() !== true) return this.#ranges.marks.count < CANCELLED_RECORDS_MAX
+    return !this.#ranges.hasTooManyMarks
+  }
+
+  /** Removes the marks of the span, in as few changes as its unfinished records allow. */
+  #unmark(span: OffsetSpan): void {
+    const { marks } = this.#ranges
+    if (marks.count === 0) return
+    for (const gap of gapsOf(span, this.#ranges.within(span)))
+      if (marks.countWithin(gap) > 0) this.#finish(gap)
   }
 
   /** A leader of the previous release has no `deliveryEndOffset`, so every record counts until the upgrade is finished. */
@@ -624,13 +676,13 @@ export function throttleThreshold(deliveryCountLimit: number): number {
   return Math.max(2, Math.ceil(deliveryCountLimit / 2))
 }
 
-/** Any other delay is a backoff. */
-function isNotBefore({ state, deliveryCount }: RecordRange): boolean {
-  return state === DELAYED && deliveryCount === 0
+/** Whether its delay is on the wall clock. Any other delay is a backoff on the monotonic clock. */
+function isNotBefore({ state, deliveryCount, isMoved }: RecordRange): boolean {
+  return state === DELAYED && (deliveryCount === 0 || isMoved)
 }
 
 function availableAgain(range: RecordRange): RecordRange {
-  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0 }
+  return { ...range, state: AVAILABLE, memberId: '', dueMs: 0, isMoved: false }
 }
 
 function union(spans: readonly OffsetSpan[]): OffsetSpan[] {

@@ -72,6 +72,12 @@ export class KeyOrder {
     return { blockedCount, hotKeyOffset: longest[0]!.offset, hotKeyCount: longest.length }
   }
 
+  /** Whether another record waits for this one. */
+  hasSuccessor(offset: number): boolean {
+    const entry = this.#entries.get(offset)
+    return entry !== undefined && this.#lines.get(entry.lineId)!.length > 1
+  }
+
   /** Puts a record whose key was unknown in its line. One without a key waits for no other. */
   learn(offset: number, key: Uint8Array | null): void {
     const entry = {

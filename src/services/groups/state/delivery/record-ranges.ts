@@ -2,11 +2,13 @@
  * The unfinished records of a share partition, as ranges of offsets. A finished record takes no memory, so the size depends on
  * the work in progress and not on the distance between the oldest and the newest record.
  *
- * Invariants: ranges are ascending, disjoint and not empty; equal neighbours are merged; none is `FINISHED`.
+ * Invariants: ranges are ascending, disjoint and not empty; equal neighbours are merged; none is `FINISHED`. Cancelled records are kept
+ * apart as marks, so that no scan of the ranges has to pass them; no offset has both a range and a mark.
  *
  * Data plane: a change costs a binary search and one splice.
  */
 import { CANCELLED_STATE } from '../../../../protocol/messages/queue-delivery.ts'
+import { OffsetRuns } from './offset-runs.ts'
 
 /** The numbers are stored. */
 export const RecordState = {
@@ -30,8 +32,15 @@ export const SUSPECT = 6
 /** Characters of failure reasons in one stored record. With the largest state, it stays below 1 MiB. */
 const STORED_REASONS_LENGTH_MAX = 65_536
 
+/** Marked records below `millrace.version` 6, where each run is stored as a range. With more, the marks are stored packed. */
+export const CANCELLED_RECORDS_MAX = 5000
+/** The bounds of packed marks: for the size of a snapshot, and for the items of the request that writes a copy. */
+export const PACKED_MARKS_MAX = { bytes: 262_144, runCount: 200_000 }
+
 /** The memory of one range or delay span, in bytes. */
 export const RANGE_BYTES = 128
+
+export const NO_MARKS = new Uint8Array()
 
 export interface OffsetSpan {
   readonly startOffset: number
@@ -50,8 +59,10 @@ export interface RecordRange extends OffsetSpan {
   readonly dueMs: number
   /** It may have crashed its workers, so a member holds it alone. */
   readonly isSuspect: boolean
-  /** Why the last delivery of a rejected or exhausted record failed; empty if that is unknown. */
+  /** Why the last delivery failed; empty if that is unknown. */
   readonly reason: string
+  /** An operator chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff. */
+  readonly isMoved: boolean
 }
 
 /** A range that has neither a lock nor a delay. */
@@ -66,20 +77,42 @@ export function plainRange(span: OffsetSpan, state: number, deliveryCount = 0): 
     dueMs: 0,
     isSuspect: false,
     reason: '',
+    isMoved: false,
   }
 }
 
-/** The ranges, without the reasons that exceed the budget of a stored record. */
+/** The ranges, without the reasons that exceed the budget of a stored record. Those for dead letters come first. */
 export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange[] {
-  let length = 0
+  let failedLength = 0
+  let retriedLength = ranges.reduce((sum, range) => sum + (hasFailed(range) ? range.reason.length : 0), 0)
   return ranges.map((range) => {
-    length += range.reason.length
-    return length > STORED_REASONS_LENGTH_MAX && range.reason !== '' ? { ...range, reason: '' } : range
+    if (range.reason === '') return range
+    const length = hasFailed(range)
+      ? (failedLength += range.reason.length)
+      : (retriedLength += range.reason.length)
+    return length > STORED_REASONS_LENGTH_MAX ? { ...range, reason: '' } : range
   })
+}
+
+/** Whether it waits to be dead-lettered. */
+export function hasFailed({ state }: RecordRange): boolean {
+  return state === RecordState.REJECTED || state === RecordState.EXHAUSTED
 }
 
 export function spanOf(offset: number): OffsetSpan {
   return { startOffset: offset, endOffset: offset + 1 }
+}
+
+/** The parts of the span that lie between its ascending `parts`. */
+export function gapsOf(span: OffsetSpan, parts: readonly OffsetSpan[]): OffsetSpan[] {
+  const gaps: OffsetSpan[] = []
+  let { startOffset } = span
+  for (const part of parts) {
+    if (startOffset < part.startOffset) gaps.push({ startOffset, endOffset: part.startOffset })
+    startOffset = part.endOffset
+  }
+  if (startOffset < span.endOffset) gaps.push({ startOffset, endOffset: span.endOffset })
+  return gaps
 }
 
 export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
@@ -88,20 +121,37 @@ export function sizeOf({ startOffset, endOffset }: OffsetSpan): number {
 
 export class RecordRanges {
   #ranges: RecordRange[] = []
+  #marks: OffsetRuns
   /** Records by `kindOf`. */
-  #counts = [0, 0, 0, 0, 0, 0, 0, 0]
+  #counts = [0, 0, 0, 0, 0, 0, 0]
   #suspectCount = 0
   #mergedBackoffCount = 0
   #reasonsLength = 0
+
+  /** @param marks - Handed over. */
+  constructor(marks = new OffsetRuns()) {
+    this.#marks = marks
+  }
+
+  /** The cancelled records. */
+  get marks(): Omit<OffsetRuns, 'set'> {
+    return this.#marks
+  }
+
+  /** Whether the marks exceed the budget of their packed form. */
+  get hasTooManyMarks(): boolean {
+    return (
+      this.#marks.packedBytes > PACKED_MARKS_MAX.bytes || this.#marks.runCount > PACKED_MARKS_MAX.runCount
+    )
+  }
 
   /** A live view: copy it before changing ranges in a loop. */
   get all(): readonly RecordRange[] {
     return this.#ranges
   }
 
-  /** Without the cancelled ones. */
   get recordCount(): number {
-    return this.#counts.reduce((sum, count) => sum + count, 0) - this.count(RecordState.CANCELLED)
+    return this.#counts.reduce((sum, count) => sum + count, 0)
   }
 
   get deadLetterCount(): number {
@@ -110,7 +160,7 @@ export class RecordRanges {
 
   /** An estimate. */
   get memoryBytes(): number {
-    return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength
+    return this.#ranges.length * RANGE_BYTES + 2 * this.#reasonsLength + this.#marks.memoryBytes
   }
 
   /** In any state. */
@@ -128,7 +178,7 @@ export class RecordRanges {
   }
 
   clone(): RecordRanges {
-    const copy = new RecordRanges()
+    const copy = new RecordRanges(this.#marks.clone())
     copy.#ranges = [...this.#ranges]
     copy.#counts = [...this.#counts]
     copy.#suspectCount = this.#suspectCount
@@ -153,6 +203,20 @@ export class RecordRanges {
     return found
   }
 
+  /** The same with the marks as ranges, ascending. */
+  withMarks(span: OffsetSpan = { startOffset: 0, endOffset: Infinity }): RecordRange[] {
+    const marks = this.#marks.within(span).map((run) => plainRange(run, RecordState.CANCELLED))
+    const ranges = this.within(span)
+    return marks.length === 0 ? ranges : ranges.concat(marks).sort((a, b) => a.startOffset - b.startOffset)
+  }
+
+  /** The form for a snapshot or a new leader. @param mayPack - Whether `millrace.version` 6 is finalized. */
+  toStored(mayPack: boolean): { ranges: RecordRange[]; marks: Uint8Array } {
+    return mayPack && this.#marks.count > CANCELLED_RECORDS_MAX
+      ? { ranges: [...this.#ranges], marks: this.#marks.pack() }
+      : { ranges: this.withMarks(), marks: NO_MARKS }
+  }
+
   countWithin(state: number, span: OffsetSpan): number {
     return this.within(span).reduce((sum, range) => sum + (range.state === state ? sizeOf(range) : 0), 0)
   }
@@ -163,7 +227,7 @@ export class RecordRanges {
     const unread = { startOffset: nextOffset, endOffset: Math.max(nextOffset, logStartOffset) }
     const waitingCount =
       this.countWithin(RecordState.AVAILABLE, deleted) + this.countWithin(RecordState.DELAYED, deleted)
-    return waitingCount + sizeOf(unread) - this.countWithin(RecordState.CANCELLED, unread)
+    return waitingCount + sizeOf(unread) - this.#marks.countWithin(unread)
   }
 
   /** The whole range that holds an unfinished offset. */
@@ -185,6 +249,8 @@ export class RecordRanges {
   /** Replaces whatever the offsets of `range` had. */
   set(range: RecordRange): void {
     const ranges = this.#ranges
+    const isMark = range.state === RecordState.CANCELLED
+    this.#marks.set(range, isMark)
     // Neighbours that only touch the range are included, so that they can be merged with it.
     const first = indexAfter(this.#ranges, range.startOffset - 1)
     let end = first
@@ -193,7 +259,7 @@ export class RecordRanges {
     const head = first < end ? ranges[first]! : range
     const tail = first < end ? ranges[end - 1]! : range
     if (head.startOffset < range.startOffset) pieces.push({ ...head, endOffset: range.startOffset })
-    if (range.state !== RecordState.FINISHED) append(pieces, range)
+    if (range.state !== RecordState.FINISHED && !isMark) append(pieces, range)
     if (tail.endOffset > range.endOffset) append(pieces, { ...tail, startOffset: range.endOffset })
     for (const removed of ranges.splice(first, end - first, ...pieces)) this.#tally(removed, -sizeOf(removed))
     for (const added of pieces) this.#tally(added, sizeOf(added))
@@ -242,6 +308,7 @@ function append(ranges: RecordRange[], range: RecordRange): void {
     last.memberId === range.memberId &&
     last.dueMs === range.dueMs &&
     last.isSuspect === range.isSuspect &&
+    last.isMoved === range.isMoved &&
     last.reason === range.reason
   if (isContinuation) ranges[ranges.length - 1] = { ...last, endOffset: range.endOffset }
   else ranges.push(range)

@@ -1,7 +1,7 @@
 /**
  * The records of share groups in `__consumer_offsets`. They are Millrace's own, with numbers that Kafka does not use, so its
  * tools skip them. They need `millrace.version` 2. A broker of that level skips the tagged fields, which loses nothing
- * but delay spans; those need level 3. Cancelled ranges need level 5, and older brokers skip the counts.
+ * but delay spans; those need level 3. Cancelled ranges need level 5, and older brokers skip the counts. Packed marks need level 6.
  *
  * @see docs/development/share-design.md
  */
@@ -14,6 +14,7 @@ import {
 import { OWN_TAG_FIRST } from '../../../../protocol/schema/check.ts'
 import {
   array,
+  bytes,
   int16,
   int32,
   int64,
@@ -70,4 +71,5 @@ export const ShareStateValue = message('ShareStateValue', VERSION_0, {
   resetEpoch: int32({ tag: OWN_TAG_FIRST, fallback: -1 }), // of a state without an owner: the leader epoch in which it was set
   counts: struct(jobCountsShape, { tag: OWN_TAG_FIRST + 1 }),
   keyOrder: struct(keyOrderShape, { tag: OWN_TAG_FIRST + 2 }),
+  marks: bytes({ tag: OWN_TAG_FIRST + 3 }), // in a snapshot, instead of cancelled ranges; see ../delivery/offset-runs.ts
 })

@@ -18,7 +18,7 @@ import { errorCode } from '../../../../protocol/errors.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { GroupContext } from '../group-context.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
-import { RecordState } from '../delivery/record-ranges.ts'
+import { CANCELLED_RECORDS_MAX, RecordState, sizeOf } from '../delivery/record-ranges.ts'
 import type { RecordRange } from '../delivery/record-ranges.ts'
 import { ShareGroup } from './share-group.ts'
 import type { ShareRecord } from './share-group.ts'
@@ -59,18 +59,21 @@ export class ShareStates {
     const state = stored.truncated(validEndOf(stored, request))
     if (leaderEpoch < state.head.leaderEpoch) throw stateFailure('FENCED_LEADER_EPOCH')
     const { nextOffset, deadLetteredCount, deadLetterError, counts } = state.head
-    const ranges = [...state.ranges.all]
+    const { ranges, marks } = state.ranges.toStored(this.#mayPack())
     const { spans } = state
     await this.#context.write([
-      state.update({
-        ...state.head,
-        ownerId,
-        leaderEpoch,
-        resetEpoch: NO_EPOCH,
-        sequence: 0,
-        ranges: [],
-        spans: [],
-      }),
+      state.update(
+        {
+          ...state.head,
+          ownerId,
+          leaderEpoch,
+          resetEpoch: NO_EPOCH,
+          sequence: 0,
+          ranges: [],
+          spans: [],
+        },
+        this.#mayPack(),
+      ),
     ])
     return {
       errorCode: errorCode('NONE'),
@@ -80,6 +83,7 @@ export class ShareStates {
       counts,
       ranges,
       spans,
+      marks,
     }
   }
 
@@ -98,7 +102,14 @@ export class ShareStates {
       update.deadLetterError !== head.deadLetterError
     const isNew = isChange && update.sequence > head.sequence
     await this.#context.write(
-      isNew ? [state.update({ ...head, ...update, counts: largerCounts(head.counts, update.counts) })] : [],
+      isNew
+        ? [
+            state.update(
+              { ...head, ...update, counts: largerCounts(head.counts, update.counts) },
+              this.#mayPack(),
+            ),
+          ]
+        : [],
     )
   }
 
@@ -167,7 +178,9 @@ export class ShareStates {
           : null
         if (problem !== null) return result('INVALID_REQUEST', `Cannot store the delivery state: ${problem}`)
         resets.push(
-          hasDelivery ? state.replace(delivery, leaderEpoch) : state.reset(startOffset, leaderEpoch),
+          hasDelivery
+            ? state.replace(delivery, leaderEpoch, this.#mayPack())
+            : state.reset(startOffset, leaderEpoch),
         )
         storesDelivery ||= hasDelivery
         return result('NONE')
@@ -203,6 +216,10 @@ export class ShareStates {
     )
     return { errorCode: errorCode('NONE'), responses }
   }
+
+  #mayPack(): boolean {
+    return isVersionFinalized(this.#context.image(), VersionLevel.QUEUE_CONTROLS)
+  }
 }
 
 /** The records from the start of the next leader epoch on were written after the state, even if it covers their offsets. */
@@ -213,10 +230,13 @@ function validEndOf(state: StoredState, { epochs, lossEpoch }: RequestOf<'OpenSh
 }
 
 function findLevelProblem(image: ClusterImage, { ranges }: QueueDelivery): string | null {
-  const isStorable =
-    isVersionFinalized(image, VersionLevel.JOB_TOPICS) ||
-    ranges.every(({ state }) => state !== RecordState.CANCELLED)
-  return isStorable ? null : `it has cancelled jobs, and ${upgradeRequired(image, VersionLevel.JOB_TOPICS)}`
+  const count = ranges.reduce(
+    (sum, range) => sum + (range.state === RecordState.CANCELLED ? sizeOf(range) : 0),
+    0,
+  )
+  const level = count > CANCELLED_RECORDS_MAX ? VersionLevel.QUEUE_CONTROLS : VersionLevel.JOB_TOPICS
+  const isStorable = count === 0 || isVersionFinalized(image, level)
+  return isStorable ? null : `it has cancelled jobs, and ${upgradeRequired(image, level)}`
 }
 
 function checkEmpty(group: ShareGroup): ShareGroup {

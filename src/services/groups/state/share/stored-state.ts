@@ -10,14 +10,15 @@ import { moveBounds, moveSpans } from '../../../../protocol/messages/queue-deliv
 import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
-import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
+import { OffsetRuns } from '../delivery/offset-runs.ts'
+import { NO_MARKS, RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
 import { NO_COUNTS } from '../delivery/job-counts.ts'
 import type { JobCounts } from '../delivery/job-counts.ts'
 import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
 
 type StateRecord = CoordinatorRecordOf<'ShareState'>
 export type StateValue = CoordinatorValueOf<'ShareState'>
-export type StateHead = Omit<StateValue, 'ranges' | 'spans'>
+export type StateHead = Omit<StateValue, 'ranges' | 'spans' | 'marks'>
 export type SharePartitionKey = Omit<StateRecord['key'], 'slot'>
 
 export const NO_OFFSET = -1
@@ -27,6 +28,8 @@ const SNAPSHOT_SLOT = 0
 const UPDATES_MAX = 127
 /** A state with this few ranges is no larger than an update, so it is always written whole. */
 const SMALL_RANGE_COUNT = 4
+/** A larger update might not fit in a batch, whereas a snapshot packs its marks. */
+const UPDATE_RANGES_MAX = 10_000
 
 export class StoredState {
   readonly key: SharePartitionKey
@@ -85,7 +88,7 @@ export class StoredState {
   /** Unfinished records below the next offset, minus the cancelled and deleted ones from there on. */
   get unfinishedCount(): number {
     const unread = { startOffset: this.#head.nextOffset, endOffset: Infinity }
-    const goneCount = this.#ranges.countWithin(RecordState.CANCELLED, unread) + this.#countDeleted()
+    const goneCount = this.#ranges.marks.countWithin(unread) + this.#countDeleted()
     return this.#ranges.recordCount + this.#countInSpans() - goneCount
   }
 
@@ -117,12 +120,17 @@ export class StoredState {
 
   /** The state without the offsets from `endOffset` on. This object does not change. */
   truncated(endOffset: number): StoredState {
-    if (endOffset >= Math.max(this.#head.nextOffset, this.#ranges.all.at(-1)?.endOffset ?? NO_OFFSET))
-      return this
+    if (endOffset >= Math.max(this.#head.nextOffset, this.#ranges.marks.endOffset)) return this
     const clamp = (offset: number): number => Math.min(offset, endOffset)
     const copy = new StoredState(this.key)
-    const [ranges, spans] = [moveBounds(this.#ranges.all, clamp), moveSpans(this.spans, clamp)]
-    copy.replay(SNAPSHOT_SLOT, { ...this.#head, nextOffset: clamp(this.#head.nextOffset), ranges, spans })
+    const [ranges, spans] = [moveBounds(this.#ranges.withMarks(), clamp), moveSpans(this.spans, clamp)]
+    copy.replay(SNAPSHOT_SLOT, {
+      ...this.#head,
+      nextOffset: clamp(this.#head.nextOffset),
+      ranges,
+      spans,
+      marks: NO_MARKS,
+    })
     // An update would apply to the state before the truncation, so the next record must be a snapshot.
     copy.#lastSlot = UPDATES_MAX
     return copy
@@ -131,14 +139,14 @@ export class StoredState {
   /** For another cluster. A locked record is available there, and its interrupted delivery does not count. */
   toDelivery(): QueueDelivery {
     const { nextOffset, deadLetteredCount } = this.#head
-    const ranges = this.#ranges.all.map(
-      ({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect }) => {
-        const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect }
+    const ranges = this.#ranges
+      .withMarks()
+      .map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
+        const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }
         return state === RecordState.ACQUIRED
           ? { ...range, state: RecordState.AVAILABLE, deliveryCount: deliveryCount - 1 }
           : range
-      },
-    )
+      })
     const spans = moveSpans(
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
@@ -146,35 +154,37 @@ export class StoredState {
     return { nextOffset, deadLetteredCount, ranges, spans }
   }
 
-  /** The record that takes the state of another cluster and fences the owner. */
-  replace(delivery: QueueDelivery, resetEpoch: number): StateRecord {
-    const ranges = delivery.ranges.map((range) => ({ ...range, memberId: '', reason: '' }))
+  /** The record that takes the state of another cluster and fences the owner. @param mayPack - As for `update`. */
+  replace(delivery: QueueDelivery, resetEpoch: number, mayPack = false): StateRecord {
     return this.#record(SNAPSHOT_SLOT, {
       ...this.reset(delivery.nextOffset, resetEpoch).value!,
       ...delivery,
       // A mirror replaces the state again and again, and its source has finished the records that are gone.
       counts: this.#head.counts,
-      ranges,
+      ...rangesOf(delivery).toStored(mayPack),
     })
   }
 
-  replay(slot: number, { ranges, spans, ...head }: StateValue): void {
+  replay(slot: number, { ranges, spans, marks, ...head }: StateValue): void {
     this.#spans = applySpans(slot === SNAPSHOT_SLOT ? new Map<number, DelaySpan>() : this.#spans, spans)
-    if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges()
+    if (slot === SNAPSHOT_SLOT) this.#ranges = new RecordRanges(OffsetRuns.unpack(marks))
     for (const range of ranges) this.#ranges.set(range)
     this.#head = head
     this.#lastSlot = slot
     this.#highestSlot = Math.max(this.#highestSlot, slot)
   }
 
-  /** The record that applies changed ranges and replaces the head. */
-  update(value: StateValue): StateRecord {
-    if (this.#ranges.all.length + this.#spans.size > SMALL_RANGE_COUNT && this.#lastSlot < UPDATES_MAX)
-      return this.#record(this.#lastSlot + 1, value)
-    const ranges = this.#ranges.clone()
-    for (const range of value.ranges) ranges.set(range)
+  /** The record that applies changed ranges and replaces the head. @param mayPack - Whether `millrace.version` 6 is finalized. */
+  update(value: Omit<StateValue, 'marks'>, mayPack = false): StateRecord {
+    const isSmall =
+      this.#ranges.all.length + this.#ranges.marks.runCount + this.#spans.size <= SMALL_RANGE_COUNT
+    if (!isSmall && this.#lastSlot < UPDATES_MAX && value.ranges.length <= UPDATE_RANGES_MAX)
+      return this.#record(this.#lastSlot + 1, { ...value, marks: NO_MARKS })
+    const updated = this.#ranges.clone()
+    for (const range of value.ranges) updated.set(range)
+    const { ranges, marks } = updated.toStored(mayPack)
     const spans = [...applySpans(new Map(this.#spans), value.spans).values()]
-    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges.all), spans })
+    return this.#record(SNAPSHOT_SLOT, { ...value, ranges: withStorableReasons(ranges), spans, marks })
   }
 
   /** The record that restarts delivery at an offset and fences the owner. */
@@ -186,6 +196,7 @@ export class StoredState {
       keyOrder: NOTHING_BLOCKED,
       ranges: [],
       spans: [],
+      marks: NO_MARKS,
     })
   }
 
@@ -218,6 +229,12 @@ export class StoredState {
   #record(slot: number, value: StateValue | null): StateRecord {
     return { kind: 'ShareState', key: { ...this.key, slot }, value }
   }
+}
+
+function rangesOf(delivery: QueueDelivery): RecordRanges {
+  const ranges = new RecordRanges()
+  for (const range of delivery.ranges) ranges.set({ ...range, memberId: '', reason: '' })
+  return ranges
 }
 
 function applySpans(

@@ -1,0 +1,74 @@
+/**
+ * Applies a group's pause and rate limit to one share partition. The permits come from the coordinator (rate-schedule.ts).
+ *
+ * Invariant: with a limit, every lock spends a permit, and a permit is spent only during its turn. Without a coordinator there is none.
+ */
+import { Alarm } from '../../base/alarm.ts'
+import type { Clock, Random } from '../../env/index.ts'
+import type { ShareConfig } from '../../metadata/config-share.ts'
+
+/** How long permits can be spent, in ms: time for a worker to fetch, but too little to save up a burst. */
+const PERMIT_MS = 500
+/** The pause after getting none, in ms. It is random, so that no partition always asks first. */
+const RETRY_MS = { min: 250, spread: 500 }
+/** How soon a waiting fetch notices that the group was resumed, in ms. */
+const RESUME_CHECK_MS = 200
+
+export interface GatePorts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly config: () => ShareConfig
+  /** Never rejects. */
+  readonly ask: (count: number, unusedCount: number) => Promise<{ count: number; waitMs: number }>
+  /** The gate may have opened. */
+  readonly wake: () => void
+}
+
+export class DeliveryGate {
+  readonly #ports: GatePorts
+  readonly #alarm: Alarm
+  #permitCount = 0
+  /** Monotonic: when the turn begins, or the next request may be sent. */
+  #opensAtMs = -Infinity
+
+  constructor(ports: GatePorts) {
+    this.#ports = ports
+    this.#alarm = new Alarm(ports.clock, ports.wake)
+  }
+
+  /** If false, nothing can be delivered now. */
+  get isOpen(): boolean {
+    const { isPaused, rateLimit } = this.#ports.config()
+    return !isPaused && (rateLimit === 0 || this.#ports.clock.monotonicMs() >= this.#opensAtMs)
+  }
+
+  /** Called when a fetch begins to wait. */
+  watch(): void {
+    const { clock, config } = this.#ports
+    if (config().isPaused) this.#alarm.set(clock.monotonicMs() + RESUME_CHECK_MS)
+    else if (this.#opensAtMs > clock.monotonicMs()) this.#alarm.set(this.#opensAtMs)
+  }
+
+  /** For a group with a rate limit; one call at a time. @returns How many records may be locked now, at most `wantedCount`. */
+  async take(wantedCount: number): Promise<number> {
+    const { clock, random, ask } = this.#ports
+    if (!this.isOpen || wantedCount === 0) return 0
+    if (this.#permitCount === 0 || clock.monotonicMs() >= this.#opensAtMs + PERMIT_MS) {
+      const { count, waitMs } = await ask(wantedCount, this.#permitCount)
+      this.#permitCount = count
+      this.#opensAtMs =
+        clock.monotonicMs() + (count > 0 ? waitMs : RETRY_MS.min + random.below(RETRY_MS.spread))
+      // Other fetches may be waiting, and this one may be about to end.
+      if (!this.isOpen) this.#alarm.set(this.#opensAtMs)
+    }
+    return this.isOpen ? Math.min(wantedCount, this.#permitCount) : 0
+  }
+
+  spend(count: number): void {
+    this.#permitCount = Math.max(0, this.#permitCount - count)
+  }
+
+  close(): void {
+    this.#alarm.clear()
+  }
+}

@@ -1,0 +1,41 @@
+/** Admits records to a delivery window without locking any: for a rate limit, or to move a job that no worker has reached. */
+import type { ShareConfig } from '../../metadata/config-share.ts'
+import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
+import { admitBatch } from './acquisition.ts'
+import type { ReadBatches } from './delay-reader.ts'
+
+/** For one call. */
+const READS_MAX = 64
+
+export interface ReadAheadSource {
+  readonly window: DeliveryWindow
+  readonly config: () => ShareConfig
+  readonly read: ReadBatches
+}
+
+/**
+ * @param nowMs - Wall clock, taken before the window's delays last ended.
+ * @param isEnough - Is asked before each batch.
+ * @returns Whether another call can get further.
+ * @throws {LogError | FileError | RecordError}
+ */
+export async function readAhead(
+  { window, config, read }: ReadAheadSource,
+  nowMs: number,
+  isEnough: () => boolean,
+): Promise<boolean> {
+  const isDone = (): boolean => window.freeWaitingCount === 0 || isEnough()
+  for (let readCount = 0; readCount < READS_MAX; readCount++) {
+    let startOffset = window.nextOffset
+    const slice = isDone() ? null : await read(startOffset)
+    if (slice === null) return false
+    for (const batch of slice.batches) {
+      if (isDone()) return false
+      window.skip({ startOffset, endOffset: batch.startOffset })
+      admitBatch(window, config(), batch, () => batch, nowMs)
+      startOffset = batch.endOffset
+    }
+    window.skip({ startOffset, endOffset: slice.endOffset })
+  }
+  return !isDone()
+}
