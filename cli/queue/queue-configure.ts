@@ -1,7 +1,7 @@
-/** `millrace queue configure`: changes the settings of a queue. */
+/** `millrace queue configure`, `pause` and `resume`: they change the settings of a queue. */
 import { Command, Option } from 'commander'
 import type { QueueSettings, QueueSettingsChange } from '../../src/index.ts'
-import { parseCount, parseDuration } from '../arguments.ts'
+import { parseCount, parseDuration, parseWhole } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -9,6 +9,7 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
+import { getQueue } from './queue-view.ts'
 
 export interface ConfigureOptions extends ConnectOptions {
   readonly from?: 'beginning' | 'end'
@@ -21,6 +22,9 @@ export interface ConfigureOptions extends ConnectOptions {
   readonly delays?: boolean
   readonly orderByKey?: boolean
   readonly adaptivePrefetch?: boolean
+  /** False for `--no-rate-limit`. */
+  readonly rateLimit?: number | false
+  readonly rateLimitInterval?: number
   /** False for `--no-dead-letter-topic`. */
   readonly deadLetterTopic?: string | false
 }
@@ -38,17 +42,21 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
     ['deadLetterTopic', 'Dead-letter topic'],
     ['orderByKey', 'Order by key'],
     ['adaptivePrefetch', 'Adaptive prefetch'],
+    ['paused', 'Paused'],
+    ['rateLimit', 'Rate limit'],
+    ['rateLimitIntervalMs', 'Rate limit interval'],
   ] as const
 ).map(([name, title]) => ({
   name,
   title,
-  value: (settings) => (settings[name] === '' ? null : (settings[name] ?? null)),
+  value: (settings) =>
+    settings[name] === '' || (name === 'rateLimit' && settings[name] === 0) ? null : (settings[name] ?? null),
   ...(name.endsWith('Ms') ? { unit: 'ms' } : {}),
 }))
 
 export function configureCommand(context: Context): Command {
   const command = new Command('configure')
-    .summary('set retries, delays and the dead-letter topic of a queue')
+    .summary('set retries, delays, the rate limit and the dead-letter topic of a queue')
     .description(
       'Change settings of a queue, which need not exist yet. They apply to all of its workers, whichever client they use. ' +
         'Other settings are unchanged.',
@@ -78,6 +86,36 @@ export function configureCommand(context: Context): Command {
   })
 }
 
+export function pauseCommand(context: Context): Command {
+  const command = new Command('pause')
+    .summary('stop delivering the jobs of a queue')
+    .description(
+      'Stop deliveries to all workers, whichever client they use. They finish the jobs that they hold, and sending continues.',
+    )
+    .argument('<group>', 'queue name')
+  return addConnectOptions(command).action((groupId: string, options: ConnectOptions) =>
+    withClient(context, options, async (client) => {
+      await getQueue(client, groupId)
+      await client.admin().pauseQueue(groupId)
+      await context.out.line(`Paused queue ${printable(groupId)}`)
+    }),
+  )
+}
+
+export function resumeCommand(context: Context): Command {
+  const command = new Command('resume')
+    .summary('deliver the jobs of a paused queue again')
+    .description('End the pause of a queue. Its rate limit still applies.')
+    .argument('<group>', 'queue name')
+  return addConnectOptions(command).action((groupId: string, options: ConnectOptions) =>
+    withClient(context, options, async (client) => {
+      await getQueue(client, groupId)
+      await client.admin().resumeQueue(groupId)
+      await context.out.line(`Resumed queue ${printable(groupId)}`)
+    }),
+  )
+}
+
 export function addSettingOptions(command: Command): void {
   command
     .addOption(
@@ -103,6 +141,11 @@ export function addSettingOptions(command: Command): void {
     .option('--no-order-by-key', 'run jobs in any order')
     .option('--adaptive-prefetch', 'let workers fetch ahead while jobs are very short')
     .option('--no-adaptive-prefetch', 'fetch ahead only with the prefetch option')
+    .option('--rate-limit <count>', 'deliveries in each interval, over all workers', (text) =>
+      parseWhole(text, 0, 2 ** 31 - 1),
+    )
+    .option('--no-rate-limit', 'deliver as fast as the workers can')
+    .option('--rate-limit-interval <time>', 'that interval (default: 1s)', parseDuration)
     .option('--dead-letter-topic <topic>', 'the topic for records that fail')
     .option('--no-dead-letter-topic', 'drop records that fail')
 }
@@ -120,6 +163,8 @@ export function settingsChangeOf(options: ConfigureOptions): QueueSettingsChange
     delays: options.delays,
     orderByKey: options.orderByKey,
     adaptivePrefetch: options.adaptivePrefetch,
+    rateLimit: options.rateLimit === false ? null : options.rateLimit,
+    rateLimitIntervalMs: options.rateLimitInterval,
     deadLetterTopic: deadLetterTopic === false ? null : deadLetterTopic,
   }
 }

@@ -1,17 +1,18 @@
-/** `millrace queue jobs` and `cancel`. */
+/** `millrace queue jobs`, `cancel`, `run-now` and `reschedule`. */
 import { Command, InvalidArgumentError, Option } from 'commander'
-import type { Job, JobState, QueueOffset } from '../../src/index.ts'
-import { parseWhole } from '../arguments.ts'
+import type { Client, Job, JobSelection, JobState, QueueOffset } from '../../src/index.ts'
+import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
+import { counted } from '../terminal/format.ts'
 import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { getQueue } from './queue-view.ts'
+import { getQueue, requireConfirmation } from './queue-view.ts'
 
 interface JobsOptions extends OutputOptions {
   readonly state?: JobState
@@ -19,7 +20,20 @@ interface JobsOptions extends OutputOptions {
   readonly after?: QueueOffset
 }
 
+interface CancelOptions extends ConnectOptions {
+  readonly state?: JobSelection['states'][number]
+  readonly all?: boolean
+  readonly yes?: boolean
+}
+
+interface RescheduleOptions extends ConnectOptions {
+  readonly in?: number
+  readonly at?: number
+}
+
 const LIMIT_MAX = 1_000_000
+const JOB_HELP = 'as `queue jobs` shows it, such as emails:0:17'
+const LIST_ADVICE = 'List the unfinished jobs with `millrace queue jobs`'
 
 const COLUMNS: readonly Column<Job>[] = [
   { name: 'job', title: 'JOB', value: nameOf },
@@ -30,12 +44,19 @@ const COLUMNS: readonly Column<Job>[] = [
   { name: 'value', title: 'VALUE', value: ({ value }) => payloadText(value) },
 ]
 
+/** The columns of plain output are fixed, so only the table has these. */
+const TABLE_COLUMNS: readonly Column<Job>[] = [
+  ...COLUMNS,
+  { name: 'id', title: 'ID', value: ({ id }) => id ?? null },
+  { name: 'error', title: 'LAST ERROR', value: ({ error }) => error ?? null },
+]
+
 export function jobsCommand(context: Context): Command {
   const command = new Command('jobs')
     .summary('list the waiting, delayed and running jobs of a queue')
     .description(
       'List unfinished jobs by topic, partition and offset, with the first 1,024 bytes of each key and value. A delayed job waits ' +
-        'for its DUE time or a retry; a failed one waits to be dead-lettered.',
+        'for its DUE time or a retry; a failed one waits to be dead-lettered. Plain output lacks the ID and the LAST ERROR.',
     )
     .argument('<group>', 'queue name')
     .addOption(
@@ -61,7 +82,14 @@ export function jobsCommand(context: Context): Command {
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(jobs.map(toJson)))
       else if (format === 'ndjson') for (const job of jobs) await out.line(jsonLine(toJson(job)))
-      else await printRows(out, format, COLUMNS, jobs, `The queue has no ${state ?? 'unfinished'} jobs`)
+      else
+        await printRows(
+          out,
+          format,
+          format === 'table' ? TABLE_COLUMNS : COLUMNS,
+          jobs,
+          `The queue has no ${state ?? 'unfinished'} jobs`,
+        )
       if (found.length > limit)
         await err.note(`There are more; continue with --after ${nameOf(jobs.at(-1)!)}`)
     }),
@@ -70,24 +98,121 @@ export function jobsCommand(context: Context): Command {
 
 export function cancelCommand(context: Context): Command {
   const command = new Command('cancel')
-    .summary('cancel a job that is not running')
+    .summary('cancel jobs that are not running')
     .description(
-      'Finish a job without running it. Its record stays in the topic, and other groups still receive it.',
+      'Finish jobs without running them. Their records stay in the topic, and other groups still receive them. ' +
+        'On a terminal, --state and --all prompt for confirmation.',
     )
     .argument('<group>', 'queue name')
-    .argument('<job>', 'as `queue jobs` shows it, such as emails:0:17', parseJob)
+    .argument('[jobs...]', JOB_HELP, (text, earlier: QueueOffset[] | undefined) => [
+      ...(earlier ?? []),
+      parseJob(text),
+    ])
+    .addOption(new Option('--state <state>', 'every job in this state').choices(['waiting', 'delayed']))
+    .option('--all', 'every waiting and delayed job')
+    .option('-y, --yes', 'skip the confirmation prompt')
+  return addConnectOptions(command).action((groupId: string, jobs: QueueOffset[], options: CancelOptions) => {
+    const { state, all = false } = options
+    if ([jobs.length > 0, state !== undefined, all].filter(Boolean).length !== 1)
+      throw new CommandError(
+        EXIT.usage,
+        'Cannot cancel jobs: expected either their names, --state or --all',
+        LIST_ADVICE,
+      )
+    return withClient(context, options, async (client) => {
+      await getQueue(client, groupId)
+      if (jobs.length === 1) {
+        if (!(await client.admin().cancelJob(groupId, jobs[0]!))) throw notFound('cancel', jobs[0]!)
+        await context.out.line(`Cancelled job ${nameOf(jobs[0]!)} of queue ${printable(groupId)}`)
+      } else if (jobs.length > 1) await cancelMany(context, client, groupId, jobs)
+      else {
+        const states = state === undefined ? (['waiting', 'delayed'] as const) : [state]
+        const question = `Cancel every ${states.join(' and ')} job of queue ${printable(groupId)}?`
+        await requireConfirmation(context, options, 'Cannot cancel jobs', question)
+        await cancelMany(context, client, groupId, { states })
+      }
+    })
+  })
+}
+
+export function runNowCommand(context: Context): Command {
+  const command = new Command('run-now')
+    .summary('end the delay or retry backoff of a job')
+    .description(
+      'Make a delayed job due at once. A pause, a rate limit and the order of its key still apply.',
+    )
+    .argument('<group>', 'queue name')
+    .argument('<job>', JOB_HELP, parseJob)
   return addConnectOptions(command).action((groupId: string, job: QueueOffset, options: ConnectOptions) =>
     withClient(context, options, async (client) => {
       await getQueue(client, groupId)
-      if (!(await client.admin().cancelJob(groupId, job)))
-        throw new CommandError(
-          EXIT.notFound,
-          `Cannot cancel job ${nameOf(job)}: it is finished, or does not exist`,
-          'List the unfinished jobs with `millrace queue jobs`',
-        )
-      await context.out.line(`Cancelled job ${nameOf(job)} of queue ${printable(groupId)}`)
+      if (!(await client.admin().runJobNow(groupId, job))) throw notFound('run', job)
+      await context.out.line(`Job ${nameOf(job)} of queue ${printable(groupId)} is due now`)
     }),
   )
+}
+
+export function rescheduleCommand(context: Context): Command {
+  const command = new Command('reschedule')
+    .summary('move the due time of a job')
+    .description(
+      'Give a waiting or delayed job an earlier or later due time. It keeps its name and its count of deliveries.',
+    )
+    .argument('<group>', 'queue name')
+    .argument('<job>', JOB_HELP, parseJob)
+    .option('--in <duration>', 'this long from now, such as 2h', parseDuration)
+    .option('--at <time>', 'at this time, such as 2030-01-31T12:00', parseDate)
+  return addConnectOptions(command).action(
+    (groupId: string, job: QueueOffset, options: RescheduleOptions) => {
+      if ((options.in === undefined) === (options.at === undefined))
+        throw new CommandError(
+          EXIT.usage,
+          'Cannot reschedule the job: expected either --in or --at',
+          'For example, add --in 2h',
+        )
+      return withClient(context, options, async (client) => {
+        await getQueue(client, groupId)
+        const due = new Date(options.at ?? Date.now() + options.in!)
+        if (!(await client.admin().rescheduleJob(groupId, job, due))) throw notFound('reschedule', job)
+        await context.out.line(
+          `Job ${nameOf(job)} of queue ${printable(groupId)} is due at ${due.toISOString()}`,
+        )
+      })
+    },
+  )
+}
+
+/** A named job that was not cancelled is a failure. A selected one has merely started meanwhile. */
+async function cancelMany(
+  { out, err }: Context,
+  client: Client,
+  groupId: string,
+  jobs: QueueOffset[] | JobSelection,
+): Promise<void> {
+  const { cancelledCount, missing, started } = await client.admin().cancelJobs(groupId, jobs)
+  await out.line(`Cancelled ${counted(cancelledCount, 'job')} of queue ${printable(groupId)}`)
+  const left = [...started, ...missing]
+  if (left.length === 0) return
+  const cause = `${started.length} started, ${missing.length} finished or missing`
+  const message = `Cannot cancel ${counted(left.length, 'job')}, such as ${nameOf(left[0]!)}: ${cause}`
+  if (Array.isArray(jobs))
+    throw new CommandError(started.length > 0 ? EXIT.failed : EXIT.notFound, message, LIST_ADVICE)
+  await err.note(message)
+}
+
+function notFound(verb: string, job: QueueOffset): CommandError {
+  return new CommandError(
+    EXIT.notFound,
+    `Cannot ${verb} job ${nameOf(job)}: it is finished, or does not exist`,
+    LIST_ADVICE,
+  )
+}
+
+/** `parseTime` would read a duration as a time in the past. */
+function parseDate(text: string): number {
+  if (!/^\d{4}-|^\d+$/.test(text))
+    throw new InvalidArgumentError('Expected a time such as 2030-01-31T12:00. For a duration, use --in.')
+  return parseTime(text, 0)
 }
 
 function nameOf({ topic, partition, offset }: QueueOffset): string {
@@ -101,8 +226,20 @@ function parseJob(text: string): QueueOffset {
 }
 
 function toJson(job: Job): object {
-  const { topic, partition, state, deliveryCount, dueMs, memberId, valueBytes } = job
+  const { topic, partition, state, deliveryCount, dueMs, memberId, valueBytes, id = null, error = null } = job
   // A listing has no headers.
   const record = { ...toRecordObject({ ...job, headers: [] }), headers: undefined }
-  return { job: nameOf(job), topic, partition, ...record, valueBytes, state, deliveryCount, dueMs, memberId }
+  return {
+    job: nameOf(job),
+    topic,
+    partition,
+    ...record,
+    valueBytes,
+    state,
+    deliveryCount,
+    dueMs,
+    memberId,
+    id,
+    error,
+  }
 }

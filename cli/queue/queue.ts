@@ -7,13 +7,13 @@ import type { Context } from '../context.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { configureCommand } from './queue-configure.ts'
+import { configureCommand, pauseCommand, resumeCommand } from './queue-configure.ts'
 import { deadLettersCommand, discardCommand, redriveCommand } from './queue-dead-letters.ts'
 import { describeCommand } from './queue-describe.ts'
 import { seekCommand } from './queue-seek.ts'
 import { getQueue, QUEUE_COLUMNS, requireConfirmation, warnOfDeadLetterErrors } from './queue-view.ts'
 import { createCommand } from './queue-create.ts'
-import { cancelCommand, jobsCommand } from './queue-jobs.ts'
+import { cancelCommand, jobsCommand, rescheduleCommand, runNowCommand } from './queue-jobs.ts'
 
 interface DeleteOptions extends ConnectOptions {
   readonly yes?: boolean
@@ -26,8 +26,12 @@ export function queueCommand(context: Context): Command {
     .addCommand(listCommand(context))
     .addCommand(describeCommand(context))
     .addCommand(configureCommand(context))
+    .addCommand(pauseCommand(context))
+    .addCommand(resumeCommand(context))
     .addCommand(jobsCommand(context))
     .addCommand(cancelCommand(context))
+    .addCommand(runNowCommand(context))
+    .addCommand(rescheduleCommand(context))
     .addCommand(deadLettersCommand(context))
     .addCommand(redriveCommand(context))
     .addCommand(discardCommand(context))

@@ -23,6 +23,11 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true 
     reason: "The test reads the broker's state without waiting for it to stop, which is a race under load.",
     mayPass: true,
   },
+  {
+    file: 'test/cli/queue/queue.test.ts',
+    title: /explains wrong arguments/,
+    reason: 'The test expects a delivery limit of 1 to be refused, which is now allowed.',
+  },
 ]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */

@@ -1,18 +1,19 @@
-/** The unfinished jobs of a queue, a page at a time, and the form that cancels one. */
-import { Button, Group, SegmentedControl, Text } from '@mantine/core'
+/** The unfinished jobs of a queue, a page at a time, with their controls. */
+import { Button, Group, SegmentedControl } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
-import { X } from 'lucide-react'
+import { CalendarClock, Play, X } from 'lucide-react'
 import { useState } from 'react'
 import type { ReactNode } from 'react'
 import type { Job, JobState, QueueOffset } from '../../browser.ts'
 import { Preview } from '../records/record-details.tsx'
 import { onGroup, onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
-import { Action, ActionForm } from '../ui/action.tsx'
+import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
 import { formatTime } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
+import { CancelForm, CancelManyForm, nameOf, RescheduleForm, RunNowForm } from './job-forms.tsx'
 
 const PAGE_JOBS = 100
 /** Each listing reads records. */
@@ -31,12 +32,18 @@ const COLUMNS: readonly Column<Job>[] = [
   numberColumn('Deliveries', ({ deliveryCount }) => deliveryCount),
   {
     title: 'Due',
-    width: '190px',
+    width: '170px',
     cell: ({ dueMs }) =>
       dueMs !== null && <span className="dimmed mono">{formatTime(dueMs).slice(0, 19)}</span>,
   },
   { title: 'Key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
-  { title: 'Value', width: 'minmax(160px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { title: 'Value', width: 'minmax(100px, 1.5fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { title: 'ID', width: 'minmax(80px, 1fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
+  {
+    title: 'Last error',
+    width: 'minmax(100px, 1.5fr)',
+    cell: nameColumn<Job>('Last error', ({ error }) => error ?? '').cell,
+  },
 ]
 
 export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode {
@@ -57,23 +64,22 @@ export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode 
   })
   const pageEnd =
     query.data !== undefined && query.data.length > PAGE_JOBS ? query.data[PAGE_JOBS - 1] : undefined
-  const cancel: Column<Job> = {
-    title: 'Cancel',
-    width: '80px',
-    cell: (job) =>
-      (job.state === 'waiting' || job.state === 'delayed') && (
-        <Action
-          needs={[onGroup('READ', groupId), onTopic('READ', job.topic)]}
-          label={`Cancel job ${nameOf(job)}`}
-          icon={X}
-          look="icon"
-        >
-          <CancelForm groupId={groupId} job={job} />
-        </Action>
-      ),
+  const controls: Column<Job> = {
+    title: 'Actions',
+    width: '120px',
+    cell: (job) => <JobControls groupId={groupId} job={job} />,
   }
   const aside = (
     <Group gap="xs">
+      {state !== 'running' && state !== 'failed' && (query.data?.length ?? 0) > 0 && (
+        <Action
+          needs={[onGroup('READ', groupId)]}
+          label={state === 'all' ? 'Cancel all' : `Cancel all ${state}`}
+          icon={X}
+        >
+          <CancelManyForm groupId={groupId} states={state === 'all' ? ['waiting', 'delayed'] : [state]} />
+        </Action>
+      )}
       {after !== undefined && (
         <Button
           size="xs"
@@ -108,7 +114,7 @@ export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode 
           <DataTable
             label="Jobs"
             rows={jobs.slice(0, PAGE_JOBS)}
-            columns={[...COLUMNS, cancel]}
+            columns={[...COLUMNS, controls]}
             keyOf={nameOf}
             maxHeight="300px"
             empty={<Empty title={`No ${state === 'all' ? 'unfinished' : state} jobs`} />}
@@ -119,19 +125,22 @@ export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode 
   )
 }
 
-function CancelForm({ groupId, job }: { readonly groupId: string; readonly job: Job }): ReactNode {
-  const { admin } = useSession()
-  const run = async (): Promise<string> =>
-    (await admin.cancelJob(groupId, job))
-      ? `Cancelled job ${nameOf(job)}`
-      : `Job ${nameOf(job)} was already finished`
+function JobControls({ groupId, job }: { readonly groupId: string; readonly job: Job }): ReactNode {
+  if (job.state !== 'waiting' && job.state !== 'delayed') return null
+  const shared = { needs: [onGroup('READ', groupId), onTopic('READ', job.topic)], look: 'icon' } as const
   return (
-    <ActionForm submit="Cancel the job" run={run} isDestructive>
-      <Text size="sm">This queue will not run the job. Its record stays in the topic.</Text>
-    </ActionForm>
+    <Group gap={2} wrap="nowrap">
+      <Action {...shared} label={`Cancel job ${nameOf(job)}`} icon={X}>
+        <CancelForm groupId={groupId} job={job} />
+      </Action>
+      <Action {...shared} label={`Reschedule job ${nameOf(job)}`} icon={CalendarClock}>
+        <RescheduleForm groupId={groupId} job={job} />
+      </Action>
+      {job.state === 'delayed' && (
+        <Action {...shared} label={`Run job ${nameOf(job)} now`} icon={Play}>
+          <RunNowForm groupId={groupId} job={job} />
+        </Action>
+      )}
+    </Group>
   )
-}
-
-function nameOf({ topic, partition, offset }: QueueOffset): string {
-  return `${topic}:${partition}:${offset}`
 }

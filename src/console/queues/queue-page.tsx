@@ -1,10 +1,11 @@
 /** One queue: its depth over time, jobs, dead letters, partitions and workers. */
 import { useQuery } from '@tanstack/react-query'
-import { Redo2, Trash2 } from 'lucide-react'
+import { Gauge, Pause, Play, Redo2, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { QueueDescription, QueuePartition } from '../../browser.ts'
 import { partitionKey } from '../groups/group-lag.ts'
 import { MembersTable } from '../groups/members-table.tsx'
+import { onGroup } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
@@ -20,6 +21,7 @@ import { countLostJobs, findDeadLetterFailures, findQueueNotes } from '../../hea
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 import { JobsPanel } from './jobs-panel.tsx'
+import { intervalText, PauseForm, RateLimitForm } from './queue-forms.tsx'
 import { NotesAlert } from '../cluster/findings-alert.tsx'
 
 interface QueueView {
@@ -55,6 +57,22 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   })
   const queue = query.data?.queue
   const deadLetterTopic = queue?.settings.deadLetterTopic ?? ''
+  const isPaused = queue?.settings.paused === true
+  // Older brokers lack the settings.
+  const controls = queue?.settings.paused !== undefined && (
+    <>
+      <Action
+        needs={[onGroup('ALTER_CONFIGS', groupId)]}
+        label={isPaused ? 'Resume' : 'Pause'}
+        icon={isPaused ? Play : Pause}
+      >
+        <PauseForm queue={queue} />
+      </Action>
+      <Action needs={[onGroup('ALTER_CONFIGS', groupId)]} label="Rate limit" icon={Gauge}>
+        <RateLimitForm queue={queue} />
+      </Action>
+    </>
+  )
   const actions = deadLetterTopic !== '' && (
     <>
       <Action needs={discardNeeds(groupId, deadLetterTopic)} label="Discard dead letters" icon={Trash2}>
@@ -74,8 +92,13 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
     <Page
       title={groupId}
       parent={{ path: 'queues', label: 'Queues' }}
-      badge={<StateBadge state={queue?.state ?? null} />}
-      actions={actions}
+      badge={<StateBadge state={isPaused ? 'Paused' : (queue?.state ?? null)} />}
+      actions={
+        <>
+          {controls}
+          {actions}
+        </>
+      }
     >
       <Loaded query={query}>{(view) => <Details {...view} />}</Loaded>
     </Page>
@@ -83,6 +106,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
 }
 
 function Details({ queue, depths }: QueueView): ReactNode {
+  const { rateLimit = 0, rateLimitIntervalMs = 1000 } = queue.settings
   const problem = findDeadLetterFailures([queue])[0]?.message ?? null
   return (
     <>
@@ -90,7 +114,14 @@ function Details({ queue, depths }: QueueView): ReactNode {
         <Stat label="Depth" detail="Unfinished records">
           {formatCount(queue.depth)}
         </Stat>
-        <Stat label="In flight" detail="Locked by workers">
+        <Stat
+          label="In flight"
+          detail={
+            rateLimit === 0
+              ? 'Locked by workers'
+              : `Limit: ${formatCount(rateLimit)} jobs per ${intervalText(rateLimitIntervalMs)}`
+          }
+        >
           {formatCount(queue.inFlight)}
         </Stat>
         <Stat label="Delayed" detail="Waiting for their time">

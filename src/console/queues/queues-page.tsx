@@ -17,7 +17,7 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
     width: 'minmax(170px, 1fr)',
     cell: (queue) =>
       findDeadLetterFailures([queue]).length === 0 ? (
-        <StateBadge state={queue.state} />
+        <StateBadge state={queue.settings.paused === true ? 'Paused' : queue.state} />
       ) : (
         <Status tone="warn">Cannot dead-letter</Status>
       ),

@@ -101,7 +101,7 @@ it('explains wrong arguments', async () => {
   await broker.client.admin().alterGroupOffsets('readers', [{ topic, partition: 0, offset: 0 }])
   expect((await millrace('queue delete readers')).err).toContain('it is a classic group')
   expect((await millrace('queue configure jobs')).err).toContain('no setting was given')
-  expect((await millrace('queue configure jobs --delivery-limit 1')).err).toContain(
+  expect((await millrace('queue configure jobs --delivery-limit 11')).err).toContain(
     'share.delivery.count.limit',
   )
   expect((await millrace('queue seek jobs')).err).toContain('exactly one target')
@@ -139,6 +139,48 @@ it('creates a queue, lists its jobs and cancels one', async () => {
     void queue.close()
   })
   expect(refusal).toContain('running')
+})
+
+it('pauses and limits a queue, moves its jobs and cancels many', async () => {
+  await millrace('queue create ops -p 1 --delivery-limit 1 --rate-limit 30 --rate-limit-interval 1m')
+  expect((await millrace('queue pause ops')).out).toBe('Paused queue ops\n')
+  expect((await millrace('queue pause opz')).err).toContain('Did you mean ops?')
+  const settings = async () => (await json('queue describe ops'))[0].settings
+  expect(await settings()).toMatchObject({
+    paused: true,
+    rateLimit: 30,
+    rateLimitIntervalMs: 60_000,
+    deliveryLimit: 1,
+  })
+  await millrace('queue resume ops')
+  await millrace('queue configure ops --no-rate-limit')
+  expect(await settings()).toMatchObject({ paused: false, rateLimit: 0 })
+
+  const producer = broker.client.producer()
+  for (const id of 'abcde')
+    await producer.send({ topic: 'ops', value: id }, { id, notBefore: Date.parse('2999-01-01') })
+  await millrace('queue run-now ops ops:0:0')
+  await millrace('queue reschedule ops ops:0:1 --at 2998-01-01T00:00Z')
+  await millrace('queue reschedule ops ops:0:2 --in 2d')
+  expect((await millrace('queue reschedule ops ops:0:2')).err).toContain('either --in or --at')
+  expect((await millrace('queue reschedule ops ops:0:2 --at 2h')).err).toContain('use --in')
+  const jobs = await json('queue jobs ops -n 3')
+  expect(jobs).toMatchObject([
+    { id: 'a', state: 'waiting' },
+    { dueMs: Date.parse('2998-01-01') },
+    { state: 'delayed' },
+  ])
+  expect(jobs[2].dueMs).toBeLessThan(jobs[1].dueMs)
+  expect((await millrace('queue jobs ops -o table')).out).toContain('LAST ERROR')
+
+  expect((await millrace('queue cancel ops')).err).toContain('--state or --all')
+  expect(await millrace('queue cancel ops ops:0:1 ops:0:2 ops:0:9')).toMatchObject({
+    out: 'Cancelled 2 jobs of queue ops\n',
+    err: expect.stringContaining('such as ops:0:9'),
+  })
+  expect((await millrace('queue cancel ops --state delayed')).out).toBe('Cancelled 2 jobs of queue ops\n')
+  expect((await millrace('queue cancel ops --all')).out).toBe('Cancelled 1 job of queue ops\n')
+  expect((await millrace('queue run-now ops ops:0:0')).err).toContain('it is finished')
 })
 
 it('names a queue that dropped jobs in health, with a remedy that works', async () => {

@@ -1,0 +1,74 @@
+/** The forms that pause, resume and limit a queue. */
+import { NativeSelect, Text, TextInput } from '@mantine/core'
+import { useInputState } from '@mantine/hooks'
+import type { ReactNode } from 'react'
+import type { QueueDescription } from '../../browser.ts'
+import { useSession } from '../session/session.ts'
+import { ActionForm } from '../ui/action.tsx'
+import { parseInteger } from '../ui/input.ts'
+
+interface Props {
+  readonly queue: QueueDescription
+}
+
+const INTERVALS: Readonly<Record<number, string>> = { 1000: 'second', 60_000: 'minute', 3_600_000: 'hour' }
+
+export function PauseForm({ queue: { groupId, settings } }: Props): ReactNode {
+  const { admin } = useSession()
+  const isPaused = settings.paused === true
+  const run = async (): Promise<string> => {
+    await (isPaused ? admin.resumeQueue(groupId) : admin.pauseQueue(groupId))
+    return `${isPaused ? 'Resumed' : 'Paused'} queue ${groupId}`
+  }
+  return (
+    <ActionForm submit={isPaused ? 'Resume the queue' : 'Pause the queue'} run={run}>
+      <Text size="sm">
+        {isPaused
+          ? 'Workers will get jobs again.'
+          : 'No worker will get a new job. Running jobs finish, and sending continues.'}
+      </Text>
+    </ActionForm>
+  )
+}
+
+export function RateLimitForm({ queue: { groupId, settings } }: Props): ReactNode {
+  const { admin } = useSession()
+  const { rateLimit = 0, rateLimitIntervalMs = 1000 } = settings
+  const [count, setCount] = useInputState(rateLimit === 0 ? '' : String(rateLimit))
+  const [interval, setInterval] = useInputState(String(rateLimitIntervalMs))
+  const run = async (): Promise<string> => {
+    if (count === '') {
+      await admin.configureQueue(groupId, { rateLimit: null, rateLimitIntervalMs: null })
+      return `Removed the rate limit of queue ${groupId}`
+    }
+    const limit = { rateLimit: parseInteger('the limit', count, 1), rateLimitIntervalMs: Number(interval) }
+    await admin.configureQueue(groupId, limit)
+    return `Limited queue ${groupId} to ${limit.rateLimit} per ${intervalText(limit.rateLimitIntervalMs)}`
+  }
+  const choices = new Set([...Object.keys(INTERVALS), String(rateLimitIntervalMs)])
+  return (
+    <ActionForm submit="Save the limit" run={run}>
+      <Text size="sm">
+        The limit counts the deliveries to all workers, including retries, and spreads them evenly.
+      </Text>
+      <TextInput
+        label="Jobs"
+        placeholder="No limit"
+        inputMode="numeric"
+        data-autofocus
+        value={count}
+        onChange={setCount}
+      />
+      <NativeSelect
+        label="Per"
+        data={Array.from(choices, (value) => ({ value, label: intervalText(Number(value)) }))}
+        value={interval}
+        onChange={setInterval}
+      />
+    </ActionForm>
+  )
+}
+
+export function intervalText(intervalMs: number): string {
+  return INTERVALS[intervalMs] ?? `${intervalMs} ms`
+}
