@@ -353,8 +353,7 @@ export class SharePartition {
   }
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
-    const { isPaused, rateLimit } = this.#options.config()
-    if (!isPaused && rateLimit === 0) return this.#acquire(request)
+    if (this.#gate.isOpen && this.#options.config().rateLimit === 0) return this.#acquire(request)
     // Permits are taken only for records that are ready: one for a marker or a delayed record would cost another partition its turn.
     const recordsMax = await this.#gate.take(this.#gate.isOpen ? await this.#countReady(request) : 0)
     const acquisition = await this.#acquire({ ...request, recordsMax, isLimitExact: true })
