@@ -53,7 +53,7 @@ export async function listDeadLetters(
     ...options,
     limit: options.limit ?? (options.only === undefined ? LISTED_BY_DEFAULT : undefined),
   }))
-    for (const { checksum: _, ...letter } of letters) found.push(letter)
+    found.push(...letters.map(withoutChecksum))
   return found
 }
 
@@ -281,6 +281,12 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
     checksum: text('checksum'),
     ...(error === null ? {} : { error }),
   }
+}
+
+function withoutChecksum(letter: Letter): DeadLetter {
+  const listed: DeadLetter & { checksum?: unknown } = { ...letter }
+  delete listed.checksum
+  return listed
 }
 
 function cannotRedrive(letter: DeadLetter, cause: string): ClientError {

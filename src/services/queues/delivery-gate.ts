@@ -37,7 +37,7 @@ export class DeliveryGate {
   }
 
   /** If false, nothing can be delivered now. */
-  get isOpen(): boolean {
+  isOpen(): boolean {
     const { isPaused, rateLimit } = this.#ports.config()
     return !isPaused && (rateLimit === 0 || this.#ports.clock.monotonicMs() >= this.#opensAtMs)
   }
@@ -52,16 +52,16 @@ export class DeliveryGate {
   /** For a group with a rate limit; one call at a time. @returns How many records may be locked now, at most `wantedCount`. */
   async take(wantedCount: number): Promise<number> {
     const { clock, random, ask } = this.#ports
-    if (!this.isOpen || wantedCount === 0) return 0
+    if (!this.isOpen() || wantedCount === 0) return 0
     if (this.#permitCount === 0 || clock.monotonicMs() >= this.#opensAtMs + PERMIT_MS) {
       const { count, waitMs } = await ask(wantedCount, this.#permitCount)
       this.#permitCount = count
       this.#opensAtMs =
         clock.monotonicMs() + (count > 0 ? waitMs : RETRY_MS.min + random.below(RETRY_MS.spread))
       // Other fetches may be waiting, and this one may be about to end.
-      if (!this.isOpen) this.#alarm.set(this.#opensAtMs)
+      if (!this.isOpen()) this.#alarm.set(this.#opensAtMs)
     }
-    return this.isOpen ? Math.min(wantedCount, this.#permitCount) : 0
+    return this.isOpen() ? Math.min(wantedCount, this.#permitCount) : 0
   }
 
   spend(count: number): void {

@@ -177,13 +177,13 @@ export class SharePartition {
   }
 
   get mayHaveRecords(): boolean {
-    const offset = this.#gate.isOpen ? this.#window.findReadOffset(0) : null
+    const offset = this.#gate.isOpen() ? this.#window.findReadOffset(0) : null
     return offset !== null && offset < this.#visibleEndOffset()
   }
 
   /** Whether a suspect is ready for a member that holds nothing else. */
   get hasSuspect(): boolean {
-    const offset = this.#gate.isOpen ? this.#window.findSuspect(0) : null
+    const offset = this.#gate.isOpen() ? this.#window.findSuspect(0) : null
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
   }
 
@@ -208,7 +208,7 @@ export class SharePartition {
   /** Whether the member's next acknowledgement may free a record of the same key. */
   awaits(memberId: string): boolean {
     const { order } = this.#window
-    if (order === null || !this.#gate.isOpen) return false
+    if (order === null || !this.#gate.isOpen()) return false
     for (const { startOffset, endOffset } of this.locksOf(memberId))
       for (let offset = startOffset; offset < endOffset; offset++) if (order.hasSuccessor(offset)) return true
     return false
@@ -353,9 +353,9 @@ export class SharePartition {
   }
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
-    if (this.#gate.isOpen && this.#options.config().rateLimit === 0) return this.#acquire(request)
+    if (this.#gate.isOpen() && this.#options.config().rateLimit === 0) return this.#acquire(request)
     // Permits are taken only for records that are ready: one for a marker or a delayed record would cost another partition its turn.
-    const recordsMax = await this.#gate.take(this.#gate.isOpen ? await this.#countReady(request) : 0)
+    const recordsMax = await this.#gate.take(this.#gate.isOpen() ? await this.#countReady(request) : 0)
     const acquisition = await this.#acquire({ ...request, recordsMax, isLimitExact: true })
     this.#gate.spend(acquisition.recordCount)
     return acquisition
