@@ -1,5 +1,6 @@
 /** The load generator for jobs: adds them in bulk and runs them with an empty handler, on Millrace or with BullMQ. */
 import { createRequire } from 'node:module'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, json, NOT_BEFORE_HEADER } from '../../src/index.ts'
 import { timed } from '../usage.ts'
 
@@ -14,12 +15,15 @@ export interface JobWork {
   readonly count: number
   /** The jobs are due at random times within `spreadMs` after `leadMs`. The run ends with those of the first `runMs`. */
   readonly delays: { readonly leadMs: number; readonly spreadMs: number; readonly runMs: number } | null
+  /** If set, all jobs have one key in an ordered queue, and each takes this long. Millrace only. */
+  readonly oneKeyMs?: number
 }
 
 export interface JobResult {
   readonly cpuMs: number
   readonly count: number
   readonly p99LateMs: number
+  readonly elapsedMs: number
 }
 
 interface Job {
@@ -55,9 +59,12 @@ export async function jobLoad(
   let queueCount = 0
   const awaited = new Set<number>()
   return {
-    async add({ count, delays }) {
+    async add({ count, delays, oneKeyMs }) {
       const name = `jobs-${queueCount++}`
-      queue = 'bootstrap' in target ? await openMillrace(target.bootstrap, name) : openBullmq(target, name)
+      queue =
+        'bootstrap' in target
+          ? await openMillrace(target.bootstrap, name, oneKeyMs)
+          : openBullmq(target, name)
       let random = 1
       const startMs = Date.now()
       const jobOf = (id: number): Job => {
@@ -90,22 +97,33 @@ export async function jobLoad(
           }),
       )
       const count = lateTimes.length
-      return { cpuMs, count, p99LateMs: lateTimes.sort((a, b) => a - b)[Math.floor(0.99 * count)]! }
+      return {
+        cpuMs,
+        count,
+        elapsedMs: Date.now() - startMs,
+        p99LateMs: lateTimes.sort((a, b) => a - b)[Math.floor(0.99 * count)]!,
+      }
     },
   }
 }
 
-async function openMillrace(bootstrap: string, name: string): Promise<JobQueue> {
+async function openMillrace(bootstrap: string, name: string, oneKeyMs?: number): Promise<JobQueue> {
   const client = new Client({ bootstrap })
-  await client.admin().createQueue(name, { partitions: 1 })
+  await client.admin().createQueue(name, { partitions: 1, orderByKey: oneKeyMs !== undefined })
+  const key = oneKeyMs === undefined ? null : 'account'
   const producer = client.producer({ value: json<Job>() })
   const headersOf = ({ dueMs }: Job): Record<string, string> =>
     dueMs === 0 ? {} : { [NOT_BEFORE_HEADER]: String(dueMs) }
   return {
-    add: (jobs) => producer.sendAll(jobs.map((value) => ({ topic: name, value, headers: headersOf(value) }))),
+    add: (jobs) =>
+      producer.sendAll(jobs.map((value) => ({ topic: name, key, value, headers: headersOf(value) }))),
     work(handler) {
       const queue = client.queue({ group: name, topics: [name], value: json<Job>() })
-      void queue.run(({ value }) => handler(value!), { concurrency: JOB_CONCURRENCY })
+      void queue.run(
+        ({ value }) =>
+          oneKeyMs === undefined ? handler(value!) : sleep(oneKeyMs).then(() => handler(value!)),
+        { concurrency: JOB_CONCURRENCY },
+      )
       return () => client.close()
     },
   }

@@ -18,8 +18,12 @@ const FULL: readonly JobWork[] = [
   { count: 20_000, delays: null },
   { count: 100_000, delays: DELAYS },
   { count: 1_000_000, delays: DELAYS },
+  { count: 1000, delays: null, oneKeyMs: 2 },
 ]
-const TOY: readonly JobWork[] = [{ count: 300, delays: { leadMs: 0, spreadMs: 1000, runMs: 300 } }]
+const TOY: readonly JobWork[] = [
+  { count: 300, delays: { leadMs: 0, spreadMs: 1000, runMs: 300 } },
+  { count: 5, delays: null, oneKeyMs: 2 },
+]
 /** The larger case compares Millrace with itself. */
 const BULLMQ_JOBS_MAX = 100_000
 const BULLMQ = resolve('bench-results/packages', BULLMQ_FOLDER, 'node_modules/bullmq')
@@ -31,8 +35,11 @@ export const jobs: Workload = {
   open: async (context) => {
     const hasBullmq = existsSync(BULLMQ) && findCommand('redis-server') !== null
     return (context.isToy ? TOY : FULL).flatMap((work) =>
-      (hasBullmq && work.count <= BULLMQ_JOBS_MAX ? ['Millrace', 'BullMQ'] : ['Millrace']).map((system) => ({
-        name: `${work.count} ${work.delays === null ? 'ready' : 'delayed'}, ${system}`,
+      (hasBullmq && work.oneKeyMs === undefined && work.count <= BULLMQ_JOBS_MAX
+        ? ['Millrace', 'BullMQ']
+        : ['Millrace']
+      ).map((system) => ({
+        name: `${work.count} ${kindOf(work)}, ${system}`,
         conditions: {
           ...NO_CONDITIONS,
           durability: context.durability,
@@ -44,6 +51,11 @@ export const jobs: Workload = {
       })),
     )
   },
+}
+
+function kindOf({ delays, oneKeyMs }: JobWork): string {
+  if (oneKeyMs !== undefined) return `of one key, ${oneKeyMs} ms each`
+  return delays === null ? 'ready' : 'delayed'
 }
 
 async function startServer(
@@ -69,7 +81,7 @@ async function measure(context: WorkloadContext, system: string, work: JobWork):
   const startMs = serverMs()
   const addMs = (await load.call('add', work)) as number
   const addedMs = serverMs()
-  const { cpuMs, count, p99LateMs } = (await load.call('run', null)) as JobResult
+  const { cpuMs, count, p99LateMs, elapsedMs } = (await load.call('run', null)) as JobResult
   const endMs = serverMs()
   await load.stop()
   await server.stop()
@@ -86,6 +98,7 @@ async function measure(context: WorkloadContext, system: string, work: JobWork):
     metric('server CPU per job run', (1000 * (endMs - addedMs)) / count, 'µs'),
     metric('client CPU', addMs + cpuMs),
     ...(work.delays === null ? [] : [metric('p99 lateness', p99LateMs)]),
+    ...(work.oneKeyMs === undefined ? [] : [metric('time per job', elapsedMs / count)]),
   ]
   return { metrics, work: `${count} of ${work.count} jobs run` }
 }
