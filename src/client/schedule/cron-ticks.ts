@@ -1,13 +1,20 @@
-/** The times that a cron expression names in a time zone, in ms since the Unix epoch. Reads no clock. */
-import { Cron, CronDate } from 'croner'
+/**
+ * The times that a cron expression names in a time zone, in ms since the Unix epoch. Reads no clock.
+ *
+ * Invariant: a local time fires at the first moment at which the zone's clocks show it or a later one. So a skipped time fires at the
+ * change, and a repeated one once. An expression for every hour keeps its interval instead. The parser's own `fixedTimeRule` would
+ * do this for lists and ranges, but not for steps.
+ */
+import { Cron, CronDate, CronPattern } from 'croner'
 import { show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 
-const MINUTE_MS = 60_000
-/** By how much the clocks of any zone go back. */
-const SHIFTS_MS = [30 * MINUTE_MS, 60 * MINUTE_MS, 120 * MINUTE_MS]
+const SECOND_MS = 1000
+/** More than any zone's offset. No zone changes its offset twice within twice this time. */
+const DAY_MS = 86_400_000
 
 export class CronTicks {
+  /** Unless it is for every hour, it runs in UTC on local times. */
   readonly #cron: Cron
   readonly #timeZone: string
   readonly #isEveryHour: boolean
@@ -15,24 +22,22 @@ export class CronTicks {
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   constructor(cron: string, timeZone: string) {
     // The parser takes text with a colon for a single date, and an empty zone for the machine's.
-    this.#cron = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
-      cron.includes(':') ? null : new Cron(cron, { timezone: timeZone }),
+    const { hour } = checked('cron', cron, 'an expression such as "0 9 * * MON-FRI"', () =>
+      cron.includes(':') ? null : new CronPattern(cron),
     )
-    const fields = cron.trim().toLowerCase().split(/\s+/)
-    this.#isEveryHour =
-      fields[0] === '@hourly' || /^(\*|\*\/1|0-23)$/.test(fields[fields.length > 5 ? 2 : 1] ?? '')
+    this.#isEveryHour = !hour.includes(0)
     this.#timeZone = timeZone
     checked('timeZone', timeZone, 'an IANA name such as "Europe/Berlin"', () =>
-      timeZone === '' ? null : this.after(0),
+      timeZone === '' ? null : this.#offsetAt(0),
     )
+    this.#cron = new Cron(cron, { timezone: this.#isEveryHour ? timeZone : 'UTC' })
   }
 
   /** The first tick after this time, or Infinity. */
   after(timeMs: number): number {
-    const tickMs = this.#cron.nextRun(new Date(timeMs))?.getTime() ?? Infinity
-    // When the clocks go back, the parser repeats the times of a list, such as `30 2,14 * * *`.
-    if (tickMs === Infinity || this.#isEveryHour || !this.#isRepeated(tickMs)) return tickMs
-    return this.after(tickMs - (tickMs % MINUTE_MS) + MINUTE_MS - 1)
+    const fromMs = this.#isEveryHour ? timeMs : this.#highestLocalTime(timeMs)
+    const nextMs = this.#cron.nextRun(new Date(fromMs))?.getTime() ?? Infinity
+    return this.#isEveryHour || nextMs === Infinity ? nextMs : this.#firstMomentOf(nextMs)
   }
 
   /** The last tick in `(afterMs, untilMs]`, or null. It bisects, because a long downtime can have millions. */
@@ -47,12 +52,37 @@ export class CronTicks {
     return this.after(lowMs)
   }
 
-  #isRepeated(timeMs: number): boolean {
-    const [local, ...earlier] = [0, ...SHIFTS_MS].map((shiftMs) => {
-      const { hour, minute } = new CronDate(new Date(timeMs - shiftMs), this.#timeZone)
-      return 60 * hour + minute
-    })
-    return earlier.includes(local!)
+  /** The latest local time that the clocks have shown up to this moment. */
+  #highestLocalTime(timeMs: number): number {
+    const [beforeMs, offsetMs] = [this.#offsetAt(timeMs - DAY_MS), this.#offsetAt(timeMs)]
+    if (beforeMs <= offsetMs) return timeMs + offsetMs
+    return Math.max(timeMs + offsetMs, this.#changeBetween(timeMs - DAY_MS, timeMs) - 1 + beforeMs)
+  }
+
+  #firstMomentOf(localMs: number): number {
+    const [beforeMs, afterMs] = [this.#offsetAt(localMs - DAY_MS), this.#offsetAt(localMs + DAY_MS)]
+    if (beforeMs === afterMs) return localMs - beforeMs
+    const changeMs = this.#changeBetween(localMs - DAY_MS, localMs + DAY_MS)
+    return localMs - beforeMs < changeMs ? localMs - beforeMs : Math.max(changeMs, localMs - afterMs)
+  }
+
+  /** The first moment with the offset that the zone has at `endMs`. */
+  #changeBetween(startMs: number, endMs: number): number {
+    const offsetMs = this.#offsetAt(endMs)
+    let [low, high] = [Math.floor(startMs / SECOND_MS), Math.floor(endMs / SECOND_MS)]
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      if (this.#offsetAt(middle * SECOND_MS) === offsetMs) high = middle
+      else low = middle
+    }
+    return high * SECOND_MS
+  }
+
+  /** Local time minus UTC. */
+  #offsetAt(timeMs: number): number {
+    const wholeMs = Math.floor(timeMs / SECOND_MS) * SECOND_MS
+    const { year, month, day, hour, minute, second } = new CronDate(new Date(wholeMs), this.#timeZone)
+    return Date.UTC(year, month, day, hour, minute, second) - wholeMs
   }
 }
 

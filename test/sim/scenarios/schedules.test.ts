@@ -157,6 +157,12 @@ describe('a schedule', () => {
 
 it.each([
   ['a skipped time fires at the change', '30 2 * * *', '2027-03-28', ['01:00']],
+  ['so does one of a list', '30 2,14 * * *', '2027-03-28', ['01:00']],
+  ['and one of a step', '30 */2 * * *', '2027-03-28', ['01:00', '02:30']],
+  ['several skipped times fire once', '*/20 2 * * *', '2027-03-28', ['01:00']],
+  ['also with a time at the change', '0,30 1-3 * * *', '2027-03-28', ['00:30', '01:00', '01:30']],
+  ['another day is not moved', '30 2,14 * * MON', '2027-03-28', []],
+  ['repeated times fire once', '*/20 2 * * *', '2027-10-31', ['00:20', '00:40']],
   ['a repeated time fires once', '30 2 * * *', '2027-10-31', ['00:30']],
   ['so does one of a list', '30 2,14 * * *', '2027-10-31', ['00:30']],
   ['an hourly job keeps its interval in spring', '30 * * * *', '2027-03-28', ['00:30', '01:30', '02:30']],
@@ -168,5 +174,17 @@ it.each([
   const times = new Set(Array.from({ length: 36 }, (_, at) => ticks.after(startMs + at * 300_000)))
   const found = [...times].filter((timeMs) => timeMs < startMs + 3 * 3_600_000)
   expect(found.map((timeMs) => new Date(timeMs).toISOString().slice(11, 16))).toEqual(expected)
-  expect(ticks.findLast(0, startMs + 3 * 3_600_000)).toBe(found.at(-1))
+  expect(ticks.findLast(startMs, startMs + 3 * 3_600_000)).toBe(found.at(-1) ?? null)
+})
+
+it.each([
+  ['at midnight', 'America/Santiago', '15 0,12 * * *', '2027-09-04T20:00Z', '2027-09-05T04:00Z'],
+  ['by half an hour', 'Australia/Lord_Howe', '15 2,14 * * *', '2027-10-02T12:00Z', '2027-10-02T15:30Z'],
+  ['by two hours', 'Antarctica/Troll', '30 1,2 * * *', '2027-03-27T12:00Z', '2027-03-28T01:00Z'],
+  ['by a day', 'Pacific/Apia', '0 9,17 30 * *', '2011-12-01T12:00Z', '2011-12-30T10:00Z'],
+])('a tick fires at the change when the clocks go forward %s', (_, timeZone, cron, from, change) => {
+  const ticks = new CronTicks(cron, timeZone)
+  const changeMs = Date.parse(change)
+  expect([ticks.after(Date.parse(from)), ticks.after(changeMs - 1)]).toEqual([changeMs, changeMs])
+  expect(ticks.after(changeMs)).toBeGreaterThan(changeMs + 3_600_000)
 })
