@@ -1,6 +1,6 @@
 /** The HTTP gateway of one broker, over real sockets. */
 import { once } from 'node:events'
-import { Agent, request } from 'node:http'
+import { Agent, createServer, request } from 'node:http'
 import { get } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
@@ -600,6 +600,36 @@ describe('millrace/events', () => {
     const signedOut = Object.assign(new Error('signed out'), { retriable: false })
     const options = { token: () => Promise.reject(signedOut), onRecord() {}, onRetry: expect.unreachable }
     await expect(follow(`${url}/topics/t/events`, options)).rejects.toBe(signedOut)
+  })
+
+  it.each([
+    [404, 'no route', 'resumes'],
+    [200, '<html>Back soon</html>', 'resumes'],
+    [421, 'misdirected', 'resumes'],
+    [404, '{"error_code":40400,"message":"the HTTP gateway is off"}', 'resumes'],
+    [400, '{"error_code":40002,"message":"the event ID is malformed"}', 400],
+    [403, 'forbidden', 403],
+  ])('after a stream that was open, %i %s: %s', async (status, body, expected) => {
+    const ids = []
+    const proxy = createServer(({ url, headers }, response) => {
+      if (url === '/wrong' || ids.push(headers['last-event-id']) === 2) response.writeHead(status).end(body)
+      else
+        response
+          .writeHead(200, { 'content-type': 'text/event-stream' })
+          .end(`id: ${ids.length}\ndata: {}\n\n`)
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void proxy.close().closeAllConnections())
+    await once(proxy, 'listening')
+    const stop = new AbortController()
+    const run = (path) =>
+      follow(`http://127.0.0.1:${proxy.address().port}${path}`, {
+        signal: stop.signal,
+        onRecord: (_, id) => id === '3' && stop.abort(),
+      }).then(
+        () => 'resumes',
+        (error) => error.status,
+      )
+    expect([await run('/wrong'), await run('/events'), ids.at(-1)]).toEqual([status, expected, '1'])
   })
 
   it("rejects for a denial, a handler's error and an unhandled gap", async () => {

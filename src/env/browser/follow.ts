@@ -62,7 +62,8 @@ interface ServerEvent {
 /**
  * Follows a stream until `signal` aborts, and then resolves.
  *
- * @throws An error with the HTTP `status` if the broker rejects the request, also with a new token; or what a handler throws.
+ * @throws An error with the HTTP `status` if the first request is rejected, a broker rejects a later one, or a new token is denied; or
+ * what a handler throws.
  */
 export async function follow(url: string | URL, options: FollowOptions): Promise<void> {
   const { onRecord, onReset, onReady, onRetry, signal } = options
@@ -73,6 +74,7 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
   let id = options.lastEventId ?? ''
   let token: string | undefined
   let retryMs = RETRY_MS_MIN
+  let wasOpen = false
   const isAborted = (): boolean => signal?.aborted === true
   const dispatch = ({ event, data }: ServerEvent): unknown => {
     if (data === undefined) return undefined
@@ -104,12 +106,15 @@ export async function follow(url: string | URL, options: FollowOptions): Promise
       if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true) {
         const isDenied = status === 401 || status === 403
         if (isDenied) token = undefined
-        isFinal = isDenied ? isNewToken : status < 500 && status !== 408 && status !== 429
         const text = await within(SILENCE_MS, signal, response.text())
+        // The URL has worked, so this is a proxy without a route, its maintenance page, or a broker whose gateway is off.
+        const isOutage = wasOpen && (status === 404 || !text.startsWith('{"error_code":'))
+        isFinal = isDenied ? isNewToken : !isOutage && status < 500 && status !== 408 && status !== 429
         throw Object.assign(new Error(`Cannot follow a stream: HTTP ${status}: ${text.slice(0, 300)}`), {
           status,
         })
       }
+      wasOpen = true
       for await (const event of eventsOf(response, signal)) {
         if (isAborted()) return
         id = event.id ?? id
