@@ -1,8 +1,9 @@
 /** The metadata of mirrored topics, and what each state allows. It needs feature level 4. */
+import { ZERO_UUID } from '../bytes/uuid.ts'
 import { MirrorState, mirrorShape, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirrors.ts'
 import type { MirroredTopic } from '../protocol/messages/mirrors.ts'
 import { message } from '../protocol/schema/fields.ts'
-import type { ClusterImage } from './cluster-image.ts'
+import type { ClusterImage, TopicImage } from './cluster-image.ts'
 
 /** Replaces the mirror state of a topic. `MirrorState.NONE` removes it. */
 export const MirroredTopicRecord = message(
@@ -30,6 +31,12 @@ export interface MirrorRules {
 /** Whether the topic gets its records from another cluster. */
 export function isCopy(topic: MirroredTopic | undefined): boolean {
   return topic !== undefined && topic.state !== MirrorState.SWITCHED && topic.state !== MirrorState.READ_ONLY
+}
+
+/** The ID of the topic whose offsets this one continues, or `ZERO_UUID`. */
+export function sourceTopicIdOf({ mirrors }: ClusterImage, { id, partitions }: TopicImage): string {
+  const link = mirrors.get(id)
+  return (isCopy(link) ? link?.sourceTopicId : partitions[0]?.origin?.topicId) ?? ZERO_UUID
 }
 
 /** Whether clients may arrive as members of groups that only another cluster knows. */

@@ -2,10 +2,12 @@
 import { singleFamily } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 import { sleep } from '../../base/wait.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
 import type { BrokerLinks } from './broker-links.ts'
 import { CatchUp } from './catch-up.ts'
 import { FIRST_POSITION, invalidId } from './event-id.ts'
@@ -78,7 +80,8 @@ export class EventStreams {
     const mayBeStale = topics.some((name, index) => {
       const topic = image().topicsByName.get(name)
       if (typeof from === 'number') return topic === undefined
-      return from[index]!.id !== (topic?.id ?? '') || this.#hasUnknownPartition(from[index]!)
+      const { id, positions } = from[index]!
+      return !this.#continues(name, id) || positions.length > (topic?.partitions.length ?? 0)
     })
     if (mayBeStale && !(await this.#links.syncMetadata()))
       throw unavailable('the controller does not respond')
@@ -186,10 +189,16 @@ export class EventStreams {
       const { id, positions } = starts[index]!
       this.#update(topic, true)
       topic.add(stream)
-      if (id !== '' && id !== topic.id)
+      const isContinued = this.#continues(topic.name, id)
+      if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
+      // The source may have got more partitions after the copy was made.
+      for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
+        const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
+        if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)
+      }
       for (const feed of topic.partitions) {
-        const position = id === topic.id ? positions[feed.place.partition] : undefined
+        const position = isContinued ? positions[feed.place.partition] : undefined
         stream.fallBehind(
           feed,
           position ?? FIRST_POSITION,
@@ -262,6 +271,14 @@ export class EventStreams {
       topics.reduce((count, name) => count + (topicsByName.get(name)?.partitions.length ?? 0), 0) >
       PARTITIONS_MAX
     )
+  }
+
+  /** Whether positions in the topic with this ID are valid in the topic that has the name now: itself, or its copy (MR9). */
+  #continues(name: string, id: string): boolean {
+    const image = this.#links.services.image()
+    const topic = image.topicsByName.get(name)
+    if (topic === undefined) return id === ''
+    return id === topic.id || (id !== ZERO_UUID && id === sourceTopicIdOf(image, topic))
   }
 
   #hasUnknownPartition({ id, positions }: TopicPosition): boolean {

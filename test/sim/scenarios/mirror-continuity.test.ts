@@ -24,7 +24,9 @@ import {
   start,
 } from '../support/mirror-steps.ts'
 import { PORT } from '../support/sim-cluster.ts'
+import { SimPage } from '../support/sim-page.ts'
 
+const GATEWAY = { 'http.gateway.enable': true }
 const topicsOf = (...names) => ({ topics: names.map((name) => ({ name })) })
 const only = (name) => ({ filter: { topics: [name], excluded: [] } })
 
@@ -51,6 +53,13 @@ function consume(world, name, options) {
   }
   read().catch(({ code }) => seen.push(code))
   return seen
+}
+
+async function read(world, ...pages) {
+  for (let left = 5; left > 0; left--) {
+    await world.pass(200)
+    for (const page of pages) page.read()
+  }
 }
 
 const ask = (world, api, request) =>
@@ -88,13 +97,16 @@ const PATHS = {
 
 describe('a log reads the same', () => {
   const check = async (path) => {
-    const world = await CopyWorld.filled({ hasBucket: path === 'bucket' })
+    const world = await CopyWorld.filled({ hasBucket: path === 'bucket', settings: GATEWAY })
     const { east, west } = world
     await restart(world, east)
     await world.run((await begin(world, east, 'x', [['orders', 'last']])).commit())
     const readers = [{}, { group: 'new' }, { group: 'old', protocol: 'classic' }].map((options, index) =>
       consume(world, `reader-${index}`, { topics: ['orders'], ...options }),
     )
+    const page = new SimPage(east, 'topic=orders&from=beginning').connect(east.host(1))
+    await read(world, page)
+    const pageCount = page.values.length
     await world.pass(ROUND_MS)
     await PATHS[path](world)
     world.killAll(east)
@@ -119,6 +131,8 @@ describe('a log reads the same', () => {
       ).toEqual([8])
     await world.pass(50_000)
     expect(readers, 'MR9').toEqual(Array(3).fill([0, 4, 6, 8]))
+    await read(world, page.connect(west.hosts[0]))
+    expect([pageCount, page.values.slice(pageCount), page.of('reset')], 'MR9').toEqual([5, ['new'], []])
     const { errorCode } = await ask(world, 'ConsumerGroupHeartbeat', {
       groupId: 'other',
       memberId: 'm',
@@ -130,6 +144,33 @@ describe('a log reads the same', () => {
   it('MR9, MR10: running consumers continue after a failover', () => check('failover'))
   it('MR9, MR10: running consumers continue after a restore', () => check('backup'))
   it('MR9, MR10: running consumers continue after a bucket restore', () => check('bucket'))
+
+  it('MR9: tells a page of lost records, of a lost partition, and of an unrelated topic', async () => {
+    const world = await CopyWorld.filled({ settings: GATEWAY })
+    const { east, west } = world
+    await followAwhile(world, only('jobs'))
+    await world.run(world.admin(west).createTopics([{ name: 'table', partitions: 1 }]))
+    await world.command('failover')
+    await world.run(world.admin(east).createPartitions([{ name: 'jobs', count: 3 }]))
+    await world.pass(1000)
+    const pages = ['jobs', 'table'].map((name) => new SimPage(east, `topic=${name}`).connect(east.host(1)))
+    await read(world, ...pages)
+    const lost = [0, 2].map((partition) => ({ topic: 'jobs', partition, value: 'lost' }))
+    await world.run(east.client('writer').producer().sendAll(lost))
+    await world.send(west, 'jobs', ['new'])
+    await read(world, ...pages)
+    await read(world, ...pages.map((page) => page.connect(west.hosts[0])))
+    expect(pages.map((page) => [page.values, page.of('reset')])).toEqual([
+      [
+        ['lost', 'lost', 'new'],
+        [
+          { reason: 'log-truncated', topic: 'jobs', partition: 2, from: 1, to: 0 },
+          { reason: 'log-truncated', topic: 'jobs', partition: 0, from: 5, to: 4 },
+        ],
+      ],
+      [[], [{ reason: 'topic-deleted', topic: 'table' }]],
+    ])
+  })
 
   it('MR9: tells a consumer of lost records, and of an unrelated topic', async () => {
     const world = await start(topicsOf('t', 'u'))

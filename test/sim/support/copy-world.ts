@@ -60,7 +60,7 @@ export class CopyWorld extends MirrorWorld {
   notes = []
   reporter = { note: async (text) => void this.notes.push(text), progress: () => ({ advance() {} }) }
 
-  static async filled({ seed = 'copies', brokers = 1, hasBucket = false } = {}) {
+  static async filled({ seed = 'copies', brokers = 1, hasBucket = false, settings = {} } = {}) {
     const world = new CopyWorld()
     const optionsOf = (id, own) => ({
       seed,
@@ -72,6 +72,7 @@ export class CopyWorld extends MirrorWorld {
         'default.replication.factor': brokers,
         'min.insync.replicas': Math.max(1, brokers - 1),
         ...own,
+        ...settings,
       },
     })
     world.east = new SimCluster(optionsOf(1, EAST))

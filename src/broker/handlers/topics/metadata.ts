@@ -24,7 +24,7 @@ import { handleCreateTopics, STRICT_SINCE_VERSION } from './topic-mutations.ts'
 import { namedOnce } from '../named-once.ts'
 import { auditChanges, createdTopics, isAudited } from '../change-audit.ts'
 import { advertisedControllerId } from '../controller-requests.ts'
-import { isCopy } from '../../../metadata/mirrored-topics.ts'
+import { sourceTopicIdOf } from '../../../metadata/mirrored-topics.ts'
 
 type Request = RequestOf<'Metadata'>
 type Response = ResponseInputOf<'Metadata'>
@@ -168,11 +168,6 @@ function describeWanted(
 
 function missing(name: string | null, topicId: string, code: number): TopicResponse {
   return { errorCode: code, name, topicId, isInternal: false, partitions: [] }
-}
-
-function sourceTopicIdOf({ mirrors }: ClusterImage, { id, partitions }: TopicImage): string {
-  const link = mirrors.get(id)
-  return (isCopy(link) ? link?.sourceTopicId : partitions[0]?.origin?.topicId) ?? ZERO_UUID
 }
 
 function describe(services: BrokerServices, image: ClusterImage, topic: TopicImage): TopicResponse {
