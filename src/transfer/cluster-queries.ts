@@ -33,7 +33,7 @@ export async function hasKeyStore(client: Client, options: AdminOptions): Promis
  *
  * @returns Null for another product, a broker before 0.4.0, or a cluster below feature level 4.
  */
-export async function readFounding(client: Client, signal: AbortSignal): Promise<string | null> {
+export async function readFounding(client: Client, signal?: AbortSignal): Promise<string | null> {
   try {
     const { foundingId } = await requestsOf(client).ask(
       'DescribeCluster',

@@ -5,6 +5,8 @@
  *
  * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time only grows.
  */
+import { formatScheduleTime, parseScheduleTime, scheduleKey } from '../../base/schedule-keys.ts'
+import type { ScheduleTime } from '../../base/schedule-keys.ts'
 import type { Admin } from '../admin/admin.ts'
 import { pause, settledBy } from '../backoff.ts'
 import { checkOptions, oneOf, show } from '../check-options.ts'
@@ -23,9 +25,6 @@ const OPTIONS = { cron: true, timeZone: true, missed: true, onError: true } as c
   keyof ScheduleOptions,
   true
 >
-const KEY_PREFIX = 'millrace/schedules/'
-/** Marks the time of creation. No broker has confirmed it, so an instance that began before it ignores it. */
-const START_PREFIX = 'since '
 /** Leaves space for the time in an ID. */
 const NAME_BYTES_MAX = 200
 /** A tick that is later than this counts as missed. A failover is much shorter. */
@@ -93,7 +92,7 @@ export class Scheduler implements Schedule {
     this.#parts = parts
     this.#options = options
     this.#record = { ...record, key: record.key === undefined ? name : record.key }
-    this.#key = `${KEY_PREFIX}${record.topic}/${name}`
+    this.#key = scheduleKey(record.topic, name)
     this.#ticks = new CronTicks(options.cron, options.timeZone ?? 'UTC')
     if (this.next() === null) throw this.#invalid(`${show(options.cron)} names no future time`)
     this.#startedMs = parts.cluster.ports.clock.monotonicMs()
@@ -205,7 +204,7 @@ export class Scheduler implements Schedule {
         this.#brokerOffsetMs = timestamp - clock.monotonicMs()
       this.#sentMs = tickMs
     }
-    await this.#store(new Date(this.#sentMs).toISOString(), progress.revision)
+    await this.#store({ timeMs: this.#sentMs, isStart: false }, progress.revision)
     return 0
   }
 
@@ -222,23 +221,23 @@ export class Scheduler implements Schedule {
     for (;;) {
       const entry = await this.#parts.keys.get(key, { signal: this.#abort.signal })
       if (entry !== null) {
-        const isStart = entry.value.startsWith(START_PREFIX)
-        const timeMs = Date.parse(entry.value.slice(isStart ? START_PREFIX.length : 0))
-        if (Number.isNaN(timeMs)) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
+        const stored = parseScheduleTime(entry.value)
+        if (stored === null) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
+        // No broker has confirmed the time of creation, so an instance that began before it ignores it.
         const ownStartMs = this.#nowMs() - (this.#parts.cluster.ports.clock.monotonicMs() - this.#startedMs)
         return {
-          timeMs: isStart ? Math.min(timeMs, Math.floor(ownStartMs)) : timeMs,
+          timeMs: stored.isStart ? Math.min(stored.timeMs, Math.floor(ownStartMs)) : stored.timeMs,
           revision: entry.revision,
         }
       }
-      await this.#store(START_PREFIX + new Date(this.#nowMs()).toISOString(), 0)
+      await this.#store({ timeMs: this.#nowMs(), isStart: true }, 0)
     }
   }
 
   /** If another instance was first, the next read shows its time. */
-  async #store(value: string, revision: number): Promise<void> {
+  async #store(time: ScheduleTime, revision: number): Promise<void> {
     const key = this.#key
-    await this.#parts.keys.compareAndSet([{ key, revision }], [{ key, value }], {
+    await this.#parts.keys.compareAndSet([{ key, revision }], [{ key, value: formatScheduleTime(time) }], {
       signal: this.#abort.signal,
     })
   }

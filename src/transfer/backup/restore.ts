@@ -68,7 +68,7 @@ export async function restore(
     new Set(versions.map(({ id }) => id)),
   )
   const plan = await planRestore(reporter, client, reader, verified, options, signal)
-  const sections = await planSections(reporter, client, saved, options, { signal })
+  const sections = await planSections(reporter, client, saved, reader.manifest.clusterId, options, { signal })
   const used = sections.some(({ section }) => section === schemas?.section)
     ? []
     : withReferences(versions, ({ id }) => verified.usedSchemaIds.has(id))

@@ -71,17 +71,19 @@ export async function planSections(
   reporter: Reporter,
   client: Client,
   sections: readonly SavedSection[],
+  sourceClusterId: string,
   { security = false, include = [], resume = false, copySuperUsers }: SectionOptions,
   options: AdminOptions,
 ): Promise<SavedSection[]> {
   const skipped = sections.filter(({ section }) => section.isSecurity === true && !security)
   if (skipped.length > 0)
     await reporter.note(`Skipping ${describeSections(skipped)}; --security restores them`)
+  const run = { isResumed: resume, sourceClusterId }
   const planned: SavedSection[] = []
   for (const { section, saved } of sections.filter((one) => !skipped.includes(one))) {
     try {
       const { name } = section
-      if (!include.includes(name) && (await section.isUsed?.(client, saved, resume, options)) === true) {
+      if (!include.includes(name) && (await section.isUsed?.(client, saved, run, options)) === true) {
         await reporter.note(
           `Skipping ${section.describe(saved)}, because the cluster has its own; --include ${name} restores them`,
         )

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - An item is overwritten or removed only if its value on the target is in the ledger: the mirror wrote it, or it was once equal
- *   on both sides.
+ *   on both sides. The exception is an item whose kind can tell which value is the newer one.
  * - The ledger has a value before the target does, so a crash in between cannot turn a copy into the target's own item.
  * - An item is removed only if a second request to the source confirms that it is gone.
  * - Only the source that the ledger came from is followed, and only in what no switched topic depends on.
@@ -50,6 +50,8 @@ export interface Items<Item> {
   unitOf?(item: Item): string
   /** For items whose digest does not cover their state. */
   isCurrent?(from: Item, to: Item | null): boolean
+  /** Whose value stays if the target's is not the mirror's. Null: that is a conflict. */
+  findWinner?(change: Change<Item>): 'source' | 'target' | null
   /**
    * Holds back differences, before they are checked for conflicts.
    *
@@ -91,12 +93,14 @@ export async function follow<Item>(
   }
   if (items.isPartial !== true) ledger.keepOnly([...source.keys(), ...target.keys()])
   const isCopied = (id: string): boolean => ledger.hasValue(id, items.digestOf(target.get(id)!))
-  const { followed: differing, left } = await splitDifferences(round, items, ledger)
+  const { followed, left } = await splitDifferences(round, items, ledger)
+  const winnerOf = winnersOf(items, isCopied)
+  const differing = followed.filter((change) => winnerOf(change) !== 'target')
   const refusals =
     (differing.length > 0 ? await items.screen?.(differing, isCopied, left) : null) ??
     new Map<string, MirrorFinding>()
   for (const change of differing)
-    if (!refusals.has(change.id) && change.from !== null && !isCopied(change.id))
+    if (!refusals.has(change.id) && winnerOf(change) === null)
       refusals.set(change.id, conflict(items, change))
   const allowed = differing.filter(({ id }) => !refusals.has(id))
   const removals = removalsIn(items, allowed, ledger)
@@ -128,7 +132,6 @@ export async function compare<Item>(
   accepted: readonly string[],
 ): Promise<MirrorFinding[]> {
   const ledger = await Ledger.read(round, items.section, false)
-  const differing = differences(items)
   const evidence = await readEvidence(round, items, ledger, true, accepted)
   const otherSource = findOtherSource(evidence)
   if (otherSource !== null) return [otherSource]
@@ -136,6 +139,8 @@ export async function compare<Item>(
     const [original, digest] = [items.source.get(id), items.digestOf(items.target.get(id)!)]
     return (original !== undefined && items.digestOf(original) === digest) || ledger.hasValue(id, digest)
   }
+  const winnerOf = winnersOf(items, isCopied)
+  const differing = differences(items).filter((change) => winnerOf(change) !== 'target')
   const { followed, left } = await splitDifferences(round, items, ledger)
   const leftIds = new Set(left.map(({ id }) => id))
   const screened = await (followed.length === 0 ? null : items.screen?.(followed, isCopied, left))?.catch(
@@ -163,7 +168,7 @@ export async function compare<Item>(
         remedy: 'Remove it there if it is not wanted',
       }
     }
-    if (from !== null && !isCopied(id) && !ledger.lacksSalt) return conflict(items, { id, from, to })
+    if (winnerOf({ id, from, to }) === null && !ledger.lacksSalt) return conflict(items, { id, from, to })
     const message =
       from === null
         ? `The target lacks ${subject}`
@@ -174,10 +179,19 @@ export async function compare<Item>(
     return { code: 'state-differs', severity: 'error', subject, message, remedy }
   })
   const allowed = followed.filter(
-    ({ id, from }) => screened?.has(id) !== true && from !== null && isCopied(id),
+    (change) => screened?.has(change.id) !== true && change.from !== null && winnerOf(change) === 'source',
   )
   const { hold } = judgeRemovals(evidence, removalsIn(items, allowed, ledger))
   return bounded(items.section, hold === null ? findings : [hold, ...findings])
+}
+
+/** The function returns null for a conflict. */
+function winnersOf<Item>(
+  items: Items<Item>,
+  isCopied: (id: string) => boolean,
+): (change: Change<Item>) => 'source' | 'target' | null {
+  return (change) =>
+    change.from === null || isCopied(change.id) ? 'source' : (items.findWinner?.(change) ?? null)
 }
 
 async function readEvidence<Item>(

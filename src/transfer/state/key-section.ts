@@ -5,13 +5,14 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
+import { parseScheduleKey } from '../../base/schedule-keys.ts'
 import type { PermissionQuery } from '../../client/admin/admin-permissions.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import { VersionLevel } from '../../metadata/features.ts'
 import { KEY_BYTES_MAX, KEY_RESOURCE_PREFIX, VALUE_BYTES_MAX } from '../../protocol/key-limits.ts'
-import { hasKeyStore, readFeatureLevel } from '../cluster-queries.ts'
+import { hasKeyStore, readFeatureLevel, readFounding } from '../cluster-queries.ts'
 import { counted } from '../reporter.ts'
 import { TransferError } from '../transfer-error.ts'
 import { count, InvalidField, list, object, string } from './fields.ts'
@@ -25,6 +26,8 @@ interface SavedKey {
 
 interface SavedKeys {
   readonly revision: number
+  /** Tells the cluster from one that was rebuilt under its ID. Absent below feature level 4, and before 0.5.0. */
+  readonly founding?: string
   readonly keys: readonly SavedKey[]
 }
 
@@ -51,16 +54,19 @@ export const keySection: BackupRules<SavedKeys> = {
     const permanent = entries.filter(
       (entry) => isPermanent(entry) && !UNSAVED_PREFIXES.some((prefix) => entry.key.startsWith(prefix)),
     )
+    const founding = await readFounding(client, options.signal)
     return {
       revision,
+      ...(founding !== null && { founding }),
       keys: permanent.map(({ key, value }) => ({ key, value: Buffer.from(value).toString('base64') })),
     }
   },
 
   parse(value, at) {
-    const { revision, keys } = object(value, at)
+    const { revision, founding, keys } = object(value, at)
     return {
       revision: count(revision, `${at}.revision`, 0, REVISION_MAX),
+      ...(founding !== undefined && { founding: string(founding, `${at}.founding`) }),
       keys: list(keys, `${at}.keys`, parseKey),
     }
   },
@@ -76,13 +82,20 @@ export const keySection: BackupRules<SavedKeys> = {
     )
   },
 
-  async isUsed(client, saved, isResumed, options) {
+  // The revision does not tell, because locks and leases raise it too.
+  async isUsed(client, saved, { isResumed, sourceClusterId }, options) {
     if (!(await hasKeyStore(client, options))) return false
     const { revision, entries } = await client.keys().list('', callOptions(options))
-    // A restore raises the revision, and then each of its keys adds one.
+    // A restore raises the revision, and then each of its keys adds one. Deleting one of them afterwards takes another write.
     const writeCount = revision - saved.revision - REVISION_MARGIN
-    const isOwn = isResumed && writeCount >= 0 && writeCount <= entries.length
-    return revision > 0 && !isOwn
+    if (isResumed && writeCount >= 0 && writeCount <= Math.max(entries.length, saved.keys.length))
+      return false
+    if (entries.some((entry) => isPermanent(entry) && parseScheduleKey(entry.key) === null)) return true
+    // An empty store may have deleted the saved keys if it has continued another one, or is the one that was saved.
+    if (revision >= REVISION_MARGIN) return true
+    if (revision === 0 || revision < saved.revision) return false
+    if (saved.founding !== undefined) return saved.founding === (await readFounding(client, options.signal))
+    return sourceClusterId === (await client.admin().describeCluster(options)).clusterId
   },
 
   async findConflicts(client, { keys }, options) {

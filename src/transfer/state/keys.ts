@@ -6,6 +6,7 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
+import { parseScheduleKey, parseScheduleTime } from '../../base/schedule-keys.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -15,7 +16,7 @@ import { hasKeyStore } from '../cluster-queries.ts'
 import { counted, someNames } from '../reporter.ts'
 import { codeOf } from '../transfer-error.ts'
 import { applyEach, byId, notCopied } from './follow.ts'
-import type { Reconcile } from './follow.ts'
+import type { Change, Reconcile } from './follow.ts'
 import { findContinuation, guessContinuation, storeContinuation } from './issued-numbers.ts'
 import type { Series } from './issued-numbers.ts'
 import { isPermanent, keySection, writeKeys } from './key-section.ts'
@@ -51,8 +52,12 @@ export const keyKind: FollowedKind<Entry> = {
         .compareAndSet([{ key, revision }], [{ key, delete: true }], { signal })
       return result.succeeded || result.current === null
     },
-    // Nothing ties a key to a topic.
-    isUpToTarget: () => false,
+    // Only a schedule ties its key to a topic.
+    isUpToTarget(change, switched) {
+      const schedule = parseScheduleKey(change.id)
+      if (schedule === null || !switched.hasTopic(schedule.topic)) return false
+      return change.from === null || change.to === null || findWinner(change) !== 'source'
+    },
     open,
   },
 }
@@ -134,6 +139,7 @@ async function pass(
       copies.filter((entry) => isPermanent(entry) || source.has(entry.key)),
     ),
     subjectOf,
+    findWinner,
     // A store that has lost its contents starts at 0, or at a multiple of the margin.
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
     async confirmGone(keys) {
@@ -181,6 +187,17 @@ async function pass(
     findings,
     bytes: originals.reduce((sum, { key, value }) => sum + ENTRY_BYTES + key.length + value.length, 0),
   }
+}
+
+/** A schedule's time only grows, so the later one is right whichever cluster wrote it. A schedule that was removed stays removed. */
+function findWinner({ id, from, to }: Change<Entry>): 'source' | 'target' | null {
+  if (parseScheduleKey(id) === null || from === null) return null
+  const [own, other] = [from, to].map(
+    (entry) => entry && parseScheduleTime(new TextDecoder().decode(entry.value)),
+  )
+  if (own && to === null) return 'source'
+  if (!own || !other) return null
+  return other.timeMs > own.timeMs ? 'source' : 'target'
 }
 
 async function listAll(client: Client, signal?: AbortSignal): Promise<Entry[]> {

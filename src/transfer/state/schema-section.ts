@@ -56,7 +56,7 @@ export const schemaSection: BackupRules<SchemaExport> = {
 
   describe: ({ versions }) => counted(versions.length, 'schema version'),
 
-  async isUsed(client, saved, isResumed, options) {
+  async isUsed(client, saved, { isResumed }, options) {
     const current = await schemaSection.save(client, options)
     if (current === null) return false
     const known = new Set([...saved.versions, ...saved.subjects].map(identityOf))

@@ -61,6 +61,13 @@ export interface Follower {
   readonly precedesRecords?: boolean
 }
 
+export interface RestoreRun {
+  /** What an interrupted restore of the same backup has written is not the cluster's own. */
+  readonly isResumed: boolean
+  /** The ID of the cluster that was backed up. */
+  readonly sourceClusterId: string
+}
+
 /** A backup has the kind as one JSON value under `sections`, and a restore adds what is missing. */
 export interface BackupRules<Saved = unknown> {
   /** What `restore` needs, and `check` does not try. */
@@ -81,12 +88,8 @@ export interface BackupRules<Saved = unknown> {
   describe(saved: Saved): string
   /** Writes nothing. @throws {TransferError} If the cluster cannot accept `saved`. */
   check(client: Client, saved: Saved, options: AdminOptions): Promise<void>
-  /**
-   * Whether the cluster has state of its own that `restore` could change. The section then needs `--include`.
-   *
-   * @param isResumed - What an interrupted restore of `saved` has written does not count.
-   */
-  isUsed?(client: Client, saved: Saved, isResumed: boolean, options: AdminOptions): Promise<boolean>
+  /** Whether the cluster has state of its own that `restore` could change. The section then needs `--include`. */
+  isUsed?(client: Client, saved: Saved, run: RestoreRun, options: AdminOptions): Promise<boolean>
   /** Notes on what `restore` will leave as it is in the cluster. */
   findConflicts?(client: Client, saved: Saved, options: AdminOptions, copy: CopyOptions): Promise<string[]>
   /** Called before records are written. Repeating it is harmless. */

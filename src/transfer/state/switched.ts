@@ -18,6 +18,10 @@ export class Switched {
     this.#topics = new Set(topics)
   }
 
+  hasTopic(topic: string): boolean {
+    return this.#topics.has(topic)
+  }
+
   /** Whether the ACL applies to a switched topic, or to one of its subjects. */
   isCoveredBy(acl: Acl): boolean {
     if (acl.resourceType !== 'TOPIC') return false

@@ -1,5 +1,6 @@
 /** Backups, bucket restores and mirrors with every kind of state. The invariants are CP1 to CP3 of docs/development/faults.md. */
 import { describe, expect, it } from 'vitest'
+import { text } from '../../../src/index.ts'
 import {
   listRestorePoints,
   readRestorePoint,
@@ -307,6 +308,81 @@ describe.each([false, true])('with copySuperUsers %s', (copySuperUsers) => {
     await copies[path](world)
     const names = (await world.run(world.admin(world.west).listUsers())).map(({ name }) => name)
     expect(names, 'CP3').toEqual(['alice', 'bob', 'carol', ...(copySuperUsers ? ['root'] : [])])
+  })
+})
+
+describe('the keys of a backup', () => {
+  const restoredKeys = async (world) => {
+    const { entries } = await world.run(world.client(world.west).keys().list('config/'))
+    return entries.length
+  }
+
+  it.each([
+    ['a lock', 3, (client) => client.lock('migration', () => undefined)],
+    ['a key with a TTL', 3, (client) => client.keys().put('session', '', { ttlMs: 600_000 })],
+    ['a schedule', 3, (client) => client.keys().put('millrace/schedules/t/s', 'since 2030-01-01T00:00:00Z')],
+    ['a permanent key', 0, (client) => client.keys().put('own', '')],
+  ])('after %s on the target, %i are restored', async (_, count, use) => {
+    // A cluster that is rebuilt keeps its configured ID.
+    const world = await CopyWorld.filled({ settings: { 'cluster.id': 'simulated-cluster-0001' } })
+    const reader = await world.run(save(world))
+    for (let left = 3; left > 0; left--) await world.run(use(world.client(world.west)))
+    await world.run(load(world, reader))
+    expect(await restoredKeys(world)).toBe(count)
+  })
+
+  it('do not return to a cluster that has deleted them since an earlier restore', async () => {
+    const world = await CopyWorld.filled()
+    const reader = await world.run(save(world))
+    await world.run(load(world, reader))
+    for (const user of ['alice', 'bob', 'carol'])
+      await world.run(world.client(world.west).keys().delete(`config/${user}`))
+    await world.run(load(world, reader, { prefix: 'again-' }))
+    expect(await restoredKeys(world)).toBe(0)
+  })
+})
+
+describe("a schedule's key that has changed in both clusters", () => {
+  const KEY = 'millrace/schedules/jobs/report'
+  const at = (hour) => `2030-01-01T0${hour}:00:00.000Z`
+  const set = (world, cluster, value) => {
+    const keys = world.client(cluster).keys()
+    return world.run(value === null ? keys.delete(KEY) : keys.put(KEY, value))
+  }
+  const get = async (world, cluster) =>
+    (await world.run(world.client(cluster).keys({ value: text }).get(KEY)))?.value ?? null
+
+  it.each([
+    [at(2), at(3), at(3)],
+    [at(3), at(2), at(3)],
+    [at(2), `since ${at(3)}`, `since ${at(3)}`],
+    [at(2), null, null],
+  ])('J3: does not block the switch back: %s and %s yield %s', async (old, current, expected) => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    const command = (name) => world.command(name, west, east, { stateCopiers: copiers() })
+    await set(world, east, at(1))
+    await (await follow(world)).stop()
+    await set(world, east, old)
+    await takeOver(world, 'failover')
+    await set(world, west, current)
+    await command('return')
+    await command('switch')
+    expect(await get(world, east)).toBe(expected)
+  })
+
+  it('follows the source while it is a copy, and is left to the target once its topic has switched', async () => {
+    const world = await CopyWorld.filled()
+    const { east, west } = world
+    await set(world, east, at(2))
+    const instance = await follow(world)
+    await set(world, east, at(1))
+    await world.pass(ROUND_MS)
+    expect(await get(world, west)).toBe(at(1))
+    await takeOver(world, 'switch', { filter: { topics: ['jobs'], excluded: [] } })
+    await set(world, east, null)
+    await world.pass(ROUND_MS)
+    expect([await get(world, west), instance.errors()]).toEqual([at(1), []])
   })
 })
 
