@@ -87,6 +87,8 @@ export const VersionLevel = {
   VOTE_RENEWAL: 5,
   /** A dedicated controller keeps a connection to the active one, which may resign if it has none. */
   CONTROLLER_LINKS: 5,
+  /** Pauses, rate limits and single attempts of queues, packed cancellations, and the request that changes several jobs. */
+  QUEUE_CONTROLS: 6,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
