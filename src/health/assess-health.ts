@@ -17,6 +17,7 @@ import type {
   TopicPartition,
 } from '../client.ts'
 import { findDeadLetterFailures, findQueueNotes } from './queue-findings.ts'
+import { findAppendNotes, findRefusedIds } from './append-findings.ts'
 import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems, findKeptData } from './disk-findings.ts'
 import type { StuckTransaction } from './stuck-transactions.ts'
@@ -53,6 +54,7 @@ export interface HealthFacts {
         | 'keptLogs'
         | 'unreachableBrokers'
         | 'retentionNotes'
+        | 'appendNotes'
         | 'bucket'
         | 'fullBudgets'
       >
@@ -144,6 +146,7 @@ export function assessHealth(facts: HealthFacts): Health {
     ...(quorum ? unresponsiveVoters(quorum) : []),
     ...stuckTransactions(facts, partitions),
     ...findDeadLetterFailures(facts.queues ?? []),
+    ...findRefusedIds(facts.logDirs),
     ...corruptSegments(facts, partitions),
     ...findLostLogs(topics),
     ...findDiskProblems(facts.logDirs, topics),
@@ -166,6 +169,7 @@ export function assessHealth(facts: HealthFacts): Health {
       ...findRetentionNotes(facts.logDirs),
       ...findBucketNotes(facts.logDirs),
       ...findFullBudgets(facts.logDirs),
+      ...findAppendNotes(facts.logDirs),
     ],
   }
 }

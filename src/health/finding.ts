@@ -15,6 +15,7 @@ export type FindingName =
   | 'stuck-transaction'
   | 'corrupt-segment'
   | 'dead-letter-failure'
+  | 'id-memory-full'
   | 'disk-low'
   | 'disk-stalled'
   | 'set-aside-records'

@@ -5,7 +5,7 @@
 
 /** The header with a record's ID, on a topic with `deduplication.window.ms`. */
 export const DEDUPLICATION_ID_HEADER = 'millrace-deduplication-id'
-/** A leader keeps whole IDs in memory, so that no hash collision can drop a record. */
+/** A leader compares whole IDs, so that no hash collision can drop a record. */
 export const ID_BYTES_MAX = 256
 
 /** The records of a batch that have an ID. */

@@ -8,7 +8,7 @@ it('refuses the topic that fills the memory for IDs, not its neighbour, until th
   const deduplication = new Deduplication({
     clock: { wallTimeMs: () => nowMs, after: (_, task) => (timers.push(task), () => undefined) },
     partitions: { topicConfig: () => ({ deduplicationWindowMs: 1000, cleanupPolicy: ['delete'] }) },
-    bytesMax: 8 * sizeOfId('a'),
+    bytesMax: 8 * sizeOfId(),
   })
   const [busy, quiet] = ['busy', 'quiet'].map((topic) => ({
     ...{ topic, startOffset: 0, leaderState: { dataBatchCount: 0 }, findTimestamp: async () => null },

@@ -107,6 +107,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeLogDirsResponse.results.topics.partitions.uploadLagBytes': 'What is not in the bucket yet',
   'DescribeLogDirsResponse.results.topics.partitions.uploadLagMs': 'How long that has waited',
   'DescribeLogDirsResponse.bucket': 'The state of tiered storage, for health checks',
+  'DescribeLogDirsResponse.appendNotes': 'Health names topics with too many IDs or misplaced keys',
   'DescribeLogDirsResponse.fullBudgets': 'Health notes the memory budgets that are nearly full',
   'DescribeLogDirsResponse.brokerVersion': 'The release of the broker, for `broker list`',
   'DescribeLogDirsResponse.brokerCommit': 'The commit that it was built from',

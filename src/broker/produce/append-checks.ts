@@ -103,7 +103,7 @@ export class AppendChecks {
       const reading = keys === null ? null : keyConditions.prepare(partition, keys)
       return reading === null ? checkToken() : reading.then(checkToken)
     }
-    const reading = conditions?.ids === undefined ? null : deduplication.prepare(partition)
+    const reading = conditions?.ids === undefined ? null : deduplication.prepare(partition, conditions.ids)
     return reading === null ? readKeys() : reading.then(readKeys)
   }
 

@@ -52,6 +52,17 @@ export interface LogDirDescription {
     /** `topic-partition` of each affected partition. */
     readonly partitions: readonly string[]
   }[]
+  /** Topics whose memory for IDs is filling up, or whose keys are in the wrong partitions. Absent if there is nothing to note. */
+  readonly appendNotes?: readonly {
+    /** Equal in the notes of several brokers on the same fact. */
+    readonly key: string
+    readonly message: string
+    readonly advice: string
+    /** `topic-partition` of each affected partition that this broker knows of. */
+    readonly partitions: readonly string[]
+    /** The broker has refused records for this cause within the last minute. */
+    readonly isRefusing: boolean
+  }[]
   /** Tiered storage on this broker. Absent if it is off. */
   readonly bucket?: {
     readonly url: string

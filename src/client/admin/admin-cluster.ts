@@ -107,6 +107,7 @@ export async function logDirsOf(
         ...(answer.fullBudgets.length === 0 ? {} : { fullBudgets: answer.fullBudgets }),
         ...(files.length === 0 ? {} : { setAside: files }),
         ...(answer.retentionNotes.length === 0 ? {} : { retentionNotes: answer.retentionNotes }),
+        ...(answer.appendNotes.length === 0 ? {} : { appendNotes: answer.appendNotes }),
         ...(answer.unreachableBrokers.length === 0 ? {} : { unreachableBrokers: answer.unreachableBrokers }),
         ...(keptLogs.length === 0 ? {} : { keptLogs }),
         ...(answer.bucket === null

@@ -131,6 +131,17 @@ export const DescribeLogDirsResponse = message(
       struct({ key: string(), message: string(), advice: string(), partitions: array(string()) }),
       { versions: '2+', tag: OWN_TAG_FIRST + 5, ignorable: true },
     ),
+    // Ours: topics whose memory for IDs is filling up, or whose keys are in the wrong partitions. Keys as in `retentionNotes`.
+    appendNotes: array(
+      struct({
+        key: string(),
+        message: string(),
+        advice: string(),
+        partitions: array(string()),
+        isRefusing: bool(),
+      }),
+      { versions: '2+', tag: OWN_TAG_FIRST + 6, ignorable: true },
+    ),
     // Ours: the build of the broker that responds.
     brokerVersion: string({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: '' }),
     brokerCommit: string({ versions: '2+', tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: '' }),

@@ -5,15 +5,20 @@
  * Invariants (docs/development/jobs-design.md J1):
  * - Two records of a partition with the same ID have append times at least a window apart, unless the first was deleted.
  * - A record is reported as a duplicate only once its original is committed.
+ * - A fingerprint never decides: a duplicate's whole ID is compared with the original's, which is recent or is read from the log.
  *
  * Data plane: one lookup and one entry for each ID.
  */
-import { sleep } from '../../base/wait.ts'
+import { sleep, within } from '../../base/wait.ts'
 import type { ConditionFailure } from '../../broker/produce/conditional-append.ts'
-import type { DeduplicationPort, IdentifiedBatch } from '../../broker/produce/deduplication-port.ts'
+import type {
+  AppendNote,
+  DeduplicationPort,
+  IdentifiedBatch,
+} from '../../broker/produce/deduplication-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
-import type { Cancel, Clock, Logger } from '../../env/index.ts'
+import type { Cancel, Clock, Logger, Random } from '../../env/index.ts'
 import { isTransactional } from '../../records/batch-header.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
@@ -23,13 +28,22 @@ import type { BatchIds, Original } from '../../records/record-ids.ts'
 import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RemotePort } from '../../replication/remote-part.ts'
+import { Fingerprints } from './fingerprints.ts'
+import { IdBudget } from './id-budget.ts'
+import type { Account } from './id-budget.ts'
 import { IdTable, sizeOfId } from './id-table.ts'
 import type { WindowStart } from './id-table.ts'
-import { readStoredIds } from './stored-ids.ts'
+import { RecentIds } from './recent-ids.ts'
+import { lookUpIds, readStoredIds } from './stored-ids.ts'
+import type { IdPorts } from './stored-ids.ts'
 import { CLOCK_TOLERANCE_MS } from '../../log/cleanup/cleanup-guard.ts'
 
 /** Later batches of a writer's connection wait as long for a table. After that, the writer retries. */
 const LOAD_WAIT_MS = 1000
+/** A batch starts no further read after this time. The duplicates that are confirmed by then refuse it, and the rest is sent again. */
+const LOOKUPS_MS = 1000
+/** For one slow read, as from the bucket. Its result is kept for the writer's retry. */
+const LOOKUP_WAIT_MS = 4000
 /** How often expired IDs are freed, and a table that could not be read may be tried again. */
 const SWEEP_MS = 2000
 const FULL =
@@ -41,12 +55,19 @@ export interface DeduplicationParts extends Pick<NodeParts, 'partitions' | 'imag
   readonly remote: RemotePort
   /** For the tables of all partitions that this broker leads. */
   readonly bytesMax: number
+  /** Chooses the secret of the fingerprints. */
+  readonly random?: Pick<Random, 'below'>
+  /** Whether this broker leads the partition in place of its preferred leader. Default: never. */
+  readonly isTakenOver?: (partition: Partition) => boolean
 }
 
 interface Window {
   readonly leader: LeaderState
   readonly durationMs: number
   readonly table: IdTable
+  readonly account: Account
+  /** The last of its lookups, which run one at a time. */
+  lookups: Promise<void>
   /** The leader's `dataBatchCount` that the table reflects. */
   batchCount: number
   state:
@@ -55,28 +76,45 @@ interface Window {
     | { readonly kind: 'failed'; readonly cause: string }
 }
 
+/** What is known about a batch between `prepare` and `appended`. */
+interface Batch {
+  readonly window: Window
+  readonly fingerprints: readonly number[]
+  /** The IDs of earlier records with one of the fingerprints, by offset. Null if the record is gone. */
+  readonly texts: Map<number, string | null>
+  /** Why the log could not be read. */
+  cause: string | null
+}
+
 export class Deduplication implements DeduplicationPort {
   /** Records that were refused as duplicates since startup. */
   duplicateCount = 0
   readonly #parts: DeduplicationParts
-  readonly #codecs = new CodecSet({ canWrite: false })
+  readonly #ports: IdPorts
+  readonly #budget: IdBudget
   readonly #windows = new Map<Partition, Window>()
-  readonly #topicBytes = new Map<string, number>()
-  #bytes = 0
+  readonly #batches = new WeakMap<BatchIds, Batch>()
+  readonly #recent = new RecentIds()
+  #fingerprints: Fingerprints | null = null
   #cancelSweep: Cancel | null = null
   #isClosed = false
 
   constructor(parts: DeduplicationParts) {
     this.#parts = parts
+    this.#ports = { codecs: new CodecSet({ canWrite: false }), remote: parts.remote }
+    this.#budget = new IdBudget(parts.bytesMax)
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#budget.bytes
   }
 
-  prepare(partition: Partition): Promise<void> | null {
-    const state = this.#open(partition)?.state
-    return state?.kind === 'loading' ? state.wait : null
+  prepare(partition: Partition, ids?: BatchIds): Promise<void> | null {
+    const window = this.#open(partition)
+    if (window === null) return null
+    const lookUp = (): Promise<void> | null =>
+      ids === undefined || window.state.kind !== 'ready' ? null : this.#lookUp(partition, window, ids)
+    return window.state.kind === 'loading' ? window.state.wait.then(() => lookUp() ?? undefined) : lookUp()
   }
 
   findFailure(partition: Partition, batch: IdentifiedBatch): ConditionFailure | null {
@@ -92,27 +130,44 @@ export class Deduplication implements DeduplicationPort {
     const duplicates: [number, Original][] = []
     const repeats: [number, null][] = []
     const seen = new Set<string>()
-    let bytes = 0
+    const known = this.#batchOf(window, batch.ids)
+    let isInDoubt = false
     for (const [place, text] of batch.ids.texts.entries()) {
-      const original = window.table.find(text, start)
-      if (original !== null) duplicates.push([batch.ids.indexes[place]!, original])
+      const fingerprint = known.fingerprints[place]!
+      const original = window.table.find(fingerprint, start)?.find(({ offset }) => {
+        const earlier = this.#textAt(known, fingerprint, offset)
+        isInDoubt ||= earlier === undefined
+        return earlier === text
+      })
+      if (original !== undefined) duplicates.push([batch.ids.indexes[place]!, original])
       else if (seen.has(text)) repeats.push([batch.ids.indexes[place]!, null])
       seen.add(text)
-      bytes += sizeOfId(text)
     }
     this.duplicateCount += duplicates.length
     if (duplicates.length > 0) return { ...refusalOf(duplicates), isConflict: true }
+    if (isInDoubt) return retriable(known.cause ?? 'the leader is still reading an earlier ID')
     if (repeats.length > 0) return refusalOf(repeats)
-    // A topic may hold as much as stays free, so a busy one leaves memory for the others and for a failover.
-    const topicBytes = (this.#topicBytes.get(partition.topic) ?? 0) + bytes
-    return topicBytes > this.#parts.bytesMax - this.#bytes - bytes ? retriable(FULL) : null
+    if (this.#budget.hasRoom(window.account, seen.size * sizeOfId())) return null
+    this.#budget.noteRefusal(partition.topic, this.#parts.clock.wallTimeMs())
+    return retriable(FULL)
   }
 
   appended(partition: Partition, ids: BatchIds | undefined, baseOffset: number, timestamp: number): void {
     const window = this.#windows.get(partition)
     if (window === undefined) return
     window.batchCount++
-    ids?.texts.forEach((text, place) => window.table.add(text, baseOffset + ids.indexes[place]!, timestamp))
+    if (ids === undefined) return
+    const { table } = window
+    for (const [place, fingerprint] of this.#batchOf(window, ids).fingerprints.entries()) {
+      const offset = baseOffset + ids.indexes[place]!
+      table.add(fingerprint, offset, timestamp)
+      this.#recent.add(fingerprint, { table, offset, text: ids.texts[place]! })
+    }
+  }
+
+  describe(nodeId: number): AppendNote[] {
+    const { image, clock } = this.#parts
+    return this.#budget.describe(nodeId, image().brokers.size > 1, clock.wallTimeMs())
   }
 
   /** The first offset that the next leader would need, which retention by time must spare. */
@@ -142,6 +197,82 @@ export class Deduplication implements DeduplicationPort {
     return null
   }
 
+  #fingerprintOf(text: string): number {
+    return (this.#fingerprints ??= new Fingerprints(this.#parts.random)).of(text)
+  }
+
+  #batchOf(window: Window, ids: BatchIds): Batch {
+    let batch = this.#batches.get(ids)
+    if (batch?.window !== window) {
+      const fingerprints = ids.texts.map((text) => this.#fingerprintOf(text))
+      this.#batches.set(ids, (batch = { window, fingerprints, texts: new Map(), cause: null }))
+    }
+    return batch
+  }
+
+  /** @returns Undefined if only the log can tell. */
+  #textAt({ window, texts }: Batch, fingerprint: number, offset: number): string | null | undefined {
+    return texts.has(offset) ? texts.get(offset) : this.#recent.find(fingerprint, window.table, offset)
+  }
+
+  /** Finds the IDs of the records that have a fingerprint of the batch. @returns Null if none needs a read. */
+  #lookUp(partition: Partition, window: Window, ids: BatchIds): Promise<void> | null {
+    const { clock, onDefect } = this.#parts
+    const batch = this.#batchOf(window, ids)
+    const start = this.#startOf(partition, window)
+    const unknown = new Set<number>()
+    for (const fingerprint of batch.fingerprints)
+      for (const { offset } of window.table.find(fingerprint, start) ?? []) {
+        const text = this.#textAt(batch, fingerprint, offset)
+        if (text !== undefined) batch.texts.set(offset, text)
+        else if (unknown.size < RECORD_ERRORS_MAX) unknown.add(offset)
+      }
+    if (unknown.size === 0) return null
+    const askedAtMs = clock.monotonicMs()
+    window.lookups = window.lookups
+      .then(() => this.#readTexts(partition, batch, unknown, askedAtMs))
+      .catch(onDefect)
+    return within(clock, LOOKUP_WAIT_MS, window.lookups)
+  }
+
+  async #readTexts(
+    partition: Partition,
+    batch: Batch,
+    offsets: Set<number>,
+    askedAtMs: number,
+  ): Promise<void> {
+    const { clock } = this.#parts
+    const { window, texts } = batch
+    const startMs = clock.monotonicMs()
+    if (startMs - askedAtMs >= LOOKUP_WAIT_MS) return
+    let endOffset = 0
+    try {
+      for (const offset of [...offsets].sort((a, b) => a - b)) {
+        if (offset >= endOffset) {
+          if (clock.monotonicMs() - startMs > LOOKUPS_MS || this.#windows.get(partition) !== window) return
+          const read = await lookUpIds(this.#ports, partition, offset, offsets)
+          for (const id of read.ids) {
+            texts.set(id.offset, id.text)
+            this.#recent.add(this.#fingerprintOf(id.text), {
+              table: window.table,
+              offset: id.offset,
+              text: id.text,
+            })
+          }
+          endOffset = read.endOffset
+        }
+        if (!texts.has(offset)) texts.set(offset, null)
+      }
+    } catch (error) {
+      batch.cause = this.#causeOf(error)
+    }
+  }
+
+  #causeOf(error: unknown): string {
+    const cause = error instanceof RecordError ? error.code : storageErrorOf(this.#parts.logger, error)
+    return `the leader cannot read the earlier IDs (${cause})`
+  }
+
   /** @returns Null unless this broker leads. */
   #open(partition: Partition): Window | null {
     const known = this.#windows.get(partition)
@@ -149,12 +280,15 @@ export class Deduplication implements DeduplicationPort {
     this.#drop(partition)
     const { leaderState: leader, topic } = partition
     if (leader === null || this.#isClosed) return null
-    const { clock, partitions, onDefect } = this.#parts
+    const { clock, partitions, onDefect, isTakenOver } = this.#parts
+    const account = { topic, isTakenOver: isTakenOver?.(partition) ?? false }
     let endWait!: () => void
     const window: Window = {
       leader,
       durationMs: partitions.topicConfig(topic).deduplicationWindowMs,
-      table: new IdTable((bytes) => this.#charge(topic, bytes)),
+      table: new IdTable((bytes) => this.#budget.charge(account, bytes)),
+      account,
+      lookups: Promise.resolve(),
       batchCount: leader.dataBatchCount,
       state: { kind: 'loading', wait: new Promise((resolve) => (endWait = resolve)) },
     }
@@ -169,23 +303,25 @@ export class Deduplication implements DeduplicationPort {
 
   /** No batch with an ID is appended meanwhile, so the table stays in offset order. */
   async #load(partition: Partition, window: Window): Promise<Window['state']> {
-    const { clock, logger, remote, bytesMax } = this.#parts
+    const { clock } = this.#parts
     const sinceMs = this.#startOf(partition, window).timestamp
     try {
-      for await (const ids of readStoredIds({ codecs: this.#codecs, remote }, partition, sinceMs)) {
+      for await (const ids of readStoredIds(this.#ports, partition, sinceMs)) {
         if (this.#windows.get(partition) !== window) break
         // The stamp of a clock that was far ahead would keep every later ID in memory.
         const latestMs = Math.floor(clock.wallTimeMs()) + CLOCK_TOLERANCE_MS
         for (const { text, offset, timestamp } of ids)
-          window.table.add(text, offset, Math.min(timestamp, latestMs))
-        if (ids.length > 0 && this.#bytes > bytesMax) return { kind: 'failed', cause: FULL }
+          window.table.add(this.#fingerprintOf(text), offset, Math.min(timestamp, latestMs))
+        if (ids.length > 0 && this.#budget.isExceeded) {
+          this.#budget.noteRefusal(partition.topic, clock.wallTimeMs())
+          return { kind: 'failed', cause: FULL }
+        }
         // Reads from the cache would otherwise keep the event loop.
         await sleep(clock, 0)
       }
       return { kind: 'ready' }
     } catch (error) {
-      const cause = error instanceof RecordError ? error.code : storageErrorOf(logger, error)
-      return { kind: 'failed', cause: `the leader cannot read the earlier IDs (${cause})` }
+      return { kind: 'failed', cause: this.#causeOf(error) }
     }
   }
 
@@ -207,7 +343,8 @@ export class Deduplication implements DeduplicationPort {
       for (const [partition, window] of this.#windows) {
         const wasSetBack =
           (window.table.first?.timestamp ?? 0) > this.#parts.clock.wallTimeMs() + CLOCK_TOLERANCE_MS
-        if (wasSetBack || window.state.kind === 'failed' || !this.#isCurrent(partition, window))
+        const hasMoved = window.account.isTakenOver !== (this.#parts.isTakenOver?.(partition) ?? false)
+        if (wasSetBack || hasMoved || window.state.kind === 'failed' || !this.#isCurrent(partition, window))
           this.#drop(partition)
         else window.table.expire(this.#startOf(partition, window))
       }
@@ -218,13 +355,6 @@ export class Deduplication implements DeduplicationPort {
   #drop(partition: Partition): void {
     this.#windows.get(partition)?.table.expire({ offset: Infinity, timestamp: Infinity })
     this.#windows.delete(partition)
-  }
-
-  #charge(topic: string, bytes: number): void {
-    this.#bytes += bytes
-    const topicBytes = (this.#topicBytes.get(topic) ?? 0) + bytes
-    if (topicBytes === 0) this.#topicBytes.delete(topic)
-    else this.#topicBytes.set(topic, topicBytes)
   }
 }
 

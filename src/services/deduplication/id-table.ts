@@ -1,13 +1,18 @@
-/** The IDs of one partition's deduplication window, in offset order. Data plane: one entry for each ID. */
-import { Deque } from '../../base/deque.ts'
+/**
+ * The fingerprints of the IDs in one partition's deduplication window, in offset order. Data plane: one entry for each ID.
+ *
+ * Entries are appended to typed arrays, and each links to the previous one of its hash bucket. Expiry only moves the start. When the
+ * arrays are full or a quarter empty, they are replaced by ones with an eighth to spare. A `Map` of strings takes six times the memory.
+ */
 import type { Original } from '../../records/record-ids.ts'
 
-/** The heap that an ID takes beside its characters: a string header, an entry, and its slots in the map and the deque. */
-const ENTRY_BYTES = 160
-
-interface Entry extends Original {
-  readonly text: string
-}
+/** An entry has 24 bytes, a link of 4 and a quarter of a bucket's 4. The rest is the average spare capacity. */
+const ID_BYTES = 32
+const ENTRIES_PER_BUCKET = 4
+const SPARE_COUNT_MIN = 16
+/** The fingerprint, the offset and the timestamp. */
+const FIELD_COUNT = 3
+const NONE = -1
 
 /** A record counts if it is from this offset on, and later than this time. */
 export interface WindowStart {
@@ -15,14 +20,19 @@ export interface WindowStart {
   readonly timestamp: number
 }
 
-export function sizeOfId(text: string): number {
-  return ENTRY_BYTES + text.length
+/** The memory that an ID is charged, whatever its length. */
+export function sizeOfId(): number {
+  return ID_BYTES
 }
 
 export class IdTable {
-  readonly #byText = new Map<string, Entry>()
-  readonly #entries = new Deque<Entry>()
   readonly #charge: (bytes: number) => void
+  #fields = new Float64Array(0)
+  #previous = new Int32Array(0)
+  /** The newest entry of each bucket. */
+  #buckets = new Int32Array([NONE])
+  #startIndex = 0
+  #endIndex = 0
 
   /** @param charge - Called with each change of the table's size. */
   constructor(charge: (bytes: number) => void) {
@@ -31,31 +41,68 @@ export class IdTable {
 
   /** Null if the table is empty. */
   get first(): Original | null {
-    return this.#entries.peek() ?? null
+    return this.#startIndex < this.#endIndex ? this.#originalAt(this.#startIndex) : null
   }
 
-  find(text: string, start: WindowStart): Original | null {
-    const entry = this.#byText.get(text)
-    return entry !== undefined && isInWindow(entry, start) ? entry : null
+  /** The records of the window that may have the ID, the newest first. Null if there is none. */
+  find(fingerprint: number, start: WindowStart): Original[] | null {
+    let found: Original[] | null = null
+    let index = this.#buckets[this.#bucketOf(fingerprint)]!
+    for (; index >= this.#startIndex; index = this.#previous[index]!)
+      if (this.#fields[index * FIELD_COUNT] === fingerprint && this.#isInWindow(index, start))
+        (found ??= []).push(this.#originalAt(index))
+    return found
   }
 
-  add(text: string, offset: number, timestamp: number): void {
-    const entry = { text, offset, timestamp }
-    this.#byText.set(text, entry)
-    this.#entries.push(entry)
-    this.#charge(sizeOfId(text))
+  add(fingerprint: number, offset: number, timestamp: number): void {
+    if (this.#endIndex === this.#previous.length) this.#resize()
+    const at = this.#endIndex * FIELD_COUNT
+    this.#fields[at] = fingerprint
+    this.#fields[at + 1] = offset
+    this.#fields[at + 2] = timestamp
+    this.#link(this.#endIndex++)
+    this.#charge(ID_BYTES)
   }
 
   /** Frees the oldest entries. Timestamps can go back, so an expired one may stay behind one that is not. */
   expire(start: WindowStart): void {
-    while (this.#entries.count > 0 && !isInWindow(this.#entries.peek()!, start)) {
-      const entry = this.#entries.shift()!
-      if (this.#byText.get(entry.text) === entry) this.#byText.delete(entry.text)
-      this.#charge(-sizeOfId(entry.text))
-    }
+    const before = this.#startIndex
+    while (this.#startIndex < this.#endIndex && !this.#isInWindow(this.#startIndex, start)) this.#startIndex++
+    if (this.#startIndex === before) return
+    this.#charge((before - this.#startIndex) * ID_BYTES)
+    if (this.#endIndex - this.#startIndex < 0.75 * (this.#previous.length - SPARE_COUNT_MIN)) this.#resize()
   }
-}
 
-function isInWindow(entry: Entry, start: WindowStart): boolean {
-  return entry.timestamp > start.timestamp && entry.offset >= start.offset
+  #resize(): void {
+    const kept = this.#fields.subarray(this.#startIndex * FIELD_COUNT, this.#endIndex * FIELD_COUNT)
+    const count = this.#endIndex - this.#startIndex
+    const capacity = count + Math.max(SPARE_COUNT_MIN, count >> 3)
+    this.#fields = new Float64Array(capacity * FIELD_COUNT)
+    this.#fields.set(kept)
+    this.#previous = new Int32Array(capacity)
+    this.#buckets = new Int32Array(Math.ceil(capacity / ENTRIES_PER_BUCKET)).fill(NONE)
+    this.#startIndex = 0
+    this.#endIndex = count
+    for (let index = 0; index < count; index++) this.#link(index)
+  }
+
+  #link(index: number): void {
+    const bucket = this.#bucketOf(this.#fields[index * FIELD_COUNT]!)
+    this.#previous[index] = this.#buckets[bucket]!
+    this.#buckets[bucket] = index
+  }
+
+  #bucketOf(fingerprint: number): number {
+    return (fingerprint >>> 0) % this.#buckets.length
+  }
+
+  #isInWindow(index: number, start: WindowStart): boolean {
+    const at = index * FIELD_COUNT
+    return this.#fields[at + 2]! > start.timestamp && this.#fields[at + 1]! >= start.offset
+  }
+
+  #originalAt(index: number): Original {
+    const at = index * FIELD_COUNT
+    return { offset: this.#fields[at + 1]!, timestamp: this.#fields[at + 2]! }
+  }
 }

@@ -4,7 +4,7 @@ import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import { Deduplication } from './deduplication.ts'
 
-/** IDs may take an eighth of the heap, and this much at most: 1.3 million UUIDs. */
+/** IDs may take an eighth of the heap, and this much at most: 8.4 million IDs. */
 const BYTES_MAX = 256 * 1024 * 1024
 const HEAP_FRACTION = 1 / 8
 
@@ -18,7 +18,7 @@ export const deduplicationService: ServiceDefinition<
   topic: null,
   http: null,
   recovery: 'issues no numbers',
-  create({ logger, monitor }, { partitions, image, onDefect, retention, remote }) {
+  create({ logger, monitor, random }, { partitions, image, onDefect, retention, remote }) {
     const bytesMax = Math.floor(Math.min(BYTES_MAX, (monitor?.heapLimitBytes ?? Infinity) * HEAP_FRACTION))
     const { clock } = retention
     const deduplication = new Deduplication({
@@ -29,6 +29,9 @@ export const deduplicationService: ServiceDefinition<
       logger,
       remote: remote.port,
       bytesMax,
+      random,
+      isTakenOver: ({ topicId, index, leaderId }) =>
+        image().topicsById.get(topicId)?.partitions[index]?.replicas[0] !== leaderId,
     })
     retention.holds.add({
       appliesTo: (config) => config.deduplicationWindowMs > 0,
@@ -54,7 +57,7 @@ export const deduplicationService: ServiceDefinition<
         singleFamily(
           'millrace_deduplication_max_bytes',
           'gauge',
-          'The limit of that memory. One topic may use half.',
+          'The limit of that memory. One topic may use half, and the rest in a failover.',
           bytesMax,
         ),
       ],

@@ -1,4 +1,4 @@
-/** Reads the IDs that a partition had before its leader began to keep a table of them, from the disk or the bucket. Control plane. */
+/** Reads the IDs of a partition's records from the disk or the bucket: for a new leader's table, and to confirm a duplicate. */
 import { attributesAt, isTransactional } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
@@ -11,6 +11,13 @@ import type { RemotePort } from '../../replication/remote-part.ts'
 import { LogError } from '../../log/log-error.ts'
 
 const READ_BYTES = 256 * 1024
+/** For single records. A read has at least one batch. */
+const LOOKUP_BYTES = 16 * 1024
+
+export interface IdPorts {
+  readonly codecs: CodecSet
+  readonly remote: RemotePort
+}
 
 export interface StoredId extends Original {
   readonly text: string
@@ -22,38 +29,68 @@ export interface StoredId extends Original {
  * @throws {LogError | FileError | ObjectStoreError | RecordError}
  */
 export async function* readStoredIds(
-  { codecs, remote }: { readonly codecs: CodecSet; readonly remote: RemotePort },
+  ports: IdPorts,
   partition: Partition,
   sinceMs: number,
 ): AsyncGenerator<StoredId[]> {
-  const { log } = partition
-  const endOffset = log.logEndOffset
+  const endOffset = partition.log.logEndOffset
   let offset = (await partition.findTimestamp(Math.max(0, sinceMs), endOffset))?.offset ?? endOffset
   while ((offset = Math.max(offset, partition.startOffset)) < endOffset) {
-    const slice = await readTiered(
+    const read = await readIds(
+      ports,
       partition,
-      remote,
-      (from) => log.read(from, endOffset, READ_BYTES, true),
       offset,
+      endOffset,
       READ_BYTES,
-      true,
+      (record) => record.timestamp > sinceMs,
     )
-    if (slice.endOffset <= offset)
-      throw new LogError('LOG_BUSY', `Cannot read offset ${offset}: it is not available`)
-    const ids: StoredId[] = []
-    for (const batch of slice.chunks.flatMap((chunk) => [...splitBatches(chunk)])) {
-      const attributes = attributesAt(batch, 0)
-      // Its headers are from before the topic had a window, and it may be aborted.
-      if (isTransactional(attributes)) continue
-      const missing = codecs.findMissing(attributes)
-      if (missing !== null) await codecs.load(missing)
-      for (const record = readRecords(batch, codecs); record.next();) {
-        const id = record.headers.find(({ key }) => key === DEDUPLICATION_ID_HEADER)?.value ?? null
-        if (id !== null && id.length <= ID_BYTES_MAX && record.timestamp > sinceMs)
-          ids.push({ text: idText(id), offset: record.offset, timestamp: record.timestamp })
-      }
-    }
-    offset = slice.endOffset
-    yield ids
+    offset = read.endOffset
+    yield read.ids
   }
+}
+
+/** Makes one read from `offset` on, for the IDs at the `wanted` offsets. @throws As `readStoredIds`. */
+export function lookUpIds(
+  ports: IdPorts,
+  partition: Partition,
+  offset: number,
+  wanted: Pick<ReadonlySet<number>, 'has'>,
+): Promise<{ readonly ids: StoredId[]; readonly endOffset: number }> {
+  const endOffset = partition.log.logEndOffset
+  return readIds(ports, partition, offset, endOffset, LOOKUP_BYTES, (record) => wanted.has(record.offset))
+}
+
+async function readIds(
+  { codecs, remote }: IdPorts,
+  partition: Partition,
+  offset: number,
+  endOffset: number,
+  bytesMax: number,
+  isWanted: (record: Original) => boolean,
+): Promise<{ readonly ids: StoredId[]; readonly endOffset: number }> {
+  const slice = await readTiered(
+    partition,
+    remote,
+    (from) => partition.log.read(from, endOffset, bytesMax, true),
+    offset,
+    bytesMax,
+    true,
+  )
+  if (slice.endOffset <= offset)
+    throw new LogError('LOG_BUSY', `Cannot read offset ${offset}: it is not available`)
+  const ids: StoredId[] = []
+  for (const batch of slice.chunks.flatMap((chunk) => [...splitBatches(chunk)])) {
+    const attributes = attributesAt(batch, 0)
+    // Its headers are from before the topic had a window, and it may be aborted.
+    if (isTransactional(attributes)) continue
+    const missing = codecs.findMissing(attributes)
+    if (missing !== null) await codecs.load(missing)
+    for (const record = readRecords(batch, codecs); record.next();) {
+      if (!isWanted(record)) continue
+      const id = record.headers.find(({ key }) => key === DEDUPLICATION_ID_HEADER)?.value ?? null
+      if (id !== null && id.length <= ID_BYTES_MAX)
+        ids.push({ text: idText(id), offset: record.offset, timestamp: record.timestamp })
+    }
+  }
+  return { ids, endOffset: slice.endOffset }
 }

@@ -90,6 +90,7 @@ export async function handleDescribeLogDirs(
     unreachableBrokers: services.unreachableIds(),
     fullBudgets: findNearlyFull(services.limits.measure(), services.heapLimitBytes),
     retentionNotes: await services.retention.describe(),
+    appendNotes: services.deduplication.describe(services.config.nodeId),
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [
