@@ -60,6 +60,7 @@ const CONDITION_CONFIGS = [
   [topicConfigs.shape.fencingLock, VersionLevel.KEYS],
   [topicConfigs.shape.keyConditionEnable, VersionLevel.KEY_CONDITIONS],
   [topicConfigs.shape.deduplicationWindowMs, VersionLevel.JOB_TOPICS],
+  [topicConfigs.shape.keyPlacement, VersionLevel.KEY_PLACEMENT],
   [topicConfigs.shape.retentionShareGroups, VersionLevel.JOB_TOPICS],
   [shareConfigShape.ordersByKey, VersionLevel.JOB_TOPICS],
   [shareConfigShape.adaptsPrefetch, VersionLevel.JOB_TOPICS],

@@ -89,6 +89,8 @@ export const VersionLevel = {
   CONTROLLER_LINKS: 5,
   /** Pauses, rate limits and single attempts of queues, packed cancellations, and the request that changes several jobs. */
   QUEUE_CONTROLS: 6,
+  /** The topic config that refuses a key in the wrong partition. */
+  KEY_PLACEMENT: 6,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

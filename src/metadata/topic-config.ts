@@ -361,6 +361,17 @@ export const topicConfigs = new ConfigTable('topic', {
       (text) => text,
     ),
   ),
+  // A backup can hold keys from before the topic refused them, or had its partitions.
+  keyPlacement: used(
+    { copy: 'if set', whileRestoring: { ifSet: 'ignore' }, internalTopic: 'default' },
+    wordConfig({
+      name: 'key.placement',
+      words: ['warn', 'refuse', 'ignore'],
+      fallback: 'warn',
+      documentation:
+        "What happens to a record whose key is in another partition than Java's partitioner chooses. warn: cluster health names the topic, if the record has an ID or is a job of an ordered queue. refuse: its batch is rejected.",
+    }),
+  ),
   // A backup can hold an ID twice, a window apart.
   deduplicationWindowMs: used(
     { copy: 'if set', whileRestoring: { ifSet: '0' }, internalTopic: 'default' },

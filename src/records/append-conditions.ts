@@ -2,6 +2,7 @@
  * The record headers that make an append conditional, and the messages of its refusals. Both are a contract with every Kafka
  * client (docs/applications/conditional-append.md). A header's value is a decimal number in ASCII. Data plane.
  */
+import { keyHash, partitionOfHash } from '../bytes/key-hash.ts'
 import { xxHash32 } from './compression/xxhash32.ts'
 import { reject } from './produce-rejection.ts'
 import type { Rejection } from './produce-rejection.ts'
@@ -36,6 +37,23 @@ export interface AppendConditions {
   readonly keys: BatchKeys | null
   /** Set with `CHECKS_ID` if a record has an ID. @internal */
   readonly ids?: BatchIds | undefined
+  /** The first record that the job's `placement` does not allow. @internal */
+  readonly misplaced?: MisplacedKey | undefined
+}
+
+/** Where a batch goes, for the check of its keys. @internal */
+export interface Placement {
+  readonly partition: number
+  readonly partitionCount: number
+  /** False checks only the records with an ID. */
+  readonly coversAllKeys: boolean
+}
+
+/** @internal */
+export interface MisplacedKey {
+  readonly index: number
+  /** Where its key belongs. */
+  readonly partition: number
 }
 
 /** By record. */
@@ -65,17 +83,19 @@ export function isOffsetCondition(name: string): boolean {
   return name === EXPECTED_OFFSET_HEADER || name === KEY_CONDITION_HEADER || name === DEDUPLICATION_ID_HEADER
 }
 
-/** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. */
+/** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. @internal */
 export function readConditions(
   bytes: Uint8Array,
   start: number,
   recordCount: number,
   checks: number,
+  placement?: Placement,
 ): AppendConditions | Rejection {
   const cursor = new VarintCursor(bytes, start)
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
   let ids: BatchIds | undefined
+  let misplaced: MisplacedKey | undefined
   const keys: BatchKeys | null =
     (checks & CHECKS_KEY) === 0 || recordCount > KEYED_RECORDS_MAX ? null : { hashes: [], unchangedSince: [] }
   for (let index = 0; index < recordCount; index++) {
@@ -85,8 +105,9 @@ export function readConditions(
     cursor.varint()
     // The length of a null key is negative, which is odd in zigzag encoding.
     const lacksKey = (bytes[cursor.position]! & 1) === 1
-    if (keys === null) skipBytes(cursor)
-    else keys.hashes.push(hashKey(cursor))
+    const keyLength = skipBytes(cursor)
+    const keyEnd = cursor.position
+    keys?.hashes.push(lacksKey ? NO_KEY : hashKey(bytes, keyEnd - keyLength, keyEnd))
     skipBytes(cursor)
     let hasToken = false
     for (let left = cursor.varint(); left > 0; left--) {
@@ -129,13 +150,23 @@ export function readConditions(
       else token = ofBatch
       hasToken ||= isToken
     }
+    // Clients disagree on whether an empty key is hashed.
+    if (
+      placement &&
+      !misplaced &&
+      keyLength > 0 &&
+      (placement.coversAllKeys || ids?.indexes.at(-1) === index)
+    ) {
+      const partition = partitionOfHash(keyHash(bytes, keyEnd - keyLength, keyEnd), placement.partitionCount)
+      if (partition !== placement.partition) misplaced = { index, partition }
+    }
     if ((checks & CHECKS_TOKEN) !== 0 && !hasToken)
       return invalid(
         `record ${index} has no header ${FENCING_TOKEN_HEADER}, which the topic's fencing.lock requires`,
       )
   }
   if (keys !== null && keys.unchangedSince.length > 1) markRepeatedKeys(keys)
-  return { expectedOffset, token, keys, ids }
+  return { expectedOffset, token, keys, ids, ...(misplaced && { misplaced }) }
 }
 
 /** @returns Why the ID is invalid, or null. */
@@ -161,15 +192,11 @@ function markRepeatedKeys({ hashes, unchangedSince }: BatchKeys): void {
   }
 }
 
-/** Moves past a key. @returns 53 bits: its xxHash32, and above it a part of its FNV-1a. */
-function hashKey(cursor: VarintCursor): number {
-  const length = cursor.varint()
-  if (length < 0) return NO_KEY
-  const { bytes, position } = cursor
-  cursor.position += length
+/** @returns 53 bits: the key's xxHash32, and above it a part of its FNV-1a. */
+function hashKey(bytes: Uint8Array, start: number, end: number): number {
   let fnv = 0x811c9dc5
-  for (let at = position; at < cursor.position; at++) fnv = Math.imul(fnv ^ bytes[at]!, 0x01000193)
-  return (fnv >>> 11) * 2 ** 32 + (xxHash32(bytes, position, cursor.position) >>> 0)
+  for (let at = start; at < end; at++) fnv = Math.imul(fnv ^ bytes[at]!, 0x01000193)
+  return (fnv >>> 11) * 2 ** 32 + (xxHash32(bytes, start, end) >>> 0)
 }
 
 export function conflictMessage(expectedOffset: number, currentOffset: number): string {

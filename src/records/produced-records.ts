@@ -3,7 +3,7 @@
  * jobs and results are plain data, so that the broker can run large jobs on another thread.
  */
 import { readConditions } from './append-conditions.ts'
-import type { AppendConditions } from './append-conditions.ts'
+import type { AppendConditions, Placement } from './append-conditions.ts'
 import { BATCH_HEADER_BYTES, codecId } from './batch-header.ts'
 import type { BatchHeader } from './batch-header.ts'
 import { CodecSet } from './compression/codec-set.ts'
@@ -25,6 +25,8 @@ export interface RecordsJob {
   readonly recompression: Recompression | null
   /** The condition headers to read, as `CHECKS_*` bits. Default: none. */
   readonly checks?: number
+  /** Absent if the partitions of keys are not checked. @internal */
+  readonly placement?: Placement | undefined
 }
 
 export interface Recompression {
@@ -41,7 +43,7 @@ export interface ValidRecords {
   readonly maxTimestamp: number
   readonly uncompressedBytes: number
   readonly recompressed: { readonly codecId: number; readonly block: Uint8Array } | null
-  /** Set if the job has `checks`. */
+  /** Set if the job has `checks` or a `placement`. */
   readonly conditions?: AppendConditions | undefined
 }
 
@@ -77,7 +79,7 @@ export class RecordsValidator {
 
   /** As `run`. @returns Null if the records decompress to more than `bytesMax`. */
   runWithin(
-    { batch, header, rules, recompression, checks = 0 }: RecordsJob,
+    { batch, header, rules, recompression, checks = 0, placement }: RecordsJob,
     bytesMax: number,
   ): RecordsResult | null {
     const decoder = this.#decoders.getFor(header.attributes)
@@ -97,7 +99,10 @@ export class RecordsValidator {
     }
     const maxTimestamp = walkRecords(bytes, start, header, rules)
     if (typeof maxTimestamp !== 'number') return maxTimestamp
-    const conditions = checks === 0 ? undefined : readConditions(bytes, start, header.recordCount, checks)
+    const conditions =
+      checks === 0 && placement === undefined
+        ? undefined
+        : readConditions(bytes, start, header.recordCount, checks, placement)
     if (conditions !== undefined && 'error' in conditions) return conditions
     const uncompressedBytes = bytes.length - start
     if (recompression === null)

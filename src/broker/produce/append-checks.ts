@@ -1,6 +1,6 @@
 /**
- * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token and unique IDs. Produce knows
- * only this class, and calls it in this order:
+ * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token, unique IDs and the partitions
+ * of keys. Produce knows only this class, and calls it in this order:
  *
  *   findMissing ─► prepare ─► findFailure ─► the append, then appended
  *                                  └───────► confirm, if the failure is a conflict
@@ -30,6 +30,7 @@ import { checksOf, confirmConflict, keyConflict, staleCount } from './conditiona
 import type { ConditionFailure } from './conditional-append.ts'
 import type { DeduplicationPort } from './deduplication-port.ts'
 import type { KeyConditions } from './key-conditions.ts'
+import { KeyPlacement } from './key-placement.ts'
 import { isCountStale, noteCountedAppend } from './partition-count-fence.ts'
 import type { TokenFences } from './token-fences.ts'
 
@@ -52,10 +53,12 @@ export interface AppendChecksParts {
 }
 
 export class AppendChecks {
+  readonly keyPlacement: KeyPlacement
   readonly #parts: AppendChecksParts
 
   constructor(parts: AppendChecksParts) {
     this.#parts = parts
+    this.keyPlacement = new KeyPlacement(parts)
   }
 
   /** A topic ignores the headers unless it opts in, so a producer names the checks that it relies on. @returns An error message, or null. */
@@ -124,7 +127,9 @@ export class AppendChecks {
         message: 'Cannot append the batch: the topic configs have changed',
       }
     if (conditions === undefined) return null
-    const { ids, expectedOffset, token, keys } = conditions
+    const { ids, expectedOffset, token, keys, misplaced } = conditions
+    const placementFailure = misplaced && this.keyPlacement.findFailure(misplaced, config)
+    if (placementFailure && partition.log.producers().check(header).kind === 'new') return placementFailure
     const isPlacedById = (requiredChecks & CHECKS_ID) !== 0
     const idFailure = ids && deduplication.findFailure(partition, { header, ids, acks, isPlacedById })
     if (idFailure) return idFailure
@@ -181,6 +186,7 @@ export class AppendChecks {
     if (keys !== null) this.#parts.keyConditions.appended(partition, keys, baseOffset)
     if ((checks & CHECKS_ID) !== 0)
       this.#parts.deduplication.appended(partition, conditions?.ids, baseOffset, timestamp)
+    if (conditions?.misplaced !== undefined) this.keyPlacement.note(partition)
     if (partitionCount > 0) noteCountedAppend(this.#parts.image(), partition)
   }
 }

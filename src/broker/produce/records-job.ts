@@ -1,5 +1,6 @@
 /** Translates a topic's configuration into the rules for one produced batch. */
 import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { Placement } from '../../records/append-conditions.ts'
 import { codecId } from '../../records/batch-header.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
@@ -11,6 +12,7 @@ export function recordsJob(
   header: BatchHeader,
   config: TopicConfig,
   nowMs: number,
+  placement: Placement | undefined,
 ): RecordsJob {
   const rules = {
     usesAppendTime: config.messageTimestampType === 'LogAppendTime',
@@ -18,7 +20,14 @@ export function recordsJob(
     timestampMsMax: nowMs + config.messageTimestampAfterMaxMs,
     requiresKeys: config.cleanupPolicy.includes('compact'),
   }
-  return { batch, header, rules, recompression: recompressionOf(header, config), checks: checksOf(config) }
+  return {
+    batch,
+    header,
+    rules,
+    recompression: recompressionOf(header, config),
+    checks: checksOf(config),
+    placement,
+  }
 }
 
 /** As in Kafka, a batch that already has the topic's codec is kept, whatever its level. */

@@ -14,7 +14,7 @@ export const DELIBERATE = {
   ],
   extensions: [
     /^ApiVersions \| valid \| apiKeys\/(10\d\d|110[01]) \| absent -> .*$/,
-    /^.*\/configs\/(durability|conditional\.append\.enable|key\.condition\.enable|fencing\.lock|deduplication\.window\.ms|retention\.share\.groups|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
+    /^.*\/configs\/(durability|conditional\.append\.enable|key\.condition\.enable|fencing\.lock|deduplication\.window\.ms|key\.placement|retention\.share\.groups|confluent\.(key|value)\.schema\.validation) \| absent -> .*$/,
   ],
   'newer-configs': [
     /^.*\/configs\/((log\.)?remote\.copy\.lag|max\.decompressed|errors\.deadletterqueue)\.[a-z.]+ \| absent -> .*$/,

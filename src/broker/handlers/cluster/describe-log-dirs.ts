@@ -90,7 +90,10 @@ export async function handleDescribeLogDirs(
     unreachableBrokers: services.unreachableIds(),
     fullBudgets: findNearlyFull(services.limits.measure(), services.heapLimitBytes),
     retentionNotes: await services.retention.describe(),
-    appendNotes: services.deduplication.describe(services.config.nodeId),
+    appendNotes: [
+      ...services.deduplication.describe(services.config.nodeId),
+      ...services.appendChecks.keyPlacement.describe(),
+    ],
     brokerVersion: PACKAGE_VERSION,
     brokerCommit: COMMIT,
     results: [

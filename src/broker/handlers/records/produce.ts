@@ -268,7 +268,10 @@ function checkBatch(call: Call, partition: Partition, data: PartitionData): Reco
   if (rejection !== null) return rejected(call, partition, rejection)
   if (isTransactional(header.attributes) && !services.transactions.isEnabled)
     return failed(index, 'INVALID_TXN_STATE', transactionsDisabled(services))
-  return recordsJob(batch, header, config, services.retention.clock.wallTimeMs())
+  // A dead letter's partition is the broker's own choice.
+  const placement =
+    context.isInternal === true ? undefined : services.appendChecks.keyPlacement.of(partition, config)
+  return recordsJob(batch, header, config, services.retention.clock.wallTimeMs(), placement)
 }
 
 /** Appends a batch whose records have been checked, and responds once it is acknowledged. */

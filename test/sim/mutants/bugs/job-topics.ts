@@ -57,6 +57,16 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     catcher: scenario('id-memory', 'J1: writes nothing while'),
   },
   {
+    id: 'misplaced-key-is-written',
+    file: 'src/broker/produce/key-placement.ts',
+    find: "config.keyPlacement !== 'refuse'",
+    replace: 'index >= 0',
+    what: 'a topic that refuses misplaced keys takes a duplicate in another partition',
+    breaks: ['J1'],
+    scenarios: [],
+    catcher: scenario('key-placement', 'J1: is refused'),
+  },
+  {
     id: 'id-table-misses-append',
     file: 'src/services/deduplication/deduplication.ts',
     find: 'leader.dataBatchCount === batchCount',

@@ -1,0 +1,94 @@
+/**
+ * Finds keys that are in another partition than Java's client, ours and the gateway would choose. IDs and the order of a key hold
+ * within a partition, so a producer with another partitioner escapes both. Data plane: one hash for each key that is checked.
+ *
+ * The notes are in the memory of the leader that saw the key. They are neither stored nor copied.
+ */
+import type { Clock } from '../../env/index.ts'
+import { configsOf, GROUP_RESOURCE } from '../../metadata/cluster-image.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { shareConfigShape } from '../../metadata/config-share.ts'
+import type { TopicConfig } from '../../metadata/topic-config.ts'
+import type { MisplacedKey, Placement } from '../../records/append-conditions.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { PartitionRegistry } from '../partitions/partition-registry.ts'
+import type { ConditionFailure } from './conditional-append.ts'
+import type { AppendNote } from './deduplication-port.ts'
+
+/** A note outlasts the pause of a producer that runs daily. */
+const NOTE_MS = 25 * 3_600_000
+/** Beyond this, the partition whose last misplaced key is the oldest is forgotten. */
+const NOTED_PARTITIONS_MAX = 1000
+const REMEDY =
+  "Use Java's partitioner in every producer: in librdkafka and its bindings, set partitioner=murmur2_random"
+
+interface KeyPlacementParts {
+  readonly clock: Clock
+  readonly image: () => ClusterImage
+  readonly partitions: PartitionRegistry
+}
+
+interface Sighting {
+  readonly topic: string
+  readonly topicId: string
+  /** Monotonic. */
+  readonly atMs: number
+}
+
+export class KeyPlacement {
+  readonly #parts: KeyPlacementParts
+  /** By `topic-partition`, oldest first. */
+  readonly #sightings = new Map<string, Sighting>()
+
+  constructor(parts: KeyPlacementParts) {
+    this.#parts = parts
+  }
+
+  /** @returns Undefined if nothing on this topic depends on the partitions of keys. */
+  of({ topicId, index }: Partition, config: TopicConfig): Placement | undefined {
+    if (config.keyPlacement === 'ignore') return undefined
+    const coversAllKeys = config.keyPlacement === 'refuse' || this.#hasOrderedQueue(config)
+    if (!coversAllKeys && config.deduplicationWindowMs === 0) return undefined
+    const partitionCount = this.#parts.image().topicsById.get(topicId)?.partitions.length ?? 0
+    return partitionCount > Math.max(1, index)
+      ? { partition: index, partitionCount, coversAllKeys }
+      : undefined
+  }
+
+  findFailure({ index, partition }: MisplacedKey, config: TopicConfig): ConditionFailure | null {
+    if (config.keyPlacement !== 'refuse') return null
+    const message = `Cannot append the batch: the key of record ${index} belongs in partition ${partition}, and the topic has key.placement=refuse. ${REMEDY}`
+    return { error: 'INVALID_RECORD', message }
+  }
+
+  /** Call when a misplaced key has been appended. */
+  note({ topic, topicId, index }: Partition): void {
+    const name = `${topic}-${index}`
+    this.#sightings.delete(name)
+    this.#sightings.set(name, { topic, topicId, atMs: this.#parts.clock.monotonicMs() })
+    if (this.#sightings.size > NOTED_PARTITIONS_MAX)
+      this.#sightings.delete(this.#sightings.keys().next().value!)
+  }
+
+  describe(): AppendNote[] {
+    const { clock, image, partitions } = this.#parts
+    return [...this.#sightings].flatMap(([name, { topic, topicId, atMs }]) => {
+      const isCurrent = clock.monotonicMs() - atMs < NOTE_MS && image().topicsById.has(topicId)
+      if (!isCurrent || partitions.topicConfig(topic).keyPlacement !== 'warn') return []
+      return {
+        key: `placement ${topic}`,
+        message: `Topic ${topic} gets keys in other partitions than Java's and Millrace's clients choose, so duplicates can be written and jobs of one key can overlap`,
+        advice: `${REMEDY}. The topic config key.placement=refuse enforces that; if all producers agree on another placement, set key.placement=ignore`,
+        partitions: [name],
+        isRefusing: false,
+      }
+    })
+  }
+
+  #hasOrderedQueue({ retentionShareGroups }: TopicConfig): boolean {
+    return retentionShareGroups.some((name) => {
+      const entries = configsOf(this.#parts.image(), { type: GROUP_RESOURCE, name })
+      return entries.get(shareConfigShape.ordersByKey.name)?.trim().toLowerCase() === 'true'
+    })
+  }
+}
