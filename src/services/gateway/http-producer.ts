@@ -3,6 +3,7 @@
  *
  * Invariants:
  * - A body is read only after the caller is authorized, and only into memory that is reserved.
+ * - Decompression stops at the limit of a body.
  * - A batch is sent again only if it is certain that it was not written.
  */
 import { groupBy } from '../../base/group-by.ts'
@@ -22,11 +23,14 @@ import {
   KEY_CONDITION_HEADER,
 } from '../../records/append-conditions.ts'
 import { BatchBuilder } from '../../records/batch-builder.ts'
+import { loadCodec } from '../../records/compression/codec-set.ts'
+import type { Codec } from '../../records/compression/codec.ts'
+import { RecordError } from '../../records/record-error.ts'
 import { DEDUPLICATION_ID_HEADER, parseDuplicates } from '../../records/record-ids.ts'
-import { toBytes } from '../../security/sasl/mechanism.ts'
 import type { BrokerLinks, Caller } from './broker-links.ts'
-import { GatewayError, unavailable } from './gateway-error.ts'
-import { formatOf, parseRecords } from './produce-body.ts'
+import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
+import { intakeOf } from './intake.ts'
+import { parseRecords } from './produce-body.ts'
 import type { PostedRecord } from './produce-body.ts'
 import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
 import type { Outcome, Reply } from './produce-outcome.ts'
@@ -76,26 +80,37 @@ export class HttpProducer {
     partition: string | undefined,
   ): Promise<Reply> {
     const { authorizer, image, limits } = this.#links.services
-    const format = formatOf(request)
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
+    const intake = intakeOf(request)
     // An earlier leader would reject it too, but name the wrong cause.
-    if (request.headers.has('idempotency-key') && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
-      throw new GatewayError(
-        42202,
-        `Cannot use Idempotency-Key: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`,
-      )
+    const { idHeaders, idFields } = intake.webhook
+    const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
+    if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
+      throw new GatewayError(42202, `Cannot use an ID: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`)
     if (Number(request.headers.get('content-length')) > BODY_BYTES_MAX) throw tooLarge()
     await this.#awaitQuota(caller)
     const user = limits.userOf(caller)
-    const body = await this.#readBody(request, caller)
-    const bytes = body.length * BODY_COPIES
+    const gzip = intake.needsInflating ? await loadCodec('gzip') : null
+    const sent = await this.#readBody(request, caller)
+    const content = gzip === null ? sent : inflate(gzip, sent)
+    if (gzip !== null && limits.requests.usedBy(user) + content.length > limits.requests.shareOf(user))
+      throw overShare()
+    const bytes = Math.max(sent.length, content.length) * BODY_COPIES
     limits.requests.add(user, bytes)
     try {
-      const records = parseRecords(request, format, body, partition)
-      const writes = this.#place(records, await this.#getTopic(name), request.headers.get('idempotency-key'))
-      await this.#write(name, writes, caller)
-      return replyOf(writes.map(({ outcome }) => outcome))
+      const records = parseRecords(request, intake, { sent, content }, partition)
+      const writes = this.#place(records, await this.#getTopic(name))
+      await this.#write(
+        name,
+        writes.filter(({ record }) => record.repeats === null),
+        caller,
+      )
+      return replyOf(
+        writes.map(({ record: { repeats }, outcome }) =>
+          repeats === null ? outcome : asDuplicate(writes[repeats]!.outcome),
+        ),
+      )
     } finally {
       limits.requests.add(user, -bytes)
     }
@@ -122,11 +137,7 @@ export class HttpProducer {
       if (body === undefined)
         throw new GatewayError(40801, `Cannot read the request: its body did not arrive within ${BODY_MS} ms`)
       if (body !== null) return body
-      if (held.canGrow) throw tooLarge()
-      throw new GatewayError(
-        42902,
-        "Cannot produce: the user's requests exceed its share of memory.in.flight.max.bytes. Retry later",
-      )
+      throw held.canGrow ? tooLarge() : overShare()
     } finally {
       // After a timeout, the body still arrives.
       held.canGrow = false
@@ -160,22 +171,13 @@ export class HttpProducer {
     return topic
   }
 
-  /** @param requestId - Keeps the records without a key together, and so in order. */
-  #place(
-    records: readonly PostedRecord[],
-    { name, partitions }: TopicImage,
-    requestId: string | undefined,
-  ): Write[] {
+  #place(records: readonly PostedRecord[], { name, partitions }: TopicImage): Write[] {
     const led = [...partitions.keys()].filter((index) => partitions[index]!.leader !== null)
     const keyless = led[this.#random.below(Math.max(1, led.length))] ?? 0
     const outcome = unavailable("the partition's leader is unreachable")
     return records.map((record) => {
-      const id =
-        requestId !== undefined
-          ? toBytes(requestId)
-          : (record.headers.find(({ key }) => key === DEDUPLICATION_ID_HEADER)?.value ?? null)
       const partition =
-        record.partition ?? keyPartitioner(name, record.key ?? id, partitions.length) ?? keyless
+        record.partition ?? keyPartitioner(name, record.key ?? record.placedBy, partitions.length) ?? keyless
       if (partition >= partitions.length)
         throw new GatewayError(40402, `Cannot produce: topic ${name} has no partition ${partition}`)
       return { record, partition, outcome }
@@ -238,6 +240,30 @@ function settle(batch: readonly Write[], response: PartitionResponse): void {
     else if (original) write.outcome = { partition, offset: original.offset, duplicate: true }
     else if (duplicates.size === 0 || original === null) write.outcome = failure
   }
+}
+
+function asDuplicate(original: Outcome): Outcome {
+  return original instanceof GatewayError ? original : { ...original, duplicate: true }
+}
+
+function inflate(gzip: Codec, body: Uint8Array): Uint8Array {
+  try {
+    return gzip.decompress(body, BODY_BYTES_MAX)
+  } catch (error) {
+    if (!(error instanceof RecordError)) throw error
+    if (error.code !== 'RECORDS_TOO_LARGE') throw badRequest('the body is not valid gzip')
+    throw new GatewayError(
+      41301,
+      `Cannot read the request: its body decompresses to more than ${BODY_BYTES_MAX} bytes`,
+    )
+  }
+}
+
+function overShare(): GatewayError {
+  return new GatewayError(
+    42902,
+    "Cannot produce: the user's requests exceed its share of memory.in.flight.max.bytes. Retry later",
+  )
 }
 
 function tooLarge(): GatewayError {

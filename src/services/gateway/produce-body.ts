@@ -1,71 +1,70 @@
-/** Reads the records of a POST: the REST Proxy's JSON, or any other JSON as the value of one record. The content type decides. */
+/** Reads the records of a POST, in the format that its `Intake` names. */
+import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpRequest } from '../../env/index.ts'
 import { NOT_BEFORE_HEADER, TIME_MS_MIN } from '../../records/not-before.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
-import { DEDUPLICATION_ID_HEADER } from '../../records/record-ids.ts'
+import { DEDUPLICATION_ID_HEADER, idText } from '../../records/record-ids.ts'
 import { isList, isObject, parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
 import { SchemaFault } from '../../schemas/core/schema-fault.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { badRequest, GatewayError } from './gateway-error.ts'
+import type { BodyFormat, Intake } from './intake.ts'
 import { findText, JSON_KEY_HEADER } from './record-event.ts'
-import { parseQuery, parseTime } from './request-input.ts'
+import { parseTime } from './request-input.ts'
+import { idOf, keptHeadersOf } from './webhook.ts'
 
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200
-/** Of the query, which is copied into every record, times the number of records. */
+/** Of the query and the kept headers, which are copied into every record, times the number of records. */
 const COPIED_BYTES_MAX = 2 * 1024 * 1024
 /** Leaves space for the record's index in an ID. */
 const IDEMPOTENCY_KEY = /^[ -~]{1,250}$/
 const FIELDS = ['key', 'value', 'partition', 'headers', 'notBefore']
 const SCHEMA_FIELDS = ['key_schema', 'key_schema_id', 'value_schema', 'value_schema_id']
 
-export type BodyFormat = 'plain' | 'json' | 'binary'
-
 export interface PostedRecord {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
+  /** Chooses the partition if there is no key. A request's ID keeps its records together, and so in order. */
+  readonly placedBy: Uint8Array | null
+  /** The index of an earlier record of the request with the same `idField`. */
+  readonly repeats: number | null
 }
 
-/** A form cannot send any of these types, so a page needs a preflight. */
-export function formatOf({ headers }: HttpRequest): BodyFormat {
-  const type = (headers.get('content-type') ?? '').split(';')[0]!.trim().toLowerCase()
-  if ((headers.get('content-encoding') ?? 'identity') !== 'identity')
-    throw new GatewayError(
-      41501,
-      'Cannot read the request: Content-Encoding is not supported. Send the body uncompressed',
-    )
-  if (/^application\/vnd\.kafka\.json\.v[12]\+json$/.test(type)) return 'json'
-  if (/^application\/vnd\.kafka(\.binary)?\.v[12]\+json$/.test(type)) return 'binary'
-  if (/^application\/(?!vnd\.kafka)([\w.-]+\+)?json$/.test(type)) return 'plain'
-  throw new GatewayError(
-    41501,
-    'Cannot read the request: Content-Type must be application/json, application/vnd.kafka.json.v2+json or application/vnd.kafka.binary.v2+json',
-  )
+export interface Body {
+  readonly sent: Uint8Array
+  /** Decompressed, if the intake needs that. */
+  readonly content: Uint8Array
 }
 
 /** @param partitionText - From the path. @throws {GatewayError} */
 export function parseRecords(
   request: HttpRequest,
-  format: BodyFormat,
-  body: Uint8Array,
+  intake: Intake,
+  body: Body,
   partitionText: string | undefined,
 ): PostedRecord[] {
-  const query = parseQuery(request.query ?? '', ['key', 'partition', 'notBefore'], ['header'])
-  const id = request.headers.get('idempotency-key')
-  if (id !== undefined && !IDEMPOTENCY_KEY.test(id))
-    throw badRequest('Idempotency-Key must have 1 to 250 printable ASCII characters')
-  const key = query.has('key') ? toBytes(query.get('key')!) : null
-  const commonHeaders = query.getAll('header').map(parseHeader)
-  const json = parseBody(body, format)
-  const entries = format === 'plain' ? [{}] : isObject(json) ? json['records'] : undefined
-  if (!isList(entries) || entries.length === 0 || entries.length > RECORDS_MAX)
-    throw invalid(`records must be an array of 1 to ${RECORDS_MAX} objects`)
-  if (format === 'json' && isObject(json) && SCHEMA_FIELDS.some((name) => (json[name] ?? null) !== null))
-    throw invalid('the gateway does not encode with a schema. Send encoded records in the binary format')
-  if (entries.length * (request.query ?? '').length > COPIED_BYTES_MAX)
+  const { format, query, webhook, event } = intake
+  const requestId = requestIdOf(request, intake)
+  const key = query.has('key') ? toBytes(query.get('key')!) : (event?.key ?? null)
+  const kept = [
+    ...(event?.headers ?? []),
+    ...keptHeadersOf(webhook, request).filter(
+      (own) => event?.headers.some((each) => each.key === own.key) !== true,
+    ),
+  ]
+  const commonHeaders = [...query.getAll('header').map(parseHeader), ...kept]
+  const values = format === 'json' || format === 'binary' ? null : valuesOf(intake, body)
+  const entries = values?.map(() => ({})) ?? parseEnvelope(body.content, format)
+  const copiedBytes = kept.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    (request.query ?? '').length,
+  )
+  if (entries.length * copiedBytes > COPIED_BYTES_MAX)
     throw invalid(`the query would add more than ${COPIED_BYTES_MAX} bytes to the records`)
+  const indexById = new Map<string, number>()
   return entries.map((entry, index) => {
     const at = `records[${index}]`
     if (!isObject(entry) || Object.keys(entry).some((name) => !FIELDS.includes(name)))
@@ -75,27 +74,87 @@ export function parseRecords(
     const notBefore = entry['notBefore'] ?? query.get('notBefore')
     if (notBefore !== null)
       headers.push({ key: NOT_BEFORE_HEADER, value: toBytes(String(parseDueTime(notBefore))) })
-    // No HTTP header has a line feed, so these IDs differ from those of every other key.
-    if (id !== undefined)
-      headers.push({ key: DEDUPLICATION_ID_HEADER, value: toBytes(index === 0 ? id : `${id}\n${index}`) })
+    let repeats: number | null = null
+    if (webhook.idFields.length > 0) {
+      const id = idOf(webhook, request, values![index]!.fields)
+      repeats = indexById.get(idText(id)) ?? null
+      indexById.set(idText(id), repeats ?? index)
+      headers.push({ key: DEDUPLICATION_ID_HEADER, value: id })
+    } else if (requestId !== null) {
+      // No HTTP header has a line feed, so these IDs differ from those of every other request.
+      const value = index === 0 ? requestId : joinBytes([requestId, toBytes(`\n${index}`)])
+      headers.push({ key: DEDUPLICATION_ID_HEADER, value })
+    }
     return {
       key: encode(entry['key'], format, `${at}.key`) ?? key,
-      value: format === 'plain' ? body : encode(entry['value'], format, `${at}.value`),
+      value: values === null ? encode(entry['value'], format, `${at}.value`) : values[index]!.bytes,
       partition: parsePartition(partitionText ?? entry['partition'] ?? query.get('partition')),
       headers,
+      placedBy: requestId ?? headers.find((header) => header.key === DEDUPLICATION_ID_HEADER)?.value ?? null,
+      repeats,
     }
   })
 }
 
-function parseBody(body: Uint8Array, format: BodyFormat): unknown {
+/** Null if there is none, or each record has its own. The URL's choice comes before `Idempotency-Key`. */
+function requestIdOf(request: HttpRequest, { webhook }: Intake): Uint8Array | null {
+  if (webhook.idFields.length > 0) return null
+  if (webhook.idHeaders.length > 0) return idOf(webhook, request, null)
+  const id = request.headers.get('idempotency-key')
+  if (id !== undefined && !IDEMPOTENCY_KEY.test(id))
+    throw badRequest('Idempotency-Key must have 1 to 250 printable ASCII characters')
+  return id === undefined ? null : toBytes(id)
+}
+
+function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[] {
+  // Only embedded JSON is serialized again, and must then keep every digit.
+  const json = parseText(textOf(body), format === 'json')
+  const entries = isObject(json) ? json['records'] : undefined
+  if (!isList(entries) || entries.length === 0 || entries.length > RECORDS_MAX)
+    throw invalid(`records must be an array of 1 to ${RECORDS_MAX} objects`)
+  if (format === 'json' && isObject(json) && SCHEMA_FIELDS.some((name) => (json[name] ?? null) !== null))
+    throw invalid('the gateway does not encode with a schema. Send encoded records in the binary format')
+  return entries
+}
+
+/** The value of each record, and the fields in which `idField` looks. */
+function valuesOf(
+  { format, type, webhook, event, keepsEncoding }: Intake,
+  { sent, content }: Body,
+): { readonly bytes: Uint8Array | null; readonly fields?: unknown }[] {
+  const needsFields = webhook.idFields.length > 0
+  if (format === 'plain') return [{ bytes: content, fields: parseText(textOf(content), needsFields) }]
+  if (format === 'raw') {
+    // A CloudEvent without data has no value.
+    const bytes = event?.isBinary === true && content.length === 0 ? null : keepsEncoding ? sent : content
+    if (!needsFields) return [{ bytes }]
+    const text = textOf(content)
+    // Some senders label JSON as a form. No form starts with a brace, which it would encode.
+    const isForm = type === 'application/x-www-form-urlencoded' && !text.startsWith('{')
+    return [{ bytes, fields: isForm ? Object.fromEntries(new URLSearchParams(text)) : parseText(text, true) }]
+  }
+  const lines = textOf(content).split(/\r?\n/)
+  const count = lines.filter((line) => line.trim() !== '').length
+  if (count === 0 || count > RECORDS_MAX) throw invalid(`the body must have 1 to ${RECORDS_MAX} lines`)
+  return lines.flatMap((line, index) =>
+    line.trim() === ''
+      ? []
+      : { bytes: toBytes(line), fields: parseText(line, needsFields, `line ${index + 1}`) },
+  )
+}
+
+function textOf(body: Uint8Array): string {
   const text = findText(body)
   if (text === null) throw badRequest('the body is not UTF-8')
+  return text
+}
+
+function parseText(text: string, keepsDigits: boolean, what = 'the body'): unknown {
   try {
-    // Only embedded JSON is serialized again, and must then keep every digit.
-    return format === 'json' ? parseJson(text, DEPTH_MAX, { numbers: 'written' }) : JSON.parse(text)
+    return keepsDigits ? parseJson(text, DEPTH_MAX, { numbers: 'written' }) : JSON.parse(text)
   } catch (error) {
     if (error instanceof SchemaFault || error instanceof SyntaxError)
-      throw badRequest(`the body is not valid JSON: ${error.message}`)
+      throw badRequest(`${what} is not valid JSON: ${error.message}`)
     throw error
   }
 }

@@ -37,3 +37,8 @@ export function parseTime(name: string, value: unknown, alternatives = ''): numb
 function isIsoTime(text: string): boolean {
   return ISO_TIME.test(text) && new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10))
 }
+
+/** The bytes of an HTTP header's value, which arrives with one character for each. */
+export function headerBytes(value: string): Uint8Array {
+  return Uint8Array.from(value, (character) => character.charCodeAt(0))
+}

@@ -1,0 +1,65 @@
+/** Decides from the URL and the headers of a POST how its body becomes records, before the body is read. */
+import type { HttpRequest } from '../../env/index.ts'
+import { findCloudEvent } from './cloud-event.ts'
+import type { CloudEvent } from './cloud-event.ts'
+import { badRequest, GatewayError } from './gateway-error.ts'
+import { parseQuery } from './request-input.ts'
+import { parseWebhook } from './webhook.ts'
+import type { Webhook } from './webhook.ts'
+
+/** `json` and `binary` are the REST Proxy's. `plain` is one JSON value, `lines` one on each line, and `raw` any bytes. */
+export type BodyFormat = 'plain' | 'lines' | 'raw' | 'json' | 'binary'
+
+export interface Intake {
+  readonly format: BodyFormat
+  readonly query: URLSearchParams
+  readonly webhook: Webhook
+  readonly event: CloudEvent | null
+  /** Without its parameters, in lower case. */
+  readonly type: string
+  /** The body is gzip, and its content is needed: as the value, or for the ID. */
+  readonly needsInflating: boolean
+  /** The value is the body as it was sent, compressed or not. */
+  readonly keepsEncoding: boolean
+}
+
+/** @throws {GatewayError} */
+export function intakeOf(request: HttpRequest): Intake {
+  const { headers } = request
+  const query = parseQuery(
+    request.query ?? '',
+    ['key', 'partition', 'notBefore', 'body'],
+    ['header', 'keep', 'idHeader', 'idField'],
+  )
+  const webhook = parseWebhook(query)
+  const type = (headers.get('content-type') ?? '').split(';')[0]!.trim().toLowerCase()
+  const isEnvelope = type.startsWith('application/vnd.kafka')
+  const event = isEnvelope ? null : findCloudEvent(request)
+  if ((query.get('body') ?? 'raw') !== 'raw') throw badRequest('body must be raw, or absent')
+  const format = query.has('body') || event?.isBinary === true ? 'raw' : formatOf(type)
+  const hasIdField = webhook.idFields.length > 0
+  if (hasIdField && isEnvelope && format !== 'raw')
+    throw badRequest("idField does not apply to the REST Proxy's formats. Use idHeader")
+  const encoding = (headers.get('content-encoding') ?? 'identity').toLowerCase()
+  const keepsEncoding = webhook.keptHeaders.includes('content-encoding')
+  if (keepsEncoding && format !== 'raw') throw badRequest('keep=content-encoding needs body=raw')
+  const needsInflating = encoding !== 'identity' && (!keepsEncoding || hasIdField)
+  if (needsInflating && encoding !== 'gzip' && encoding !== 'x-gzip')
+    throw new GatewayError(
+      41501,
+      'Cannot read the request: Content-Encoding must be gzip. To store another as it is, add body=raw&keep=content-encoding to the URL',
+    )
+  return { format, query, webhook, event, type, needsInflating, keepsEncoding }
+}
+
+/** A form cannot send any of these types, so only a URL that asks for it takes one. */
+function formatOf(type: string): BodyFormat {
+  if (/^application\/vnd\.kafka\.json\.v[12]\+json$/.test(type)) return 'json'
+  if (/^application\/vnd\.kafka(\.binary)?\.v[12]\+json$/.test(type)) return 'binary'
+  if (/^application\/(?!vnd\.kafka)([\w.-]+\+)?json$/.test(type)) return 'plain'
+  if (/^application\/(x-)?(ndjson|jsonl|jsonlines)$/.test(type)) return 'lines'
+  throw new GatewayError(
+    41501,
+    'Cannot read the request: Content-Type must be application/json, application/x-ndjson, application/vnd.kafka.json.v2+json or application/vnd.kafka.binary.v2+json. To store any other body, add body=raw to the URL',
+  )
+}
