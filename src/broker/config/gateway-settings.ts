@@ -15,6 +15,6 @@ export const gatewaySettingsShape = {
     fallback: String(256 * 1024 * 1024),
     update: 'read-only',
     documentation:
-      'Bytes of other keys that an event stream may scan to catch up. It then gets a reset event, and continues at the end.',
+      'Bytes of other keys that an event stream may scan to catch up. It then gets a reset event, and continues with the newest records.',
   }),
 }

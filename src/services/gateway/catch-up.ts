@@ -1,23 +1,20 @@
-/** Brings one stream up to the feed of one partition: from the feed's recent runs if it can, and otherwise from the log. */
-import { Deque } from '../../base/deque.ts'
+/** Brings one stream up to the feed of one partition: by the key index and the runs in memory if it can, and otherwise from the log. */
 import { sleep } from '../../base/wait.ts'
+import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
 import { RETRY_MS, UNREADABLE_MS } from './log-source.ts'
-import type { Gap } from './log-source.ts'
 import { POLL_MS } from './partition-feed.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
-
-/** Each holds one fetch in memory, and never waits for a page. */
-const READS_MAX = 8
+import { ScanLimit } from './scan-limit.ts'
+import { SharedReads } from './shared-reads.ts'
 
 export class CatchUp {
-  readCount = 0
+  readonly reads: SharedReads
   readonly #ports: FeedPorts
   readonly #scanBytesMax: number
-  readonly #waiting = new Deque<() => void>()
-  #freeCount = READS_MAX
 
   constructor(ports: FeedPorts, scanBytesMax: number) {
+    this.reads = new SharedReads(ports)
     this.#ports = ports
     this.#scanBytesMax = scanBytesMax
   }
@@ -25,9 +22,12 @@ export class CatchUp {
   /** Reads the state of the stream and the feed again after each wait. @param isFresh - The position has just been looked up. */
   async run(stream: EventStream, feed: PartitionFeed, isFresh: boolean): Promise<void> {
     const { clock, outbox } = this.#ports
+    const limit = new ScanLimit(this.#scanBytesMax)
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
     let failingSinceMs = Infinity
+    // It waits for another's read only once at each position, since that may be of no use to it.
+    let waitedAt: Position | null = null
     // The caller may be in the middle of moving the feed.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
@@ -35,18 +35,23 @@ export class CatchUp {
       const position = stream.positionIn(feed)
       const next = feed.findNext(position, isVerified)
       if (next === 'live') break
+      const skipped = stream.keyHashes && feed.skipOthers(position, isVerified, stream.keyHashes)
       const isAhead = position.offset > (feed.position?.offset ?? -1)
       isVerified = false
       if (stream.isFull(nowMs)) await stream.whenWritable()
-      else if (next !== null) {
-        stream.replay(feed, next)
+      else if (skipped !== null || next !== null) {
+        if (skipped !== null) stream.advance(feed, skipped)
+        else stream.replay(feed, next!, 0)
+        failingSinceMs = Infinity
         await outbox.flushed()
       } else if (isAhead && nowMs - readAtMs < POLL_MS) await feed.polled.wait()
-      else if (position.offset < (feed.position?.offset ?? -1) && stream.scannedBytes > this.#scanBytesMax)
-        stream.skip(feed, { reason: 'scan-limit', to: feed.position! })
       else if (nowMs - failingSinceMs > UNREADABLE_MS) stream.endUnreadable(feed)
-      else {
-        const result = await this.#read(stream, feed)
+      else if (!this.#jumps(stream, feed, limit)) {
+        const nearby: Promise<unknown> | null =
+          waitedAt === position ? null : this.reads.findNearby(stream, feed)
+        waitedAt = position
+        const result = await (nearby?.then(() => 'needless' as const) ?? this.reads.read(stream, feed, limit))
+        if (result === 'needless') continue
         if (typeof result !== 'string') stream.skip(feed, result)
         isVerified = result !== 'failed'
         failingSinceMs = isVerified ? Infinity : Math.min(failingSinceMs, nowMs)
@@ -58,21 +63,11 @@ export class CatchUp {
     stream.goLive(feed)
   }
 
-  async #read(stream: EventStream, feed: PartitionFeed): Promise<Gap | 'read' | 'failed'> {
-    const { clock, source, outbox } = this.#ports
-    if (this.#freeCount-- <= 0) await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    try {
-      if (stream.isEnded) return 'failed'
-      this.readCount++
-      return await source.read(feed.place, stream.positionIn(feed), 0, async (run) => {
-        if (stream.isEnded || feed.isClosed || stream.isFull(clock.monotonicMs())) return false
-        stream.replay(feed, run)
-        await outbox.flushed()
-        return true
-      })
-    } finally {
-      this.#freeCount++
-      this.#waiting.shift()?.()
-    }
+  /** Announces a gap if the stream has reached its scan limit. */
+  #jumps(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
+    const offsetBytes = this.reads.findOffsetBytes(feed)
+    const to = offsetBytes === null ? null : limit.findJump(stream, feed, offsetBytes)
+    if (to !== null) stream.skip(feed, { reason: 'scan-limit', to })
+    return to !== null
   }
 }

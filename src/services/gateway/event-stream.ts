@@ -15,6 +15,7 @@ import type { Caller } from './broker-links.ts'
 import type { CatchUp } from './catch-up.ts'
 import { formatPosition, idPrefix } from './event-id.ts'
 import type { Position } from './event-id.ts'
+import { hashOfKey } from './key-index.ts'
 import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import { formatNotice } from './record-event.ts'
@@ -66,7 +67,7 @@ export class EventStream implements HttpSource {
   readonly keys: readonly string[] | null
   readonly openedAtMs: number
   isEnded = false
-  /** Of other keys, since the stream was last live everywhere. */
+  /** Its part of the other keys' records that were read from the log, since it was last live everywhere. */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
@@ -77,6 +78,8 @@ export class EventStream implements HttpSource {
   readonly #expiresAtMs: number
   /** Null if empty. */
   #behind: Map<PartitionFeed, Position> | null = null
+  /** Kept only while it is behind. */
+  #keyHashes: ReadonlySet<number> | null = null
   #queue: Delivery[] | null = null
   #queuedBytes = 0
   #isBlocked = false
@@ -107,6 +110,11 @@ export class EventStream implements HttpSource {
 
   get isBehind(): boolean {
     return this.#behind !== null
+  }
+
+  /** For the key index. Null: every record. */
+  get keyHashes(): ReadonlySet<number> | null {
+    return (this.#keyHashes ??= this.keys && new Set(this.keys.map(hashOfKey)))
   }
 
   positionIn(feed: PartitionFeed): Position {
@@ -156,20 +164,30 @@ export class EventStream implements HttpSource {
     this.#ports.catchUp.run(this, feed, isFresh).catch(this.#ports.onDefect)
   }
 
-  /** While behind: takes the run that contains its position. */
-  replay(feed: PartitionFeed, run: Run): void {
+  /**
+   * While behind: takes the run that contains its position.
+   *
+   * @param share - Its part of the cost of reading the run, from 0 to 1. @returns The bytes of other keys that it is charged.
+   */
+  replay(feed: PartitionFeed, run: Run, share: number): number {
     const { offset } = this.positionIn(feed)
     const events: RecordEvent[] = []
     let scannedBytes = 0
     for (const event of run.events) {
       if (event.offset < offset) continue
       if (this.keys === null || (event.key !== null && this.keys.includes(event.key))) events.push(event)
-      else scannedBytes += event.size
+      else scannedBytes += share * event.size
     }
     if (events.length > 0) this.#deliver(this.#deliveryOf(feed, run, events), events)
     this.#behind!.set(feed, run.end)
     this.scannedBytes += scannedBytes
-    this.#charge(scannedBytes)
+    this.#charge(Math.ceil(scannedBytes))
+    return scannedBytes
+  }
+
+  /** While behind: passes records of other keys. */
+  advance(feed: PartitionFeed, to: Position): void {
+    this.#behind!.set(feed, to)
   }
 
   /** While behind: announces a gap, and continues after it. */
@@ -184,7 +202,7 @@ export class EventStream implements HttpSource {
   goLive(feed: PartitionFeed): void {
     this.#behind!.delete(feed)
     if (this.#behind!.size > 0) return
-    this.#behind = null
+    this.#behind = this.#keyHashes = null
     this.scannedBytes = 0
   }
 

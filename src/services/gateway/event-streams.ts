@@ -15,8 +15,10 @@ import type { TopicPosition } from './event-id.ts'
 import { EventStream } from './event-stream.ts'
 import type { StreamPorts, Subscriber } from './event-stream.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
+import { KeyIndex } from './key-index.ts'
 import { LogSource, RETRY_MS } from './log-source.ts'
 import { Outbox } from './outbox.ts'
+import { RunCache } from './run-cache.ts'
 import { TopicFeed } from './topic-feed.ts'
 
 /** Keeps an event ID below the 8 KiB that proxies allow for a header. */
@@ -56,6 +58,8 @@ export class EventStreams {
       onDefect,
       source: new LogSource(links),
       outbox: new Outbox(clock, onDefect),
+      index: new KeyIndex(),
+      cache: new RunCache(),
       recentBytesMax: () => Math.min(RECENT_BYTES_PER_FEED_MAX, RECENT_BYTES_MAX / this.#feedCount),
     }
     this.#links = links
@@ -108,7 +112,7 @@ export class EventStreams {
   }
 
   metrics(): MetricFamily[] {
-    const { counts, outbox, catchUp } = this.#ports
+    const { counts, outbox, catchUp, index } = this.#ports
     const behindCount = [...this.#streams].filter(({ isBehind }) => isBehind).length
     return [
       singleFamily('millrace_gateway_streams', 'gauge', 'Open event streams.', this.#streams.size),
@@ -151,8 +155,14 @@ export class EventStreams {
       singleFamily(
         'millrace_gateway_catch_up_reads_total',
         'counter',
-        'Reads of the log for a single event stream.',
-        catchUp.readCount,
+        'Reads of the log for event streams that are catching up.',
+        catchUp.reads.readCount,
+      ),
+      singleFamily(
+        'millrace_gateway_key_index_bytes',
+        'gauge',
+        'Memory of the index of keys, at most 32 MiB.',
+        index.bytes,
       ),
     ]
   }
@@ -247,6 +257,7 @@ export class EventStreams {
     }
     for (const topic of this.#topics.values())
       if (topic.streams.size === 0 && nowMs - topic.leftAtMs > FEED_IDLE_MS) this.#update(topic, false)
+    this.#ports.cache.trim(this.#topics.size === 0 ? Infinity : nowMs)
     this.#cancelTick = this.#topics.size === 0 ? null : clock.after(TICK_MS, () => this.#tick())
   }
 

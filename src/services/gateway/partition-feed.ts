@@ -1,19 +1,23 @@
 /**
- * The one reader of a partition on this broker, and its recent runs. Data plane.
+ * The one reader of a partition on this broker, and what is known about the partition without another read. Data plane.
  *
  * Invariants:
  * - `position` moves in the turn in which the audience gets the run, so it is also the position of every live stream.
  * - The recent runs are contiguous, and end at `position`.
+ * - Only runs below `position` are indexed or cached. A truncation there is a gap for the feed, which then starts a new history.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
 import type { Clock } from '../../env/index.ts'
 import type { Position } from './event-id.ts'
+import type { KeyIndex } from './key-index.ts'
 import { RETRY_MS, UNREADABLE_MS } from './log-source.ts'
 import type { LogSource } from './log-source.ts'
 import type { Outbox } from './outbox.ts'
 import type { Place } from './record-event.ts'
-import type { Run } from './runs.ts'
+import type { RunCache } from './run-cache.ts'
+import { isContinuedBy } from './runs.ts'
+import type { History, Run } from './runs.ts'
 import { Signal } from './waits.ts'
 
 /** Also how long it can take to leave a replica that has dropped out of sync. */
@@ -24,6 +28,8 @@ export interface FeedPorts {
   readonly clock: Clock
   readonly source: LogSource
   readonly outbox: Outbox
+  readonly index: KeyIndex
+  readonly cache: RunCache
   /** For one feed. */
   readonly recentBytesMax: () => number
   readonly onDefect: (error: Error) => void
@@ -47,6 +53,7 @@ export class PartitionFeed {
   readonly #audience: Audience
   readonly #recent: Run[] = []
   #recentBytes = 0
+  #history: History = Symbol()
 
   constructor(ports: FeedPorts, place: Place, audience: Audience) {
     this.#ports = ports
@@ -55,22 +62,42 @@ export class PartitionFeed {
     this.#follow().catch(ports.onDefect)
   }
 
-  /**
-   * What follows a position: a recent run, nothing (`live`), or null if only the log can tell.
-   *
-   * @param isVerified - The log has just confirmed the position. Otherwise its epoch must match, since it may precede a truncation.
-   */
-  findNext({ offset, epoch }: Position, isVerified: boolean): Run | 'live' | null {
+  /** What follows a position: a run in memory, nothing (`live`), or null if only the log can tell. @param isVerified - As for `isContinuedBy`. */
+  findNext(position: Position, isVerified: boolean): Run | 'live' | null {
+    const { offset, epoch } = position
     if (offset === this.position?.offset) return isVerified || epoch === this.position.epoch ? 'live' : null
-    // Deleted records must not be served from memory.
-    if (offset < this.#ports.source.startOffsetOf(this.place)) return null
+    if (this.#isDeleted(position)) return null
     const run = this.#recent.findLast(({ start }) => start.offset <= offset)
-    if (run === undefined || offset >= run.end.offset) return null
-    return isVerified || epoch === (offset === run.start.offset ? run.start : run.end).epoch ? run : null
+    if (run !== undefined && isContinuedBy(run, position, isVerified)) return run
+    return this.#ports.cache.find(this.#history, position, isVerified)
+  }
+
+  /** As `KeyIndex.skip`. */
+  skipOthers(position: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
+    return this.#isDeleted(position)
+      ? null
+      : this.#ports.index.skip(this.#history, position, isVerified, hashes)
+  }
+
+  /** From here on, a search for a key needs no scan. Call once `position` is known. */
+  findIndexStart(): Position {
+    return this.#ports.index.findStart(this.#history, this.position!)
+  }
+
+  /** Call before a stream reads the log. @returns What keeps each of its runs for the other streams. */
+  beginRead(): (run: Run) => void {
+    const { index, cache, clock } = this.#ports
+    const [history, endOffset] = [this.#history, this.position?.offset ?? 0]
+    return (run) => {
+      if (history !== this.#history || this.isClosed || run.end.offset > endOffset) return
+      index.add(history, run)
+      cache.add(history, run, clock.monotonicMs())
+    }
   }
 
   close(): void {
     this.isClosed = true
+    this.#endHistory()
     this.polled.notify()
   }
 
@@ -101,6 +128,7 @@ export class PartitionFeed {
     // Each stream then finds the gap by itself, as after a reconnection.
     this.#audience.detach(this)
     this.#trim(-1)
+    this.#endHistory()
     this.position = result.to
     return true
   }
@@ -109,11 +137,22 @@ export class PartitionFeed {
     if (this.isClosed) return false
     this.#audience.publish(this, run)
     this.position = run.end
+    this.#ports.index.add(this.#history, run)
     this.#recent.push(run)
     this.#recentBytes += run.size
     this.#trim(this.#ports.recentBytesMax())
     await this.#ports.outbox.flushed()
     return true
+  }
+
+  #endHistory(): void {
+    this.#ports.index.forget(this.#history)
+    this.#history = Symbol()
+  }
+
+  /** Deleted records must be neither served nor skipped from memory. */
+  #isDeleted({ offset }: Position): boolean {
+    return offset < this.#ports.source.startOffsetOf(this.place)
   }
 
   #trim(bytesMax: number): void {

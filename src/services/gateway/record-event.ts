@@ -48,6 +48,11 @@ export class RecordEvent {
     return this.size > RECORD_BYTES_MAX
   }
 
+  /** What its bytes keep in memory. */
+  get buffer(): ArrayBufferLike | undefined {
+    return (this.#record.value ?? this.#record.key)?.buffer
+  }
+
   /** All that follows the line of the ID. */
   get text(): string {
     return (this.#text ??= this.#format())

@@ -26,9 +26,26 @@ export interface Run {
   readonly size: number
 }
 
+/** The identity of a partition's log between two gaps of its feed. What was read under another may have been truncated. */
+export type History = symbol
+
 export interface Fetched {
   readonly bytes: Uint8Array
   readonly aborted: readonly { readonly producerId: number; readonly firstOffset: number }[]
+}
+
+/**
+ * Whether the records after a position are in this range.
+ *
+ * @param isVerified - The log has just confirmed the position. Otherwise its epoch must match, since it may precede a truncation.
+ */
+export function isContinuedBy(
+  { start, end }: Pick<Run, 'start' | 'end'>,
+  { offset, epoch }: Position,
+  isVerified: boolean,
+): boolean {
+  if (offset < start.offset || offset >= end.offset) return false
+  return isVerified || epoch === (offset === start.offset ? start : end).epoch
 }
 
 /** Decompresses one batch at a time. @throws {RecordError} */

@@ -1,5 +1,5 @@
 /** The HTTP gateway on simulated brokers. GATEWAY_SEEDS sets the number of random runs. */
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { BrokerLinks } from '../../../src/services/gateway/broker-links.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
@@ -326,6 +326,127 @@ it('HG2: the search for a key stops at its limit, and says so', async () => {
   await send(['mine'], { key: 'k' })
   await settle(500, page)
   expect([page.values, page.of('reset')]).toMatchObject([['mine'], [{ reason: 'scan-limit', to: 6 }]])
+})
+
+describe('pages that catch up', () => {
+  const ONE_BROKER = { 'default.replication.factor': '1', 'min.insync.replicas': '1' }
+  const KEYS = Array.from({ length: 20 }, (_, index) => `user-${index}`)
+
+  async function startOne(settings = {}) {
+    const { cluster, settle, send, ...rest } = await start({
+      brokers: 1,
+      settings: { ...ONE_BROKER, ...settings },
+    })
+    const metric = (name) =>
+      Number(new RegExp(`^millrace_gateway_${name} (\\d+)`, 'm').exec(cluster.host(1).broker.metrics())[1])
+    return {
+      ...{ ...rest, cluster, settle, send, metric },
+      connect: (pages) => settle(2000, ...pages.map((page) => page.connect(cluster.host(1)))),
+      /** Each round takes more than one read, and a feed keeps the records of seven. */
+      async fill(rounds, keys = []) {
+        for (let round = 0; round < rounds; round++) {
+          await send(Array(60).fill('x'.repeat(5000)), { key: 'other' })
+          for (const key of keys) await send([`${key} ${round}`], { key })
+        }
+      },
+    }
+  }
+
+  it('HG1: read nothing for a resumption, except around their own records', async () => {
+    const { cluster, connect, fill, send, metric } = await startOne()
+    const pages = KEYS.map((key) => new SimPage(cluster, `topic=a&key=${key}`))
+    await connect(pages)
+    pages[3].disconnect()
+    await fill(2)
+    await send(['missed'], { key: KEYS[3] })
+    await fill(10)
+    const readCount = metric('catch_up_reads_total')
+    await connect(pages)
+    expect(pages.flatMap((page) => [...page.values, ...page.of('reset')])).toEqual(['missed'])
+    expect([metric('catch_up_reads_total') - readCount, metric('streams_behind')]).toEqual([1, 0])
+  })
+
+  it('HG1: share one reading of their history, which a later page skips through', async () => {
+    const { cluster, connect, fill, send, metric } = await startOne()
+    await send(['early'], { key: 'late' })
+    await fill(8, KEYS)
+    const pages = KEYS.map((key) => new SimPage(cluster, `topic=a&key=${key}&from=beginning`))
+    await connect(pages)
+    expect(pages.map(({ values }) => values)).toEqual(
+      KEYS.map((key) => Array.from({ length: 8 }, (_, round) => `${key} ${round}`)),
+    )
+    const readCount = metric('catch_up_reads_total')
+    expect(readCount).toBeLessThan(25)
+    await cluster.pass(10_000)
+    const late = new SimPage(cluster, 'topic=a&key=late&key=absent&from=beginning')
+    await connect([late])
+    expect([late.values, metric('catch_up_reads_total') - readCount]).toEqual([['early'], 1])
+  })
+
+  it('HG1: share one reading from different positions after a restart', async () => {
+    const { cluster, connect, fill, send, metric } = await startOne()
+    const pages = KEYS.map((key) => new SimPage(cluster, `topic=a&key=${key}`))
+    await connect(pages)
+    for (const key of KEYS) await send(['before'], { key })
+    await cluster.pass(500)
+    for (const page of pages) page.read().disconnect()
+    await fill(12)
+    for (const key of KEYS) await send(['after'], { key })
+    await cluster.restart(cluster.host(1), 'close')
+    await connect(pages)
+    expect(pages.map(({ values }) => values)).toEqual(KEYS.map(() => ['before', 'after']))
+    expect(metric('catch_up_reads_total')).toBeLessThan(50)
+  })
+
+  it('HG2: get the newest records beyond the scan limit, after a gap that is announced', async () => {
+    const { cluster, connect, fill } = await startOne({ 'http.gateway.scan.max.bytes': '700000' })
+    await fill(10, ['k'])
+    const page = new SimPage(cluster, 'topic=a&key=k&from=beginning')
+    await connect([page])
+    const [{ reason, from, to }, ...others] = page.of('reset')
+    const rounds = [...Array(10).keys()].filter((round) => 61 * round + 60 < from || 61 * round + 60 >= to)
+    expect([reason, others, page.values]).toEqual(['scan-limit', [], rounds.map((round) => `k ${round}`)])
+    expect(page.values.at(-1)).toBe('k 9')
+  })
+
+  it('HG2: skip no deleted records in silence', async () => {
+    const { cluster, admin, connect, fill, send } = await startOne()
+    const [page, live] = ['k', 'live'].map((key) => new SimPage(cluster, `topic=a&key=${key}`))
+    await connect([page, live])
+    page.disconnect()
+    await fill(1)
+    await send(['kept'], { key: 'k' })
+    await cluster.run(admin.deleteRecords([{ topic: 'a', partition: 0, before: 2 }]))
+    await connect([page])
+    expect([page.values, page.of('reset')]).toMatchObject([['kept'], [{ reason: 'records-deleted', to: 2 }]])
+  })
+
+  it('HG2: do not rely on the keys of a log that was truncated', async () => {
+    const configs = { 'unclean.leader.election.enable': 'true', 'min.insync.replicas': '1' }
+    const { cluster, open, send, settle } = await start({ brokers: 5 }, { assignments: [[1, 2]], configs })
+    const [live, away, ahead] = [
+      await open('topic=a', 3),
+      await open('topic=a&key=k', 3),
+      await open('topic=a&key=k', 3),
+    ]
+    away.disconnect()
+    await send(['kept'])
+    await cluster.run(cluster.end(cluster.host(2), 'close'))
+    await send(['lost'], { key: 'k' })
+    await send(['lost', 'lost'], { key: 'other' })
+    await settle(500, live, ahead)
+    ahead.disconnect()
+    await cluster.run(cluster.end(cluster.host(1), 'crash'))
+    await cluster.run(cluster.revive(cluster.host(2)))
+    await send(['1', '2', '3', '4'], { key: 'k' })
+    await settle(3000, live)
+    await settle(1000, away.connect(cluster.host(3)), ahead.connect(cluster.host(3)))
+    expect([away.values, away.of('reset')]).toEqual([[...'1234'], []])
+    expect([ahead.values, ahead.of('reset')]).toMatchObject([
+      ['lost', ...'1234'],
+      [{ reason: 'log-truncated' }],
+    ])
+  })
 })
 
 it('HG3: a leader that is replaced after the append reports an unknown outcome', async () => {

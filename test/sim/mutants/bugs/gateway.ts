@@ -74,6 +74,27 @@ export const GATEWAY_BUGS: readonly PlantedBug[] = [
     'HG2: a truncation',
   ),
   mutant(
+    'key-index-outlives-truncation',
+    'partition-feed',
+    ['this.#trim(-1)\n    this.#endHistory()', 'this.#trim(-1)'],
+    'the keys of lost records hide those that took their offsets',
+    'HG2: do not rely on the keys',
+  ),
+  mutant(
+    'key-index-skips-deleted-records',
+    'partition-feed',
+    ['offset < this.#ports.source.startOffsetOf(this.place)', 'offset < 0'],
+    'a stream passes deleted records without a reset',
+    'HG2: skip no deleted records',
+  ),
+  mutant(
+    'key-index-skips-own-record',
+    'key-index',
+    ['position = { offset, epoch', 'position = { offset: offset + 1, epoch'],
+    'a stream skips the record that the index has found for it',
+    'HG1: read nothing for a resumption',
+  ),
+  mutant(
     'stale-leader-resets-stream',
     'log-source',
     ['(await this.#links.syncMetadata())', 'true'],

@@ -1,0 +1,169 @@
+/**
+ * Where the keys are in the parts of the logs that this broker has read for streams, so that a stream skips the records of other keys
+ * without reading them. It is in memory, and is never copied. Data plane: one entry for each record with a key.
+ *
+ * Invariants:
+ * - The blocks of a history are sorted and disjoint, and each has every key between its start and its end. A hash that collides
+ *   costs a read.
+ * - Beyond the budget the oldest blocks are dropped, and their records are read again.
+ */
+import type { Position } from './event-id.ts'
+import { isContinuedBy } from './runs.ts'
+import type { History, Run } from './runs.ts'
+
+/** About 3.5 million records. */
+const BYTES_MAX = 32 * 1024 * 1024
+/** A block takes no further run once it has this many entries. */
+const BLOCK_ENTRIES = 4096
+/** Its objects, beside the entries. */
+const BLOCK_BYTES = 600
+/** So that the distance from a block's start fits an entry. */
+const BLOCK_OFFSETS_MAX = 2 ** 31 - 1
+/** Keeps one search to a fraction of a millisecond. */
+const SEARCHED_BLOCKS_MAX = 16
+
+/** Its records have the epoch of `end`. */
+interface Block {
+  readonly start: Position
+  end: Position
+  count: number
+  /** The hash of each key, and the distance of its offset from the start. */
+  entries: Int32Array
+}
+
+export class KeyIndex {
+  bytes = 0
+  readonly #bytesMax: number
+  readonly #blocks = new Map<History, Block[]>()
+  /** Oldest first. */
+  readonly #histories = new Map<Block, History>()
+
+  constructor(bytesMax = BYTES_MAX) {
+    this.#bytesMax = bytesMax
+  }
+
+  /** Adds the parts of the run that no block has. */
+  add(history: History, run: Run): void {
+    if (run.end.offset - run.start.offset > BLOCK_OFFSETS_MAX) return
+    const blocks = this.#blocks.get(history) ?? []
+    this.#blocks.set(history, blocks)
+    for (let from = run.start; from.offset < run.end.offset;) {
+      const index = indexAfter(blocks, from.offset)
+      const nextOffset = blocks[index]?.start.offset ?? Infinity
+      if (nextOffset <= from.offset) {
+        from = blocks[index]!.end
+        continue
+      }
+      const end = nextOffset < run.end.offset ? { ...run.end, offset: nextOffset, isExact: false } : run.end
+      let block = blocks[index - 1]
+      if (block === undefined || !canGrow(block, from, end)) {
+        block = { start: from, end, count: 0, entries: new Int32Array(0) }
+        blocks.splice(index, 0, block)
+        this.#histories.set(block, history)
+        this.bytes += BLOCK_BYTES
+      }
+      for (const { offset, key } of run.events)
+        if (key !== null && offset >= from.offset && offset < end.offset) this.#append(block, key, offset)
+      from = block.end = end
+    }
+    while (this.bytes > this.#bytesMax) {
+      const [oldest, owner] = this.#histories.entries().next().value!
+      const owned = this.#blocks.get(owner)!
+      owned.splice(indexAfter(owned, oldest.start.offset), 1)
+      this.#release(oldest)
+    }
+  }
+
+  /**
+   * A later position up to which no record has one of the keys. Null if the next record may have one, or is not indexed.
+   *
+   * @param isVerified - As for `isContinuedBy`.
+   */
+  skip(history: History, from: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
+    const blocks = this.#blocks.get(history) ?? []
+    const first = indexAfter(blocks, from.offset)
+    let position = from
+    for (const block of blocks.slice(first, first + SEARCHED_BLOCKS_MAX)) {
+      if (!isContinuedBy(block, position, isVerified && position === from)) break
+      const offset = findOffset(block, position.offset, hashes)
+      if (offset === null) position = block.end
+      else {
+        if (offset > position.offset) position = { offset, epoch: block.end.epoch, isExact: false }
+        break
+      }
+    }
+    return position === from ? null : position
+  }
+
+  /** The first position from which everything up to `end` is indexed. */
+  findStart(history: History, end: Position): Position {
+    const blocks = this.#blocks.get(history) ?? []
+    let start = end
+    for (let index = blocks.length - 1; blocks[index]?.end.offset === start.offset; index--)
+      start = blocks[index]!.start
+    return start
+  }
+
+  forget(history: History): void {
+    for (const block of this.#blocks.get(history) ?? []) this.#release(block)
+    this.#blocks.delete(history)
+  }
+
+  #append(block: Block, key: string, offset: number): void {
+    const at = 2 * block.count++
+    if (at === block.entries.length) {
+      const entries = new Int32Array(at + 2 * Math.min(Math.max(8, block.count), BLOCK_ENTRIES / 8))
+      entries.set(block.entries)
+      this.bytes += entries.byteLength - block.entries.byteLength
+      block.entries = entries
+    }
+    block.entries[at] = hashOfKey(key)
+    block.entries[at + 1] = offset - block.start.offset
+  }
+
+  #release(block: Block): void {
+    this.#histories.delete(block)
+    this.bytes -= BLOCK_BYTES + block.entries.byteLength
+  }
+}
+
+/** FNV-1a. */
+export function hashOfKey(key: string): number {
+  let hash = 0x811c9dc5 | 0
+  for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193)
+  return hash
+}
+
+/** Of the first block that ends after the offset. */
+function indexAfter(blocks: readonly Block[], offset: number): number {
+  let [low, high] = [0, blocks.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (blocks[middle]!.end.offset > offset) high = middle
+    else low = middle + 1
+  }
+  return low
+}
+
+function canGrow(block: Block, from: Position, end: Position): boolean {
+  return (
+    block.end.offset === from.offset &&
+    block.end.epoch === end.epoch &&
+    block.count < BLOCK_ENTRIES &&
+    end.offset - block.start.offset <= BLOCK_OFFSETS_MAX
+  )
+}
+
+function findOffset(
+  { start, count, entries }: Block,
+  fromOffset: number,
+  hashes: ReadonlySet<number>,
+): number | null {
+  // Most streams have one key, and a comparison is ten times faster than the set.
+  const [only] = hashes.size === 1 ? hashes : []
+  for (let at = 0; at < 2 * count; at += 2) {
+    const isMatch = only === undefined ? hashes.has(entries[at]!) : entries[at] === only
+    if (isMatch && start.offset + entries[at + 1]! >= fromOffset) return start.offset + entries[at + 1]!
+  }
+  return null
+}
