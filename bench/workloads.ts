@@ -11,6 +11,7 @@ import { consumeCold, consumeTail } from './workloads/consume.ts'
 import { endToEnd } from './workloads/end-to-end.ts'
 import { failOver } from './workloads/fail-over.ts'
 import { gateway } from './workloads/gateway.ts'
+import { resumingPages } from './workloads/resuming-pages.ts'
 import { groups } from './workloads/groups.ts'
 import { jobs } from './workloads/jobs.ts'
 import { keys } from './workloads/keys.ts'
@@ -56,4 +57,5 @@ export const workloads: readonly Workload[] = [
   clients,
   mirror,
   gateway,
+  resumingPages,
 ]
