@@ -38,6 +38,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./queue/queue.ts')).queueCommand(context),
   },
   {
+    name: 'schedule',
+    summary: 'list and remove schedules',
+    load: async (context) => (await import('./schedule/schedule.ts')).scheduleCommand(context),
+  },
+  {
     name: 'schema',
     summary: 'list, register, check, compare, delete and import schemas',
     load: async (context) => (await import('./schema/schema.ts')).schemaCommand(context),

@@ -1,11 +1,13 @@
 /**
- * The key in which a schedule keeps its progress. Schedules, the admin interface and copies share this format.
+ * The key in which a schedule keeps its progress. Schedules, their listing and copies share this format.
  *
  *   key   := "millrace/schedules/" topic "/" name
  *   value := time | "since " time         in ISO 8601: the last tick, or the creation of a schedule that has had none
+ *          | "removed"                   with a TTL: tells the running instances to stop
  */
 
 export const SCHEDULE_KEY_PREFIX = 'millrace/schedules/'
+export const SCHEDULE_REMOVED = 'removed'
 const START_PREFIX = 'since '
 
 export interface ScheduleTime {

@@ -30,14 +30,20 @@ import type { Payload, Serde } from './serde.ts'
 import type { ClientEvents, ClientStats } from './monitor-types.ts'
 import { Election } from './keys/election.ts'
 import { KeySession } from './keys/key-session.ts'
-import type { HeldLock, KeysOptions, LockOptions } from './keys/key-types.ts'
+import type { HeldLock, KeyCallOptions, KeysOptions, LockOptions } from './keys/key-types.ts'
 import { Keys } from './keys/keys.ts'
 import { runLocked } from './keys/lock.ts'
 import { Service } from './keys/service.ts'
 import { Table } from './table/table.ts'
 import type { TableOptions } from './table/table-types.ts'
 import { loadModule } from '../base/module-loads.ts'
-import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule/schedule-types.ts'
+import type {
+  ListSchedulesOptions,
+  Schedule,
+  ScheduleDescription,
+  ScheduledRecord,
+  ScheduleOptions,
+} from './schedule/schedule-types.ts'
 
 interface Part {
   close(): Promise<void>
@@ -115,7 +121,7 @@ export class Client {
   }
 
   /**
-   * Sends `record` at each tick of a cron expression, until the schedule or the client is closed. However many processes run a
+   * Sends `record` at each tick of a cron expression, until it is closed or removed, or the client is closed. However many processes run a
    * schedule of this name, each tick yields one job. The topic needs deduplication, which `createQueue` turns on.
    *
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `UNKNOWN_TOPIC_OR_PARTITION` and others. Once it has started, it retries failures.
@@ -129,6 +135,30 @@ export class Client {
       onClosed: this.#onClosed,
     }
     return this.#opened(new Scheduler(parts, name, options, record)).start()
+  }
+
+  /** Lists the schedules that have been started and not removed, whether or not an instance runs. @throws {ClientError} */
+  async listSchedules(options: ListSchedulesOptions = {}): Promise<ScheduleDescription[]> {
+    return (await loadModule(() => import('./schedule/schedule-admin.ts'))).listSchedules(
+      this.keys(),
+      options,
+    )
+  }
+
+  /**
+   * Removes a schedule. Its running instances send no further tick; one that is being sent can still arrive. A later call of
+   * `schedule` creates it anew.
+   *
+   * @returns False if there is no such schedule.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `TOPIC_AUTHORIZATION_FAILED` and others.
+   */
+  async removeSchedule(topic: string, name: string, options: KeyCallOptions = {}): Promise<boolean> {
+    return (await loadModule(() => import('./schedule/schedule-admin.ts'))).removeSchedule(
+      this.keys(),
+      topic,
+      name,
+      options,
+    )
   }
 
   /**

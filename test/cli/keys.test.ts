@@ -1,4 +1,4 @@
-/** `millrace kv`, and keys and conditional topics in a backup. test/e2e/coordination.slow.test.ts runs `millrace lock`. */
+/** `millrace kv` and `schedule`, and keys and conditional topics in a backup. test/e2e/coordination.slow.test.ts runs `millrace lock`. */
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { keySection } from '../../src/transfer/state/key-section.ts'
@@ -146,4 +146,20 @@ it('restores a topic whose key conditions were true only at their original offse
   await using restored = target.client()
   await expect(write(restored, 2)).rejects.toMatchObject({ retryOffset: 3 })
   expect(await write(restored, 3)).toMatchObject({ offset: 3 })
+})
+
+it('lists and removes schedules', async () => {
+  await client.keys().put('millrace/schedules/mail/daily', '2030-01-01T09:00:00.000Z')
+  await client.keys().put('millrace/schedules/reports/new', 'since 2030-01-02T00:00:00.000Z')
+  const daily = { topic: 'mail', name: 'daily', lastTickMs: Date.parse('2030-01-01T09:00Z'), createdMs: null }
+  expect(await json('schedule list mail')).toEqual([daily])
+  expect(await millrace('schedule remove reports new')).toMatchObject({
+    code: 0,
+    out: 'Removed schedule new of topic reports\n',
+  })
+  expect(await millrace('schedule remove reports new')).toMatchObject({
+    code: 5,
+    err: expect.stringContaining('does not exist'),
+  })
+  expect(await json('schedule list')).toEqual([daily])
 })

@@ -1,4 +1,5 @@
-/** The arguments and result of `client.schedule()`. */
+/** The arguments and results of `client.schedule()` and `client.listSchedules()`. */
+import type { KeyCallOptions } from '../keys/key-types.ts'
 import type { ProducerRecord } from '../producer/producer-options.ts'
 
 /** When a schedule sends its job. */
@@ -19,8 +20,24 @@ export type ScheduledRecord = Omit<ProducerRecord, 'timestamp'>
 /** One instance of a schedule. */
 export interface Schedule extends AsyncDisposable {
   readonly name: string
-  /** The time of the next tick, or null if there is none. */
+  /** The time of the next tick, or null if there is none, or this instance has seen that the schedule was removed. */
   next(): Date | null
   /** Stops this instance; the others continue. Never rejects. */
   close(): Promise<void>
+}
+
+/** A schedule as the cluster knows it. Its expression and its job are in the application that runs it. */
+export interface ScheduleDescription {
+  readonly topic: string
+  readonly name: string
+  /** The time of the last tick that was sent, in ms since the Unix epoch. Null before the first. */
+  readonly lastTickMs: number | null
+  /** When it was first started. Null once it has had a tick. */
+  readonly createdMs: number | null
+}
+
+/** Options of `client.listSchedules()`. */
+export interface ListSchedulesOptions extends KeyCallOptions {
+  /** Only the schedules that send to this topic. */
+  readonly topic?: string | undefined
 }

@@ -5,7 +5,12 @@
  *
  * Invariants (docs/development/jobs-design.md J3): a tick's time is stored only after its job is committed, and the stored time only grows.
  */
-import { formatScheduleTime, parseScheduleTime, scheduleKey } from '../../base/schedule-keys.ts'
+import {
+  formatScheduleTime,
+  parseScheduleTime,
+  SCHEDULE_REMOVED,
+  scheduleKey,
+} from '../../base/schedule-keys.ts'
 import type { ScheduleTime } from '../../base/schedule-keys.ts'
 import type { Admin } from '../admin/admin.ts'
 import { pause, settledBy } from '../backoff.ts'
@@ -73,6 +78,7 @@ export class Scheduler implements Schedule {
   #sentMs = -Infinity
   /** The last tick that a wrong clock had sent early. It is not stored, because this clock may be wrong too. */
   #passedMs = -Infinity
+  #isRemoved = false
   #running: Promise<void> = Promise.resolve()
 
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -103,7 +109,7 @@ export class Scheduler implements Schedule {
   async start(): Promise<this> {
     try {
       await this.#checkTopic()
-      await this.#readProgress()
+      await this.#readProgress(true)
     } catch (error) {
       await this.close()
       throw error
@@ -114,7 +120,7 @@ export class Scheduler implements Schedule {
 
   next(): Date | null {
     const tickMs = this.#ticks.after(this.#nowMs())
-    return tickMs === Infinity ? null : new Date(tickMs)
+    return this.#isRemoved || tickMs === Infinity ? null : new Date(tickMs)
   }
 
   async close(): Promise<void> {
@@ -170,7 +176,16 @@ export class Scheduler implements Schedule {
   async #step(): Promise<number> {
     const { clock, logger } = this.#parts.cluster.ports
     const readAtMs = clock.monotonicMs()
-    const progress = await this.#readProgress()
+    const progress = await this.#readProgress(false)
+    if (progress === null) {
+      this.#isRemoved = true
+      logger.warn('Stopped a schedule, because it was removed', {
+        event: 'client.schedule_removed',
+        schedule: this.name,
+      })
+      void this.close()
+      return 0
+    }
     if (this.#sentMs <= progress.timeMs) {
       // After a suspension, another instance may have sent the tick more than a window ago.
       if (clock.monotonicMs() - readAtMs > SEND_TIMEOUT_MS) return 0
@@ -215,12 +230,13 @@ export class Scheduler implements Schedule {
     return missedMs ?? this.#ticks.after(Math.max(lastMs, missedUntilMs))
   }
 
-  /** A new schedule begins now. */
-  async #readProgress(): Promise<Progress> {
+  /** A new schedule begins now, as does a removed one at the start of an instance. @returns Null if it was removed since. */
+  async #readProgress(isStarting: boolean): Promise<Progress | null> {
     const key = this.#key
     for (;;) {
       const entry = await this.#parts.keys.get(key, { signal: this.#abort.signal })
-      if (entry !== null) {
+      if (entry?.value === SCHEDULE_REMOVED && !isStarting) return null
+      if (entry !== null && entry.value !== SCHEDULE_REMOVED) {
         const stored = parseScheduleTime(entry.value)
         if (stored === null) throw this.#invalid(`key ${show(key)} does not hold a time. Delete it`)
         // No broker has confirmed the time of creation, so an instance that began before it ignores it.
@@ -230,7 +246,7 @@ export class Scheduler implements Schedule {
           revision: entry.revision,
         }
       }
-      await this.#store({ timeMs: this.#nowMs(), isStart: true }, 0)
+      await this.#store({ timeMs: this.#nowMs(), isStart: true }, entry?.revision ?? 0)
     }
   }
 

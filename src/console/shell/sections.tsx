@@ -2,6 +2,7 @@
 import {
   ArrowLeftRight,
   Braces,
+  CalendarClock,
   Copy,
   Database,
   Gauge,
@@ -28,6 +29,7 @@ import { LocksPage } from '../locks/locks-page.tsx'
 import { MirrorPage, MirrorsPage } from '../mirrors/mirrors-page.tsx'
 import { QueuePage } from '../queues/queue-page.tsx'
 import { QueuesPage } from '../queues/queues-page.tsx'
+import { SchedulesPage } from '../schedules/schedules-page.tsx'
 import { SchemasPage } from '../schemas/schemas-page.tsx'
 import { SubjectPage } from '../schemas/subject-page.tsx'
 import { AclsPage } from '../security/acls-page.tsx'
@@ -80,6 +82,7 @@ export const SECTIONS: readonly Section[] = [
     key: 'q',
     page: (name) => (name === '' ? <QueuesPage /> : <QueuePage groupId={name} />),
   },
+  { path: 'schedules', label: 'Schedules', icon: CalendarClock, key: 'e', page: () => <SchedulesPage /> },
   {
     path: 'schemas',
     label: 'Schemas',

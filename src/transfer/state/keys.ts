@@ -6,7 +6,7 @@
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import { MIRROR_KEY_PREFIX } from '../../base/mirror-keys.ts'
 import { REVISION_MARGIN } from '../../base/revision-margin.ts'
-import { parseScheduleKey, parseScheduleTime } from '../../base/schedule-keys.ts'
+import { parseScheduleKey, parseScheduleTime, SCHEDULE_REMOVED } from '../../base/schedule-keys.ts'
 import type { Client } from '../../client/client.ts'
 import type { KeyEntry } from '../../client/keys/key-types.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
@@ -56,7 +56,7 @@ export const keyKind: FollowedKind<Entry> = {
     isUpToTarget(change, switched) {
       const schedule = parseScheduleKey(change.id)
       if (schedule === null || !switched.hasTopic(schedule.topic)) return false
-      return change.from === null || change.to === null || findWinner(change) !== 'source'
+      return !(timeOf(change.to) > timeOf(change.from))
     },
     open,
   },
@@ -189,15 +189,20 @@ async function pass(
   }
 }
 
-/** A schedule's time only grows, so the later one is right whichever cluster wrote it. A schedule that was removed stays removed. */
+/** A schedule's time only grows, so the later one is right whichever cluster wrote it. Whether it exists is up to the source. */
 function findWinner({ id, from, to }: Change<Entry>): 'source' | 'target' | null {
-  if (parseScheduleKey(id) === null || from === null) return null
-  const [own, other] = [from, to].map(
-    (entry) => entry && parseScheduleTime(new TextDecoder().decode(entry.value)),
-  )
-  if (own && to === null) return 'source'
-  if (!own || !other) return null
-  return other.timeMs > own.timeMs ? 'source' : 'target'
+  if (parseScheduleKey(id) === null) return null
+  if (to === null || textOf(from) === SCHEDULE_REMOVED || timeOf(to) > timeOf(from)) return 'source'
+  return timeOf(to) <= timeOf(from) ? 'target' : null
+}
+
+/** NaN unless the entry has a schedule's time. */
+function timeOf(entry: Entry | null): number {
+  return parseScheduleTime(textOf(entry))?.timeMs ?? NaN
+}
+
+function textOf(entry: Entry | null): string {
+  return new TextDecoder().decode(entry?.value)
 }
 
 async function listAll(client: Client, signal?: AbortSignal): Promise<Entry[]> {

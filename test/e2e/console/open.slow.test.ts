@@ -276,6 +276,18 @@ skipUnless(program)('the console on an open cluster', () => {
     expect(await Promise.all(locks)).toEqual(['LOCK_LOST', 'done'])
   })
 
+  it('lists and removes a schedule', async () => {
+    await admin.createTopics([{ name: 'ticks', configs: { 'deduplication.window.ms': 60_000 } }])
+    await (await client.schedule(MARKUP, { cron: '@yearly' }, { topic: 'ticks', value: '' })).close()
+    const page = await open('schedules')
+    await eventually(async () => (await rows(page, 'Schedules')).map((cells) => cells.slice(0, 3))).toEqual([
+      [MARKUP, 'ticks', expect.stringMatching(/^None since /)],
+    ])
+    await submit(await openAction(page, `Remove ${MARKUP}`), 'Remove')
+    await page.getByText('No schedules yet').waitFor()
+    expect(await client.listSchedules()).toEqual([])
+  })
+
   it('shows the depth, locked records and dead letters of a queue, and redrives them', async () => {
     await createTopic('mail')
     await createTopic('mail.dead')

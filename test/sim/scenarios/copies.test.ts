@@ -346,8 +346,8 @@ describe("a schedule's key that has changed in both clusters", () => {
   const KEY = 'millrace/schedules/jobs/report'
   const at = (hour) => `2030-01-01T0${hour}:00:00.000Z`
   const set = (world, cluster, value) => {
-    const keys = world.client(cluster).keys()
-    return world.run(value === null ? keys.delete(KEY) : keys.put(KEY, value))
+    const client = world.client(cluster)
+    return world.run(value === null ? client.removeSchedule('jobs', 'report') : client.keys().put(KEY, value))
   }
   const get = async (world, cluster) =>
     (await world.run(world.client(cluster).keys({ value: text }).get(KEY)))?.value ?? null
@@ -357,6 +357,7 @@ describe("a schedule's key that has changed in both clusters", () => {
     [at(3), at(2), at(3)],
     [at(2), `since ${at(3)}`, `since ${at(3)}`],
     [at(2), null, null],
+    [null, at(2), at(2)],
   ])('J3: does not block the switch back: %s and %s yield %s', async (old, current, expected) => {
     const world = await CopyWorld.filled()
     const { east, west } = world
@@ -383,6 +384,10 @@ describe("a schedule's key that has changed in both clusters", () => {
     await set(world, east, null)
     await world.pass(ROUND_MS)
     expect([await get(world, west), instance.errors()]).toEqual([at(1), []])
+    await set(world, west, null)
+    await set(world, east, at(3))
+    await world.pass(ROUND_MS)
+    expect([await get(world, west), instance.errors()]).toEqual(['removed', []])
   })
 })
 

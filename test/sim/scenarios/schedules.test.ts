@@ -138,6 +138,39 @@ describe('a schedule', () => {
     expect([await ticks(), errors]).toEqual([[60], []])
   })
 
+  it('is listed until it is removed, which stops its instances, and can be started anew', async () => {
+    const { world, client, schedule, ticks } = await start()
+    const list = (options) => world.run(client.listSchedules(options))
+    const remove = () => world.run(client.removeSchedule('jobs', 'report'))
+    await world.run(client.admin().createQueue('jobs-2'))
+    await world.run(client.schedule('a/b', { cron: '@yearly' }, { topic: 'jobs-2', value: '' }))
+    const instances = [await schedule('a'), await schedule('b')]
+    await world.clock.advance(119_000 - (world.machine('a').clock.now() - START_MS))
+    const yearly = { topic: 'jobs-2', name: 'a/b', lastTickMs: null, createdMs: expect.closeTo(START_MS, -5) }
+    const report = { topic: 'jobs', name: 'report', lastTickMs: START_MS + 60_000, createdMs: null }
+    expect([await list(), await list({ topic: 'jobs' })]).toEqual([[yearly, report], [report]])
+    expect([await remove(), await remove(), await list()]).toEqual([true, false, [yearly]])
+    await world.clock.advance(130_000)
+    expect(instances.map((instance) => instance.next())).toEqual([null, null])
+    await schedule('c')
+    await world.clock.advance(60_000)
+    expect(await ticks()).toEqual([60, 300])
+    expect((await world.run(client.keys().get('millrace/schedules/jobs/report'))).ttlMs).toBeUndefined()
+  })
+
+  it('is not removed by bad arguments', async () => {
+    const { world, client } = await start()
+    for (const call of [
+      () => client.removeSchedule('jobs/a', 'b'),
+      () => client.removeSchedule('jobs'),
+      () => client.removeSchedule({ topic: 'jobs', name: 'report' }),
+      () => client.listSchedules({ topics: ['jobs'] }),
+    ])
+      await expect(world.run(call())).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+    expect(await world.run(client.removeSchedule('jobs', 'unknown'))).toBe(false)
+    expect((await world.run(client.keys().list())).entries).toEqual([])
+  })
+
   it('refuses bad input at the start', async () => {
     const { world, client } = await start()
     for (const [options, record, message] of [

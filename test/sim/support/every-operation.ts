@@ -133,6 +133,8 @@ async function useSchedules({ admin, client, until }) {
     async () => (await admin.listOffsets([{ topic: 'ticks', partition: 0, at: 'latest' }]))[0].offset > 0,
   )
   await schedule.close()
+  expect(await client.listSchedules()).toMatchObject([{ topic: 'ticks', name: 'tick' }])
+  await client.removeSchedule('ticks', 'tick')
 }
 
 async function useKeys({ admin, client, pass }) {

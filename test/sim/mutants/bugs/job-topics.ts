@@ -127,6 +127,16 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     catcher: scenario('schedules', 'J3: sends one job'),
   },
   {
+    id: 'earlier-tick-wins',
+    file: 'src/transfer/state/keys.ts',
+    find: "timeOf(to) <= timeOf(from) ? 'target'",
+    replace: "timeOf(to) <= timeOf(from) ? 'source'",
+    what: "a mirror sets a schedule back, which then repeats the old primary's last tick",
+    breaks: ['J3'],
+    scenarios: [],
+    catcher: scenario('copies', 'J3: does not block the switch back'),
+  },
+  {
     id: 'tick-ignores-stored-time',
     file: 'src/client/schedule/scheduler.ts',
     find: 'this.#tickAfter(Math.max(progress.timeMs, this.#passedMs), nowMs)',

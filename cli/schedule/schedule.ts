@@ -1,0 +1,73 @@
+/** `millrace schedule list` and `remove`. */
+import { Command } from 'commander'
+import type { ScheduleDescription } from '../../src/index.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { ConnectOptions, OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { requireConfirmation } from '../queue/queue-view.ts'
+import { addOutputOption, outputFormat, printRows } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { printable } from '../terminal/terminal.ts'
+
+interface RemoveOptions extends ConnectOptions {
+  readonly yes?: boolean
+}
+
+const COLUMNS: readonly Column<ScheduleDescription>[] = [
+  { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
+  { name: 'name', title: 'SCHEDULE', value: ({ name }) => name, style: () => 'bold' },
+  { name: 'lastTickMs', title: 'LAST TICK', value: ({ lastTickMs }) => lastTickMs, unit: 'time' },
+  { name: 'createdMs', title: 'CREATED', value: ({ createdMs }) => createdMs, unit: 'time' },
+]
+
+export function scheduleCommand(context: Context): Command {
+  return new Command('schedule')
+    .description('List and remove the schedules that applications have started')
+    .addCommand(listCommand(context))
+    .addCommand(removeCommand(context))
+}
+
+function listCommand(context: Context): Command {
+  const command = new Command('list')
+    .summary('list schedules with their last tick')
+    .description(
+      'List the schedules, whether or not an instance runs them. One that has had no tick shows when it was CREATED.',
+    )
+    .argument('[topic]', 'only those that send to this topic')
+  addOutputOption(command)
+  return addConnectOptions(command).action((topic: string | undefined, options: OutputOptions) =>
+    withClient(context, options, async (client) => {
+      const { out } = context
+      const schedules = await client.listSchedules({ topic })
+      const whenEmpty = 'There are no schedules; an application starts one with client.schedule()'
+      await printRows(out, outputFormat(options.output, out), COLUMNS, schedules, whenEmpty)
+    }),
+  )
+}
+
+function removeCommand(context: Context): Command {
+  const command = new Command('remove')
+    .summary('remove a schedule, and stop its instances')
+    .description(
+      'Remove a schedule. Its running instances stop, and the jobs that it has sent remain. An application that starts it again ' +
+        'creates it anew. On a terminal, prompts for confirmation.',
+    )
+    .argument('<topic>', 'the topic that it sends to')
+    .argument('<name>', 'schedule name')
+    .option('-y, --yes', 'skip the confirmation prompt')
+  return addConnectOptions(command).action((topic: string, name: string, options: RemoveOptions) =>
+    withClient(context, options, async (client) => {
+      const subject = `schedule ${printable(name)} of topic ${printable(topic)}`
+      await requireConfirmation(context, options, `Cannot remove ${subject}`, `Remove ${subject}?`)
+      if (!(await client.removeSchedule(topic, name)))
+        throw new CommandError(
+          EXIT.notFound,
+          `Cannot remove ${subject}: it does not exist`,
+          'List the schedules with `millrace schedule list`',
+        )
+      await context.out.line(`Removed ${subject}`)
+    }),
+  )
+}
