@@ -134,11 +134,12 @@ export class Deduplication implements DeduplicationPort {
     let isInDoubt = false
     for (const [place, text] of batch.ids.texts.entries()) {
       const fingerprint = known.fingerprints[place]!
-      const original = window.table.find(fingerprint, start)?.find(({ offset }) => {
-        const earlier = this.#textAt(known, fingerprint, offset)
+      let original: Original | undefined
+      for (const candidate of window.table.find(fingerprint, start) ?? []) {
+        const earlier = this.#textAt(known, fingerprint, candidate.offset)
         isInDoubt ||= earlier === undefined
-        return earlier === text
-      })
+        if (earlier === text) original ??= candidate
+      }
       if (original !== undefined) duplicates.push([batch.ids.indexes[place]!, original])
       else if (seen.has(text)) repeats.push([batch.ids.indexes[place]!, null])
       seen.add(text)

@@ -39,8 +39,8 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'fingerprint-decides',
     file: 'src/services/deduplication/deduplication.ts',
-    find: 'return earlier === text',
-    replace: 'return earlier !== undefined',
+    find: 'if (earlier === text)',
+    replace: 'if (earlier !== undefined)',
     what: 'an ID with the fingerprint of another counts as its duplicate',
     breaks: ['J1'],
     scenarios: [],
