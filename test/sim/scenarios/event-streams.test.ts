@@ -427,12 +427,11 @@ describe('pages that catch up', () => {
     const [live, away, ahead] = [
       await open('topic=a', 3),
       await open('topic=a&key=k', 3),
-      await open('topic=a&key=k', 3),
+      await open('topic=a&key=k&key=other', 3),
     ]
     away.disconnect()
     await send(['kept'])
     await cluster.run(cluster.end(cluster.host(2), 'close'))
-    await send(['lost'], { key: 'k' })
     await send(['lost', 'lost'], { key: 'other' })
     await settle(500, live, ahead)
     ahead.disconnect()
@@ -443,7 +442,7 @@ describe('pages that catch up', () => {
     await settle(1000, away.connect(cluster.host(3)), ahead.connect(cluster.host(3)))
     expect([away.values, away.of('reset')]).toEqual([[...'1234'], []])
     expect([ahead.values, ahead.of('reset')]).toMatchObject([
-      ['lost', ...'1234'],
+      ['lost', 'lost', ...'1234'],
       [{ reason: 'log-truncated' }],
     ])
   })
