@@ -2,10 +2,12 @@
 import { singleFamily } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 import { sleep } from '../../base/wait.ts'
+import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { Cancel } from '../../env/index.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
+import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
 import type { BrokerLinks } from './broker-links.ts'
 import { CatchUp } from './catch-up.ts'
 import { FIRST_POSITION, invalidId } from './event-id.ts'
@@ -13,8 +15,10 @@ import type { TopicPosition } from './event-id.ts'
 import { EventStream } from './event-stream.ts'
 import type { StreamPorts, Subscriber } from './event-stream.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
+import { KeyIndex } from './key-index.ts'
 import { LogSource, RETRY_MS } from './log-source.ts'
 import { Outbox } from './outbox.ts'
+import { RunCache } from './run-cache.ts'
 import { TopicFeed } from './topic-feed.ts'
 
 /** Keeps an event ID below the 8 KiB that proxies allow for a header. */
@@ -54,6 +58,8 @@ export class EventStreams {
       onDefect,
       source: new LogSource(links),
       outbox: new Outbox(clock, onDefect),
+      index: new KeyIndex(),
+      cache: new RunCache(),
       recentBytesMax: () => Math.min(RECENT_BYTES_PER_FEED_MAX, RECENT_BYTES_MAX / this.#feedCount),
     }
     this.#links = links
@@ -78,7 +84,8 @@ export class EventStreams {
     const mayBeStale = topics.some((name, index) => {
       const topic = image().topicsByName.get(name)
       if (typeof from === 'number') return topic === undefined
-      return from[index]!.id !== (topic?.id ?? '') || this.#hasUnknownPartition(from[index]!)
+      const { id, positions } = from[index]!
+      return !this.#continues(name, id) || positions.length > (topic?.partitions.length ?? 0)
     })
     if (mayBeStale && !(await this.#links.syncMetadata()))
       throw unavailable('the controller does not respond')
@@ -105,7 +112,7 @@ export class EventStreams {
   }
 
   metrics(): MetricFamily[] {
-    const { counts, outbox, catchUp } = this.#ports
+    const { counts, outbox, catchUp, index } = this.#ports
     const behindCount = [...this.#streams].filter(({ isBehind }) => isBehind).length
     return [
       singleFamily('millrace_gateway_streams', 'gauge', 'Open event streams.', this.#streams.size),
@@ -148,8 +155,14 @@ export class EventStreams {
       singleFamily(
         'millrace_gateway_catch_up_reads_total',
         'counter',
-        'Reads of the log for a single event stream.',
-        catchUp.readCount,
+        'Reads of the log for event streams that are catching up.',
+        catchUp.reads.readCount,
+      ),
+      singleFamily(
+        'millrace_gateway_key_index_bytes',
+        'gauge',
+        'Memory of the index of keys, at most 32 MiB.',
+        index.bytes,
       ),
     ]
   }
@@ -186,10 +199,16 @@ export class EventStreams {
       const { id, positions } = starts[index]!
       this.#update(topic, true)
       topic.add(stream)
-      if (id !== '' && id !== topic.id)
+      const isContinued = this.#continues(topic.name, id)
+      if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
+      // The source may have got more partitions after the copy was made.
+      for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
+        const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
+        if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)
+      }
       for (const feed of topic.partitions) {
-        const position = id === topic.id ? positions[feed.place.partition] : undefined
+        const position = isContinued ? positions[feed.place.partition] : undefined
         stream.fallBehind(
           feed,
           position ?? FIRST_POSITION,
@@ -238,6 +257,7 @@ export class EventStreams {
     }
     for (const topic of this.#topics.values())
       if (topic.streams.size === 0 && nowMs - topic.leftAtMs > FEED_IDLE_MS) this.#update(topic, false)
+    this.#ports.cache.trim(this.#topics.size === 0 ? Infinity : nowMs)
     this.#cancelTick = this.#topics.size === 0 ? null : clock.after(TICK_MS, () => this.#tick())
   }
 
@@ -262,6 +282,14 @@ export class EventStreams {
       topics.reduce((count, name) => count + (topicsByName.get(name)?.partitions.length ?? 0), 0) >
       PARTITIONS_MAX
     )
+  }
+
+  /** Whether positions in the topic with this ID are valid in the topic that has the name now: itself, or its copy (MR9). */
+  #continues(name: string, id: string): boolean {
+    const image = this.#links.services.image()
+    const topic = image.topicsByName.get(name)
+    if (topic === undefined) return id === ''
+    return id === topic.id || (id !== ZERO_UUID && id === sourceTopicIdOf(image, topic))
   }
 
   #hasUnknownPartition({ id, positions }: TopicPosition): boolean {

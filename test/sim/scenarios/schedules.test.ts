@@ -138,6 +138,39 @@ describe('a schedule', () => {
     expect([await ticks(), errors]).toEqual([[60], []])
   })
 
+  it('is listed until it is removed, which stops its instances, and can be started anew', async () => {
+    const { world, client, schedule, ticks } = await start()
+    const list = (options) => world.run(client.listSchedules(options))
+    const remove = () => world.run(client.removeSchedule('jobs', 'report'))
+    await world.run(client.admin().createQueue('jobs-2'))
+    await world.run(client.schedule('a/b', { cron: '@yearly' }, { topic: 'jobs-2', value: '' }))
+    const instances = [await schedule('a'), await schedule('b')]
+    await world.clock.advance(119_000 - (world.machine('a').clock.now() - START_MS))
+    const yearly = { topic: 'jobs-2', name: 'a/b', lastTickMs: null, createdMs: expect.closeTo(START_MS, -5) }
+    const report = { topic: 'jobs', name: 'report', lastTickMs: START_MS + 60_000, createdMs: null }
+    expect([await list(), await list({ topic: 'jobs' })]).toEqual([[yearly, report], [report]])
+    expect([await remove(), await remove(), await list()]).toEqual([true, false, [yearly]])
+    await world.clock.advance(130_000)
+    expect(instances.map((instance) => instance.next())).toEqual([null, null])
+    await schedule('c')
+    await world.clock.advance(60_000)
+    expect(await ticks()).toEqual([60, 300])
+    expect((await world.run(client.keys().get('millrace/schedules/jobs/report'))).ttlMs).toBeUndefined()
+  })
+
+  it('is not removed by bad arguments', async () => {
+    const { world, client } = await start()
+    for (const call of [
+      () => client.removeSchedule('jobs/a', 'b'),
+      () => client.removeSchedule('jobs'),
+      () => client.removeSchedule({ topic: 'jobs', name: 'report' }),
+      () => client.listSchedules({ topics: ['jobs'] }),
+    ])
+      await expect(world.run(call())).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+    expect(await world.run(client.removeSchedule('jobs', 'unknown'))).toBe(false)
+    expect((await world.run(client.keys().list())).entries).toEqual([])
+  })
+
   it('refuses bad input at the start', async () => {
     const { world, client } = await start()
     for (const [options, record, message] of [
@@ -157,6 +190,12 @@ describe('a schedule', () => {
 
 it.each([
   ['a skipped time fires at the change', '30 2 * * *', '2027-03-28', ['01:00']],
+  ['so does one of a list', '30 2,14 * * *', '2027-03-28', ['01:00']],
+  ['and one of a step', '30 */2 * * *', '2027-03-28', ['01:00', '02:30']],
+  ['several skipped times fire once', '*/20 2 * * *', '2027-03-28', ['01:00']],
+  ['also with a time at the change', '0,30 1-3 * * *', '2027-03-28', ['00:30', '01:00', '01:30']],
+  ['another day is not moved', '30 2,14 * * MON', '2027-03-28', []],
+  ['repeated times fire once', '*/20 2 * * *', '2027-10-31', ['00:20', '00:40']],
   ['a repeated time fires once', '30 2 * * *', '2027-10-31', ['00:30']],
   ['so does one of a list', '30 2,14 * * *', '2027-10-31', ['00:30']],
   ['an hourly job keeps its interval in spring', '30 * * * *', '2027-03-28', ['00:30', '01:30', '02:30']],
@@ -168,5 +207,17 @@ it.each([
   const times = new Set(Array.from({ length: 36 }, (_, at) => ticks.after(startMs + at * 300_000)))
   const found = [...times].filter((timeMs) => timeMs < startMs + 3 * 3_600_000)
   expect(found.map((timeMs) => new Date(timeMs).toISOString().slice(11, 16))).toEqual(expected)
-  expect(ticks.findLast(0, startMs + 3 * 3_600_000)).toBe(found.at(-1))
+  expect(ticks.findLast(startMs, startMs + 3 * 3_600_000)).toBe(found.at(-1) ?? null)
+})
+
+it.each([
+  ['at midnight', 'America/Santiago', '15 0,12 * * *', '2027-09-04T20:00Z', '2027-09-05T04:00Z'],
+  ['by half an hour', 'Australia/Lord_Howe', '15 2,14 * * *', '2027-10-02T12:00Z', '2027-10-02T15:30Z'],
+  ['by two hours', 'Antarctica/Troll', '30 1,2 * * *', '2027-03-27T12:00Z', '2027-03-28T01:00Z'],
+  ['by a day', 'Pacific/Apia', '0 9,17 30 * *', '2011-12-01T12:00Z', '2011-12-30T10:00Z'],
+])('a tick fires at the change when the clocks go forward %s', (_, timeZone, cron, from, change) => {
+  const ticks = new CronTicks(cron, timeZone)
+  const changeMs = Date.parse(change)
+  expect([ticks.after(Date.parse(from)), ticks.after(changeMs - 1)]).toEqual([changeMs, changeMs])
+  expect(ticks.after(changeMs)).toBeGreaterThan(changeMs + 3_600_000)
 })
