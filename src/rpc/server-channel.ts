@@ -9,18 +9,30 @@
  * - A request starts when all earlier ones have completed, as in Kafka, so a client reads its own writes. The exception
  *   is a run of requests of one `OverlapKind`, such as Produce. These start on arrival, so that one disk sync can serve
  *   them all, and their handlers apply them in that order.
+ * - A client's request also waits for its turn on the thread (base/turns.ts).
  * - Reading pauses while `inFlightMax` requests lack a response, while the shared request budget is exhausted, or while
  *   more than `sendHighWaterBytes` of responses are unsent (docs/development/faults.md X19, X20). Further requests from
  *   a chunk that was already received wait here, unstarted.
  */
 import { Deque } from '../base/deque.ts'
 import { SmallSet } from '../base/small-set.ts'
+import { SLICE_MS } from '../base/turns.ts'
+import type { Turns } from '../base/turns.ts'
 import type { Cancel, Clock, Connection } from '../env/index.ts'
 import { SHORT_MESSAGE_BYTES } from '../env/network.ts'
+import { apis } from '../protocol/apis.ts'
 import type { ByteBudget } from './byte-budget.ts'
 
 /** Requests of the same kind may be in progress at the same time. */
 export type OverlapKind = number
+
+/** Writes that start in one turn share their file writes, their sync and their replica fetch, so they get a longer slice. */
+const PIPELINED_SLICE_MS = 4
+/** A bulk producer sends small requests too. A connection counts as one until this many in a row. */
+const BULK_SMALL_WRITES = 16
+/** Logins that have begun must finish faster than TLS handshakes admit new ones. */
+const LOGIN_SLICE_MS = 2
+const SASL_AUTHENTICATE = apis.SaslAuthenticate.key
 
 /** One request and, later, its response. */
 export class Exchange {
@@ -57,6 +69,7 @@ export class Exchange {
 
 /** The memory of one user's requests that were received but cannot start yet. */
 export interface WaitingAccount {
+  readonly user?: string
   /** @returns Why the connection must close instead, or null. */
   readonly take: (bytes: number) => string | null
   readonly release: (bytes: number) => void
@@ -79,6 +92,9 @@ export interface ServerChannelOptions {
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** For each waiting request, whether it starts, rather than being dropped, when the peer disconnects. */
   readonly outlivesConnection?: (frames: readonly Uint8Array[]) => readonly boolean[]
+  /** Absent for the requests of other nodes, which never wait for a turn. */
+  readonly turns?: Turns | undefined
+  readonly isReadOnly?: ((frame: Uint8Array) => boolean) | undefined
   readonly onRequest: (exchange: Exchange) => void
   readonly onClose: (reason: string) => void
 }
@@ -99,6 +115,10 @@ export class ServerChannel {
   #isPaused = false
   #isClosed = false
   #isStarting = false
+  #turn: 'none' | 'awaited' | 'granted' = 'none'
+  #awaitedSinceMs = 0
+  #turnWaitMs = 0
+  #smallWritesLeft = 0
   /** Set by `closeWhenIdle`; no further request starts. */
   #isDraining = false
   /** Set by `close`. */
@@ -131,6 +151,13 @@ export class ServerChannel {
   /** The number of received requests whose response has not been sent. */
   get inFlight(): number {
     return this.#started.count + this.#waiting.count
+  }
+
+  /** How long its requests have waited for their turns in all, which a deadline must not hold against the client. */
+  get turnWaitMs(): number {
+    return (
+      this.#turnWaitMs + (this.#turn === 'awaited' ? this.#options.turns!.nowMs - this.#awaitedSinceMs : 0)
+    )
   }
 
   /** Called by `Exchange.respond`. Sends the responses that are next in order, then starts waiting requests. */
@@ -250,6 +277,7 @@ export class ServerChannel {
         // All requests in progress have the same kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
+        if (!this.#takeTurn(next)) break
         this.#waiting.shift()
         this.#started.push(next)
         if (next.chargedTo !== 'budgets') this.#unpark(next)
@@ -262,9 +290,62 @@ export class ServerChannel {
     this.#regulate()
   }
 
-  /** Starts the pipelined requests that only the mute has delayed: a producer with acks=0 may close as soon as it has sent. */
+  /** @returns False if the request must wait; it is then started later. */
+  #takeTurn({ frame, overlap }: Exchange): boolean {
+    const { turns } = this.#options
+    if (turns === undefined) return true
+    if (this.#turn === 'awaited') return false
+    if (this.#turn === 'granted') {
+      this.#turn = 'none'
+      return true
+    }
+    const apiKey = frame.length < 2 ? 0 : (frame[0]! << 8) | frame[1]!
+    // A small request does not wait behind those of another API or user, nor behind large ones.
+    const shared = 2 * apiKey + Number(frame.length > SHORT_MESSAGE_BYTES)
+    const kind = this.#account === null ? shared : `${shared} ${this.#account.user ?? ''}`
+    let sliceMs = apiKey === SASL_AUTHENTICATE ? LOGIN_SLICE_MS : SLICE_MS
+    if (overlap !== null) sliceMs = this.#sliceOfWrite(turns, frame.length > SHORT_MESSAGE_BYTES)
+    if (turns.mayStart(kind, sliceMs)) return true
+    this.#turn = 'awaited'
+    this.#awaitedSinceMs = turns.nowMs
+    turns.wait(kind, () => this.#onTurn(), sliceMs)
+    return false
+  }
+
+  #sliceOfWrite(turns: Turns, isLarge: boolean): number {
+    if (isLarge) {
+      this.#smallWritesLeft = BULK_SMALL_WRITES
+      return turns.isContended ? SLICE_MS : PIPELINED_SLICE_MS
+    }
+    if (this.#smallWritesLeft > 0) this.#smallWritesLeft--
+    else turns.noteSmallWrite()
+    return PIPELINED_SLICE_MS
+  }
+
+  #onTurn(): void {
+    this.#turnWaitMs = this.turnWaitMs
+    this.#turn = 'granted'
+    try {
+      this.#startWaiting()
+    } catch (error) {
+      // No read is in progress whose caller could handle it.
+      this.close(`unexpected error: ${error instanceof Error ? error.message : String(error)}`)
+    }
+    this.#dropUnusedTurn()
+  }
+
+  #dropUnusedTurn(): void {
+    if (this.#turn === 'granted') this.#turn = 'none'
+  }
+
+  /** Starts the pipelined requests that only the mute or the turn has delayed: a producer with acks=0 may close as soon as it has sent. */
   #startHeldBack(): void {
     const overlap = (this.#started.peek() ?? this.#waiting.peek())?.overlap ?? null
+    // A single request that only the turn has delayed would have started on arrival. That matters unless it only reads.
+    const first = this.#waiting.peek()
+    const isOwed = this.#muted === null && this.#account === null && first !== undefined
+    if (overlap === null && isOwed && this.#options.isReadOnly?.(first.frame) !== true)
+      this.#options.onRequest(this.#waiting.shift()!)
     if (overlap === null) return
     for (let next = this.#waiting.peek(); next?.overlap === overlap; next = this.#waiting.peek()) {
       this.#waiting.shift()
@@ -329,7 +410,8 @@ export class ServerChannel {
   #closed(reason: string): void {
     this.#isClosed = true
     this.#muted?.cancel()
-    if (this.#muted !== null && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
+    const isDelayed = this.#muted !== null || this.#turn === 'awaited'
+    if (isDelayed && !this.#isDraining && !this.#isRejected) this.#startHeldBack()
     this.#startOutliving()
     this.#options.requestBudget.forget(this.#resume)
     this.#release(this.#requestBytes, 0)

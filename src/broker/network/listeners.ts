@@ -5,6 +5,7 @@
  * come before `serve` is called wait unread.
  */
 import { assert } from '../../base/assert.ts'
+import { Turns } from '../../base/turns.ts'
 import type { ReadConsoleFile } from '../../env/console-files.ts'
 import { NetworkError } from '../../env/index.ts'
 import type {
@@ -58,6 +59,8 @@ export interface ListenersOptions {
   /** Responds for a service that checks origins and credentials itself. Undefined for the paths of all others. */
   readonly gatedHttp?: (request: HttpRequest, gate: HttpGate) => Promise<HttpResponse> | undefined
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
+  /** @internal */
+  readonly isReadOnly?: (frame: Uint8Array) => boolean
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
   /** @internal */
@@ -82,6 +85,9 @@ export type RequestSink = (
 
 const PROBE_PATHS: readonly string[] = ['/healthz', '/readyz', '/syncz']
 
+/** Most HTTP requests are writes, which share a batch if they start in one turn. */
+const HTTP_SLICE_MS = 4
+
 const MISDIRECTED: HttpResponse = {
   status: 421,
   headers: { 'content-type': 'text/plain; charset=utf-8' },
@@ -95,6 +101,7 @@ export class Listeners {
   readonly #channels = new Set<ServerChannel>()
   readonly #gates = new Set<SaslGate>()
   readonly #audit: AuditLog
+  readonly #turns: Turns
   #revocations = EMPTY_SECURITY.tokenRevocations
   /** Of SASL listeners, by name. */
   readonly #authenticators = new Map<string, Authenticator>()
@@ -143,6 +150,7 @@ export class Listeners {
   private constructor(ports: AuthenticatorPorts, options: ListenersOptions) {
     this.#logger = ports.logger
     this.#audit = new AuditLog(ports)
+    this.#turns = Turns.of(ports.clock)
     this.#options = options
     this.addressQuotas = new AddressQuotas(ports.clock, options.config)
     this.requestBudget = new ByteBudget(options.config.requestBytesMax)
@@ -272,6 +280,10 @@ export class Listeners {
     request: HttpRequest,
   ): Promise<HttpResponse> {
     const { config, http, gatedHttp } = this.#options
+    const turn = PROBE_PATHS.includes(request.path)
+      ? undefined
+      : this.#turns.next(`HTTP ${request.method}`, HTTP_SLICE_MS)
+    if (turn !== undefined) await turn
     const tlsUser = this.#tlsUserOf(spec, request)
     if (tlsUser === undefined) return { status: 403, headers: {}, body: '' }
     const authenticator = this.#authenticators.get(spec.name)
@@ -421,6 +433,8 @@ export class Listeners {
       responseBudget: this.responseBudget,
       overlapOf: this.#options.overlapOf,
       outlivesConnection,
+      turns: this.#turns,
+      isReadOnly: this.#options.isReadOnly,
       onRequest: (exchange) =>
         gate === undefined ? dispatch(exchange, tlsPrincipal) : gate.receive(exchange),
       onClose: (reason) => {

@@ -34,6 +34,7 @@ import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
 import { TIERED_BUGS } from './tiered.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
+import { LOAD_BUGS } from './load.ts'
 import { COPY_BUGS } from './copies.ts'
 import { MIRROR_BUGS } from './mirror.ts'
 
@@ -56,6 +57,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...FOUNDING_BUGS,
   ...CONTROLLER_BUGS,
   ...FAILOVER_BUGS,
+  ...LOAD_BUGS,
   ...BALANCER_BUGS,
   ...BAD_DISK_BUGS,
   ...KEPT_DATA_BUGS,
