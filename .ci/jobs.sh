@@ -1,12 +1,13 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
 # on two cores, except `soak`. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(compat kafka chaos mutants sweeps package nodes long soak)
+JOBS=(compat kafka chaos mutants sweeps package kubernetes nodes long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=14 [package]=2 [nodes]=${#OTHER_NODES[@]} [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=14 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [long]=4 [soak]=1)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
+TEST_NODE=test/e2e/kubernetes/node
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
 
 # shards_of <job...>
@@ -94,7 +95,36 @@ job_package() {
       vitest_step package-1 5400 'installation, other runtimes and released tests' --project long test/package
       test_newest_node
       ;;
-    2) vitest_step package-2 5400 'the image, the unit and the chart' --project long test/e2e/deploy ;;
+    2) vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy ;;
+  esac
+}
+
+# kubernetes_step <shard> <name> <parts of the node> <test file...>: one file at a time, on a node that ends with the step.
+kubernetes_step() {
+  local files=("${@:4}")
+  # shellcheck disable=SC2086
+  step "kubernetes-$1" 5400 "$2" bash "$TEST_NODE/node.sh" with $3 -- \
+    node node_modules/vitest/vitest.mjs run --project long --maxWorkers 1 --silent=false "${files[@]/#/test/e2e/kubernetes/}" \
+    --reporter=default --reporter=json --outputFile="$scratch/kubernetes-$1.vitest.json"
+}
+
+# node_step <id> <name> <script of the test node...>
+node_step() { step "$1" 1800 "the test node: $2" bash "$TEST_NODE/$3" "${@:4}"; }
+
+job_kubernetes() {
+  command -v ip >/dev/null || apt_install iproute2 || true
+  node_step node-tools programs install.sh && node_step node-images images images.sh || return
+  case $1 in
+    1) kubernetes_step 1 'the life of a release, plain and secured' kubernetes lifecycle ;;
+    2)
+      node_step node-testcontainers Testcontainers install.sh testcontainers
+      kubernetes_step 2 'upgrades, safeguards and Docker' 'kubernetes docker' upgrade safeguards docker
+      ;;
+    3)
+      local parts=kubernetes
+      if node_step node-cert-manager cert-manager install.sh cert-manager; then parts+=' cert-manager'; fi
+      kubernetes_step 3 'listeners, outside access and certificates' "$parts" first-day
+      ;;
   esac
 }
 
@@ -121,7 +151,7 @@ job_long() {
       # Selected by exclusion, so that a new file is in some shard.
       local files
       mapfile -t files < <(find test -name node_modules -prune -o -name '*.long.test.ts' -print |
-        grep -vE "^(test/(compat|limits|bench|package|e2e/deploy|e2e/soak|sim/mutants)/|$STOPPED_SWEEP)")
+        grep -vE "^(test/(compat|limits|bench|package|e2e/(deploy|kubernetes|soak)|sim/mutants)/|$STOPPED_SWEEP)")
       vitest_step long-4 5400 'the other long tests' --project long "${files[@]}"
       ;;
   esac

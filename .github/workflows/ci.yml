@@ -30,7 +30,8 @@ jobs:
           NAMES: ${{ inputs.jobs || (github.event_name == 'schedule' && 'all') || 'commit' }}
         run: |
           read -ra names <<<"$NAMES"
-          shards=$(bash .ci/run list "${names[@]}" | jq -Rnc '[inputs]')
+          # The job `kubernetes` needs Debian with cgroup v1, which no hosted runner has.
+          shards=$(bash .ci/run list "${names[@]}" | jq -Rnc '[inputs | select(startswith("kubernetes-") | not)]')
           echo "shards=$shards" >>"$GITHUB_OUTPUT"
           echo "node=$(bash scripts/with-node.sh --version image)" >>"$GITHUB_OUTPUT"
 

@@ -6,8 +6,7 @@
 # Prometheus and promtool are unpacked from Debian's package, which needs no root and starts no service. The other
 # tools come from conda-forge. A tool that cannot be installed is reported, and its tests are skipped.
 #
-# `long` adds Kubernetes and etcd from conda-forge. As root, it also installs Debian's buildah, debootstrap and
-# systemd-container on the machine.
+# `long`, as root, also installs Debian's debootstrap and systemd-container on the machine.
 set -uo pipefail
 mkdir -p "${1:?Cannot install the tools: no directory was given}/bin" && cd "$1" || exit 1
 export PATH="$PWD/bin:$PATH"
@@ -34,15 +33,12 @@ install_conda() {
 
 install_root_tools() {
   has apt-get && [ "$(id -u)" -eq 0 ] && timeout 120 apt-get update -qq &&
-    DEBIAN_FRONTEND=noninteractive timeout 600 apt-get install -y -qq --no-install-recommends buildah debootstrap systemd-container
+    DEBIAN_FRONTEND=noninteractive timeout 600 apt-get install -y -qq --no-install-recommends debootstrap systemd-container
 }
 
 conda_tools=(helm docker-compose minio actionlint)
 root_tools=()
-if [ "${2:-}" = long ]; then
-  conda_tools+=(etcd kube-apiserver)
-  root_tools=(buildah debootstrap systemd-nspawn)
-fi
+if [ "${2:-}" = long ]; then root_tools=(debootstrap systemd-nspawn); fi
 
 {
   { has prometheus && has promtool; } || install_prometheus
@@ -51,9 +47,7 @@ fi
   has minio || install_conda minio-server minio
   has actionlint || install_conda actionlint actionlint
   if [ "${2:-}" = long ]; then
-    has etcd || install_conda etcd etcd
-    has kube-apiserver || install_conda kubernetes-server kube-apiserver kube-controller-manager
-    { has buildah && has debootstrap && has systemd-nspawn; } || install_root_tools
+    { has debootstrap && has systemd-nspawn; } || install_root_tools
   fi
 } >install.log 2>&1
 

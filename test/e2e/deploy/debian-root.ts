@@ -1,4 +1,4 @@
-/** A minimal Debian with this process's Node and npm, for the image and the unit. It needs root, and a Debian mirror. */
+/** A minimal Debian with this process's Node and npm, for the unit. It needs root, and a Debian mirror. */
 import { cpSync, existsSync, mkdirSync, realpathSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect } from 'vitest'

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs inside the machine that image-and-unit.long.test.ts boots, and prints what it observes.
+# Runs inside the machine that unit.long.test.ts boots, and prints what it observes.
 set -euo pipefail
 export HOME=/root
 trap 'journalctl --no-pager --unit millrace | tail -n 20' ERR
