@@ -205,7 +205,7 @@ describeOn('kubernetes', 'A secured release with a mirror', () => {
     await release.install({ ...SINGLE, ...SECURED, mirrors: { main: { ...main, replicas: 1, resources: QUICK.resources } } })
 
     await release.kubectl('rollout status deployment/millrace-mirror-main --timeout 5m')
-    await expect.poll(() => release.millrace('consume orders'), PATIENTLY).toBe('pens')
+    await expect.poll(() => release.millrace('consume orders --exit-at-end'), PATIENTLY).toBe('pens')
     const [{ status }] = (await release.get('pods --selector app.kubernetes.io/name=millrace-mirror')).items
     await expect
       .poll(() => release.shell.succeed(`curl -sS http://${status.podIP}:9404/metrics`), PATIENTLY)

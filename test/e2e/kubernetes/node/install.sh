@@ -46,7 +46,8 @@ install_root() { unshare --mount debootstrap --variant=minbase bookworm root; }
 
 install_cert_manager() {
   cd "$here/../cert-manager"
-  CGO_ENABLED=0 go build -o "$TOOLS/cert-manager/controllers" .
+  # Without optimization, it compiles faster.
+  CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -o "$TOOLS/cert-manager/controllers" .
   cp "$(go list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)"/deploy/crds/*.yaml "$TOOLS/cert-manager/"
 }
 
