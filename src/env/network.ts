@@ -205,6 +205,8 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | undefined
   /** The IP address to use if the resolver does not answer for the host name. TLS still verifies the name. @internal */
   readonly fallbackAddress?: string | undefined
+  /** The IP address to use without asking the resolver. TLS still verifies the name. @internal */
+  readonly address?: string | undefined
 }
 
 export interface Listener {

@@ -6,6 +6,7 @@
  * `HANDSHAKE_BYTES_MAX` bytes.
  */
 import type { Cancel, Clock, Connection, Logger, Network, Random } from '../env/index.ts'
+import type { MovedNodes } from './moved-nodes.ts'
 import { PeerError } from './peer-error.ts'
 import { AcceptorHandshake, DIALLED_ITSELF, DiallerHandshake } from './peer-handshake.ts'
 import type { Handshake, HandshakeContext, HandshakeStep, PeerIdentity, PeerSelf } from './peer-handshake.ts'
@@ -33,6 +34,7 @@ export interface PeerAuthenticatorOptions {
   readonly admits: (peer: PeerIdentity, inbound: Connection | null) => string | null
   /** Receives an inbound session, synchronously when it is authenticated. */
   readonly onSession: (session: PeerSession) => void
+  readonly moved?: Pick<MovedNodes, 'find' | 'forget'>
 }
 
 /** Receives the outcome of a connection attempt. Exactly one method is called, once. */
@@ -86,6 +88,22 @@ export class PeerAuthenticator {
 
   /** @returns Cancels the attempt; `outcome` is then not called. */
   dial(url: string, toNodeId: number, purpose: PeerPurpose, outcome: DialOutcome): Cancel {
+    const { moved } = this.#options
+    const address = moved?.find(toNodeId, url)
+    const failed = (error: PeerError): void => {
+      if (address !== undefined) moved!.forget(toNodeId, address)
+      outcome.failed(error)
+    }
+    return this.dialAt({ url, address }, toNodeId, purpose, { opened: outcome.opened, failed })
+  }
+
+  /** As `dial`, at the given IP address, or else at the one that the resolver gives. */
+  dialAt(
+    { url, address }: { readonly url: string; readonly address: string | undefined },
+    toNodeId: number,
+    purpose: PeerPurpose,
+    outcome: DialOutcome,
+  ): Cancel {
     const { limits } = this.#options
     const abort = new AbortController()
     let driver: HandshakeDriver | null = null
@@ -96,6 +114,7 @@ export class PeerAuthenticator {
       subprotocol: 'millrace-peer',
       signal: abort.signal,
       fallbackAddress: this.#verified.find(url),
+      address,
     })
     const onConnected = (connection: Connection): void => {
       if (abort.signal.aborted) connection.close()

@@ -16,6 +16,7 @@ import { ByteBudget } from './byte-budget.ts'
 import { ExitDetector } from './exit-detector.ts'
 import { ForwardChannels } from './forward-channels.ts'
 import type { ForwardLink, ForwardLinkEvents } from './forward-channels.ts'
+import { MovedNodes } from './moved-nodes.ts'
 import type { PeerChannel } from './peer-channel.ts'
 import { LinkedChannel } from './peer-channel.ts'
 import { PeerAddresses } from './peer-addresses.ts'
@@ -94,6 +95,7 @@ export class Peers {
   readonly #limits: PeerLimits
   readonly #authenticator: PeerAuthenticator
   readonly #addresses: PeerAddresses
+  readonly #moved: MovedNodes
   readonly #sessions: PeerSessions
   /** By node, what it announced in its most recent handshake. */
   readonly #identities = new Map<number, PeerIdentity>()
@@ -127,6 +129,7 @@ export class Peers {
       this.#forwardLink(toId, events),
     )
     this.#addresses = new PeerAddresses(options.addressesOf)
+    this.#moved = new MovedNodes(ports, async (...place) => (await this.#probe(...place)) === 'opened')
     const { clusterId, nodeId, directoryId, secret, features = [], apis = SERVED_APIS } = options
     const [key = null, ...acceptedKeys] = [secret, ...(options.acceptedSecrets ?? [])].map((each) =>
       each === null ? null : proofKey(each),
@@ -152,6 +155,7 @@ export class Peers {
       limits: this.#limits,
       admits: (peer, inbound) => this.#sessions.conflictWith(peer, inbound),
       onSession: (session) => this.#accepted(session),
+      moved: this.#moved,
     })
     this.exits = new ExitDetector(ports, this.#authenticator, this.#addresses)
     this.#raft = new PeerRaftTransport(this.#sessions, this.#limits, (toId) => this.#raftLinkTo(toId))
@@ -229,7 +233,7 @@ export class Peers {
     return this.#sessions.countOf(nodeId, purpose) > 0
   }
 
-  #probe(url: string, nodeId: number): Promise<PeerError['code'] | 'opened' | 'no response'> {
+  #probe(url: string, nodeId: number, address?: string): Promise<PeerError['code'] | 'opened' | 'no response'> {
     return new Promise((resolve) => {
       const end: typeof resolve = (outcome) => {
         this.#probes.delete(giveUp)
@@ -240,7 +244,7 @@ export class Peers {
       const giveUp = (): void => end('no response')
       this.#probes.add(giveUp)
       const cancelTimer = this.#ports.clock.after(PROBE_MS, giveUp)
-      const cancelDial = this.#authenticator.dial(url, nodeId, 'forward', {
+      const cancelDial = this.#authenticator.dialAt({ url, address }, nodeId, 'forward', {
         opened: ({ connection }) => {
           connection.close()
           end('opened')
@@ -261,6 +265,7 @@ export class Peers {
     this.#isClosed = true
     this.#authenticator.close()
     this.exits.close()
+    this.#moved.close()
     for (const giveUp of [...this.#probes]) giveUp()
     for (const link of this.#raftLinks.values()) link.close()
     for (const { link, channel } of this.#channels.values()) {
@@ -340,6 +345,8 @@ export class Peers {
   #accepted(session: PeerSession): void {
     const { connection, peer, purpose } = session
     this.#began(session, null)
+    const url = this.#ports.network.resolvesNames === true ? this.#addresses.next(peer.nodeId) : null
+    if (url !== null) this.#moved.connected(session, url)
     if (purpose === 'raft') {
       this.#raft.opened(session, (reason) => this.#ended(session, null, reason))
       return

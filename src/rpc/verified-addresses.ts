@@ -18,12 +18,17 @@ export class VerifiedAddresses {
   /** @param remote - As `Connection.remote`. */
   record(url: string, remote: string): void {
     const host = hostNameOf(url)
-    const address = /^\[?([\d.]+|[\da-f]*:[^\]]*)\]?:\d+$/.exec(remote)?.[1]
+    const address = ipAddressOf(remote)
     if (host === null || address === undefined) return
     this.#byHost.delete(host)
     this.#byHost.set(host, address)
     if (this.#byHost.size > HOSTS_MAX) this.#byHost.delete(this.#byHost.keys().next().value!)
   }
+}
+
+/** @param remote - As `Connection.remote`. */
+export function ipAddressOf(remote: string): string | undefined {
+  return /^\[?([\d.]+|[\da-f]*:[^\]]*)\]?:\d+$/.exec(remote)?.[1]
 }
 
 /** Null if the URL needs no resolver. */

@@ -3,7 +3,7 @@
  * it ends, no socket is left behind.
  */
 import { isIP } from 'node:net'
-import type { Socket } from 'node:net'
+import type { LookupFunction, Socket } from 'node:net'
 import type * as Ws from 'ws'
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../clock.ts'
@@ -135,11 +135,13 @@ function hostOf(target: URL): string {
 }
 
 /** @throws {NetworkError} `NETWORK_TLS_FAILED` if the client's certificate or key is unusable. */
-function socketOpener(target: URL, { tls, fallbackAddress }: ConnectOptions, clock: Clock): OpenSocket {
+function socketOpener(target: URL, connect: ConnectOptions, clock: Clock): OpenSocket {
+  const { tls, fallbackAddress } = connect
   const address = {
     host: hostOf(target),
     port: Number(target.port || (target.protocol === 'wss:' ? HTTPS_PORT : HTTP_PORT)),
     ...(fallbackAddress !== undefined && { lookup: fallbackLookup(clock, fallbackAddress) }),
+    ...(connect.address !== undefined && { lookup: fixedLookup(connect.address) }),
   }
   if (tls === undefined && target.protocol !== 'wss:') {
     return () =>
@@ -163,6 +165,13 @@ function socketOpener(target: URL, { tls, fallbackAddress }: ConnectOptions, clo
   } catch (error) {
     throw tlsFailed(target, `${TLS_FAILURE}the client certificate is unusable: ${tlsCause(error)}`)
   }
+}
+
+function fixedLookup(address: string): LookupFunction {
+  const family = isIP(address)
+  // A socket expects its lookup to be asynchronous: an immediate failure would precede its error listener.
+  return (_name, { all }, callback) =>
+    void setImmediate(() => (all === true ? callback(null, [{ address, family }]) : callback(null, address, family)))
 }
 
 function dialTcp(
