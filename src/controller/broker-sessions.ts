@@ -18,6 +18,8 @@ import type { Reach } from './unreachable-leaders.ts'
 
 interface Session {
   lastContactMs: number
+  /** When it registered, if that was with this controller. */
+  registeredMs?: number
   /** The offset after the last metadata record that the broker has applied. */
   appliedEndOffset: number
   /** The offset below which it has also created and removed the logs that the metadata requires. */
@@ -105,6 +107,12 @@ export class BrokerSessions {
   begin(brokerId: number): void {
     this.#sessions.delete(brokerId)
     this.touch(brokerId)
+    this.#get(brokerId).registeredMs = this.#nowMs
+  }
+
+  /** The time since the broker registered with this controller; infinite if it did so with an earlier one. */
+  registeredForMs(brokerId: number): number {
+    return this.#nowMs - (this.#sessions.get(brokerId)?.registeredMs ?? -Infinity)
   }
 
   end(brokerId: number): void {

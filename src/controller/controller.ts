@@ -126,6 +126,7 @@ export class Controller {
       isMetadataStalled: (brokerId: number): boolean => this.#sessions.isMetadataStalled(brokerId),
       isResponsive: (brokerId) => this.#sessions.isResponsive(brokerId) && !this.hasExited(brokerId),
       isNewController: () => this.#isNew,
+      registeredForMs: (id) => this.#sessions.registeredForMs(id),
       isOutvoted: (setting) => this.isOutvoted(setting),
       diskConditions: () => this.#sessions.diskConditions(),
       reachOf: (brokerId) => this.#sessions.reachOf(brokerId),

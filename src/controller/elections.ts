@@ -215,6 +215,13 @@ export const electWithoutLateCandidates: Operation<null, null> = {
 }
 
 /**
+ * A restarted broker may have a new IP address, which clients learn only when their DNS caches expire. It gets its leaderships back after
+ * this share of the check interval at the earliest: one minute by default, and less where checks are meant to be prompt.
+ */
+const SETTLING_SHARE = 0.2
+const SETTLING_MS_MAX = 60_000
+
+/**
  * Moves a limited number of partitions to their preferred leader, where that is healthy, in sync and reachable
  * (`auto.leader.rebalance.enable`).
  */
@@ -222,10 +229,13 @@ export const balanceLeaders: Operation<null, null> = {
   decide(_request, context) {
     let count = 0
     const mayLead = (id: number): boolean => isHealthy(context, id)
+    const intervalMs = context.settings.cluster.leaderImbalanceCheckIntervalSeconds * 1000
+    const settlingMs = Math.min(SETTLING_SHARE * intervalMs, SETTLING_MS_MAX)
     const records = changesIn(context, mayLead, ({ leader, replicas, isr }) => {
       const preferred = replicas[0]!
       const isDue = leader !== preferred && isr.includes(preferred) && mayLead(preferred)
       if (!isDue || count >= PARTITIONS_PER_MOVE_MAX) return null
+      if ((context.registeredForMs?.(preferred) ?? Infinity) < settlingMs) return null
       if (isr.some((id) => context.reachOf(id).unreachableIds.includes(preferred))) return null
       count++
       return { election: 'preferred' }

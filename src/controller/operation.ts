@@ -47,6 +47,8 @@ export interface DecisionContext {
   readonly isResponsive: (brokerId: number) => boolean
   /** Whether this controller has been active, or has had a running broker, for less than a session timeout. */
   readonly isNewController?: () => boolean
+  /** As `BrokerSessions.registeredForMs`. */
+  readonly registeredForMs?: (brokerId: number) => number
   /** Whether no other node agrees with a setting that only the controller's own node is given. */
   readonly isOutvoted?: (setting: OwnSetting) => boolean
   /** What the responsive brokers report of their disks, by broker id. */

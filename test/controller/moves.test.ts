@@ -363,6 +363,21 @@ describe('ElectLeaders', () => {
     await clock.pass(6000)
     expect(partition(controller).leader).toBe(2)
   })
+
+  it('waits for the next check if the preferred leader has just restarted, because clients may have its former address', async () => {
+    const { controller, clock } = await startWith([2, 1, 3], {
+      'leader.imbalance.check.interval.seconds': '20',
+      'broker.session.timeout.ms': '600000',
+    })
+    await clock.pass(18_000)
+    await heartbeat(controller, 2, epochOf(controller, 2), { wantsFence: true })
+    await joinBroker(controller, 2, 'J')
+    await setIsr(controller, [1, 2, 3])
+    await clock.pass(10_000)
+    expect(partition(controller).leader).toBe(1)
+    await clock.pass(20_000)
+    expect(partition(controller).leader).toBe(2)
+  })
 })
 
 describe('placement', () => {
