@@ -1,66 +1,28 @@
 /** The HTTP port of a mirror instance: `/metrics` for Prometheus, and `/healthz` for a liveness probe. It has no authentication. */
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { groupBy } from '../../src/base/group-by.ts'
 import { labelsOf, renderFamily, singleFamily } from '../../src/base/metric-family.ts'
 import type { MetricFamily } from '../../src/base/metric-family.ts'
 import type { MirrorPartitionStatus, MirrorStatus } from '../../src/health/mirror-status.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-
-export interface MetricsServer {
-  /** The one that was chosen for port 0. */
-  readonly port: number
-  close(): Promise<void>
-}
-
-/** Scrapers and probes are few. */
-const CONNECTIONS_MAX = 64
-const IDLE_MS = 10_000
+import { serveStatus } from '../status-server.ts'
+import type { Page, StatusServer } from '../status-server.ts'
 
 /** @param getStatus - Null while this instance stands by. */
 export async function serveMetrics(
   { host, port }: { readonly host: string; readonly port: number },
   getStatus: () => MirrorStatus | null,
-): Promise<MetricsServer> {
-  const pages = new Map([
-    ['/metrics', () => familiesOf(getStatus(), Date.now()).map(renderFamily).join('')],
+): Promise<StatusServer> {
+  const pages = new Map<string, () => Page>([
+    ['/metrics', () => [200, familiesOf(getStatus(), Date.now()).map(renderFamily).join('')]],
     // Independent of both clusters: a restart would not bring either back.
-    ['/healthz', () => 'ok\n'],
+    ['/healthz', () => [200, 'ok\n']],
   ])
-  const respond = (method = '', target = ''): [status: number, text: string] => {
-    const page = pages.get(target.split('?', 1)[0]!)
-    if (page === undefined) return [404, 'Not found; try /metrics or /healthz\n']
-    if (method !== 'GET' && method !== 'HEAD') return [405, 'Use GET\n']
-    try {
-      return [200, page()]
-    } catch (error) {
-      return [500, `Cannot read the status: ${(error as Error).message}\n`]
-    }
-  }
-  const server = createServer({ requestTimeout: IDLE_MS, headersTimeout: IDLE_MS }, (request, response) => {
-    const [status, text] = respond(request.method, request.url)
-    const headers = { 'content-type': 'text/plain; version=0.0.4; charset=utf-8', allow: 'GET, HEAD' }
-    response.writeHead(status, headers).end(text)
-  })
-  server.maxConnections = CONNECTIONS_MAX
-  server.timeout = IDLE_MS
   try {
-    await once(server.listen(port, host.replace(/^\[(.*)\]$/, '$1')), 'listening')
+    return await serveStatus({ host, port }, pages)
   } catch (cause) {
     const message = `Cannot serve metrics on ${host}:${port}: ${(cause as Error).message}`
     throw new CommandError(EXIT.failed, message, 'Choose another --metrics-port', { cause })
-  }
-  // A connection that cannot be accepted must not stop the copy; the scraper reports it.
-  server.on('error', () => undefined)
-  return {
-    port: (server.address() as AddressInfo).port,
-    close: () =>
-      new Promise((resolve) => {
-        server.close(() => resolve())
-        server.closeAllConnections()
-      }),
   }
 }
 

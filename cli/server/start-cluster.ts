@@ -15,7 +15,6 @@ import {
   newClusterId,
   replicationSettings,
 } from '../../src/env/node/launch/cluster-settings.ts'
-import type { Place } from '../../src/env/node/launch/place.ts'
 import { defaultsOf, secretVariables } from './child-settings.ts'
 import type { Inherited } from './child-settings.ts'
 import {
@@ -26,7 +25,7 @@ import {
   withPeerListener,
 } from './listener-flags.ts'
 import { StartupError, supervise } from './supervisor.ts'
-import type { BrokerPlan } from './supervisor.ts'
+import type { BrokerPlan, Supervision } from './supervisor.ts'
 
 /** Every broker is a voter, and a quorum has at most this many. */
 export const BROKERS_MAX = 15
@@ -34,7 +33,6 @@ export const BROKERS_MAX = 15
 /**
  * Runs the cluster until it is told to stop.
  *
- * @param onReady - Called once, when every broker serves.
  * @throws {CommandError} A broker ended before the cluster was ready; the others are stopped.
  */
 export async function runCluster(
@@ -42,11 +40,12 @@ export async function runCluster(
   count: number,
   config: BrokerConfig,
   inherited: Inherited,
-  onReady: (places: readonly Place[]) => Promise<void>,
+  { onReady, probes }: Pick<Supervision, 'onReady' | 'probes'>,
 ): Promise<void> {
   try {
     await supervise(context, {
       plan: () => planCluster(count, config, inherited),
+      probes,
       hasFreePorts: config.listeners.some(({ port }) => port === 0),
       handsOver: false,
       onReady,

@@ -11,6 +11,7 @@ import { checkNoProcessOmitted, countPartitions } from './process-directories.ts
 import { describeNodeProcess, nodeFlagsOf } from './process-heap.ts'
 import { planProcesses, PROCESS_LISTENER } from './process-plan.ts'
 import { StartupError, supervise } from './supervisor.ts'
+import type { Supervision } from './supervisor.ts'
 
 /** Every process connects to every other in the cluster, so more would cost more than they serve. */
 export const PROCESSES_MAX = 64
@@ -18,7 +19,6 @@ export const PROCESSES_MAX = 64
 /**
  * Runs the brokers until they are told to stop.
  *
- * @param onReady - Called once, when every broker serves.
  * @throws {CommandError} If a broker exits during startup, or does not stop cleanly.
  */
 export async function runProcesses(
@@ -26,7 +26,7 @@ export async function runProcesses(
   count: number,
   config: BrokerConfig,
   inherited: Inherited,
-  onReady: (places: readonly Place[]) => Promise<void>,
+  { onReady, probes }: Pick<Supervision, 'onReady' | 'probes'>,
 ): Promise<void> {
   const { err } = context
   await checkNoProcessOmitted(config, count)
@@ -35,6 +35,7 @@ export async function runProcesses(
     const exits = await supervise(context, {
       plan: async () =>
         (await planProcesses(count, config, inherited)).map((plan) => ({ ...plan, nodeFlags })),
+      probes,
       hasFreePorts: config.listeners.some(({ port }) => port === 0),
       handsOver: config.quorumVoters.length > 0,
       mayBeOmitted: async (directory) => (await countPartitions(directory).catch(() => null)) === 0,

@@ -11,9 +11,10 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
-import { followParent, PARENT_VARIABLE, PORT_TAKEN } from '../../src/env/node/launch/parent-channel.ts'
+import { followParent, PARENT_VARIABLE, PORT_TAKEN, reportStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
+import { Probes, statusOf } from './probe-port.ts'
 import { checkNoProcessOmitted } from './process-directories.ts'
 import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
@@ -26,6 +27,7 @@ const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
 interface StartOptions extends BrokerOptions {
   readonly brokers?: number
   readonly processes?: number
+  readonly probePort?: number
   readonly ephemeral?: boolean
   readonly secure?: boolean
   readonly logLevel?: (typeof LOG_LEVELS)[number]
@@ -53,6 +55,11 @@ export function startCommand(context: Context): Command {
       )
         .argParser((text) => parseWhole(text, 1, PROCESSES_MAX))
         .conflicts('brokers'),
+    )
+    .addOption(
+      new Option('--probe-port <number>', 'also serve /healthz, /readyz and /syncz there, without TLS, for all processes')
+        .argParser((text) => parseWhole(text, 1, 65_535))
+        .env('MILLRACE_PROBE_PORT'),
     )
     .option('--secure', 'require TLS, SASL and ACLs; creates a local CA, an admin user and a CLI profile')
     .option('--ephemeral', 'keep everything in memory; nothing is read from or written to disk')
@@ -99,9 +106,26 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       ? await prepareSecureStart(await loadForWriting(options, context.environment))
       : undefined
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
-  if (options.brokers === undefined && (options.processes ?? 1) === 1)
-    await startSingle(context, effective, secure)
-  else await startSeveral(context, effective, secure)
+  const probes = new Probes()
+  // A supervised broker inherits the variable, and its supervisor has the port.
+  const probePort = context.environment[PARENT_VARIABLE] === undefined ? options.probePort : undefined
+  const server =
+    probePort === undefined
+      ? null
+      : await probes.serve(await firstHostOf(effective, { ...context.environment, ...secure?.variables }), probePort)
+  try {
+    if (options.brokers === undefined && (options.processes ?? 1) === 1)
+      await startSingle(context, effective, secure, probes)
+    else await startSeveral(context, effective, secure, probes)
+  } finally {
+    await server?.close()
+  }
+}
+
+/** The address that the first listener binds. */
+async function firstHostOf(options: StartOptions, environment: Context['environment']): Promise<string> {
+  const { loadBrokerConfig } = await import('../../src/index.ts')
+  return loadBrokerConfig(await brokerSources(options, environment)).listeners[0]?.host ?? '127.0.0.1'
 }
 
 /** For a start that writes to the data directory before a broker has checked it. */
@@ -117,6 +141,7 @@ async function startSingle(
   context: Context,
   options: StartOptions,
   secure: SecureStart | undefined,
+  probes: Probes,
 ): Promise<void> {
   const { err } = context
   const sources = await brokerSources(options, { ...context.environment, ...secure?.variables })
@@ -140,7 +165,11 @@ async function startSingle(
     broker?.close({ handsOver }).catch(() => undefined) // It is told below, where it is awaited too.
   }
   const release = onInterrupt(() => stop(true))
-  if (hasParent) followParent(stop)
+  probes.ask = () => Promise.resolve([statusOf(broker)])
+  if (hasParent) {
+    reportStatus(() => statusOf(broker))
+    followParent(stop)
+  }
   try {
     broker = await startBroker({ ...startOptions, ownsProcess: true, signal: starting.signal })
     const place = await describePlace(broker, sources, options.ephemeral === true)
@@ -184,6 +213,7 @@ async function startSeveral(
   context: Context,
   options: StartOptions,
   secure: SecureStart | undefined,
+  probes: Probes,
 ): Promise<void> {
   const { brokers, processes = 1 } = options
   if (options.ephemeral === true) {
@@ -216,11 +246,11 @@ async function startSeveral(
     else await printClusterPlace(context, places, config.dataDirectory, security)
   }
   if (brokers === undefined) {
-    await runProcesses(context, processes, config, inherited, print)
+    await runProcesses(context, processes, config, inherited, { onReady: print, probes })
     return
   }
   await warnIfSecuredBefore(context, config.dataDirectory, config.listeners)
-  await runCluster(context, brokers, config, inherited, print)
+  await runCluster(context, brokers, config, inherited, { onReady: print, probes })
   await context.err.line(`Stopped: ${brokers} brokers`)
 }
 

@@ -5,6 +5,7 @@
 import type { Context } from '../context.ts'
 import { BrokerChild, describeExit } from '../../src/env/node/launch/broker-child.ts'
 import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
+import type { BrokerStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
 
@@ -43,6 +44,11 @@ export class SupervisedBroker {
 
   get directory(): string {
     return this.#options.directory
+  }
+
+  /** As `BrokerChild.status`. */
+  status(): Promise<BrokerStatus | null> {
+    return this.#child.status()
   }
 
   /** @param handsOver - Whether to transfer leadership first. */

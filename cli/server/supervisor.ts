@@ -6,6 +6,7 @@ import { describeExit, LaunchError } from '../../src/env/node/launch/broker-chil
 import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
 import { followParent, PARENT_VARIABLE } from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
+import type { Probes } from './probe-port.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 
 export interface BrokerPlan extends Pick<LaunchOptions, 'directory' | 'flags' | 'settings' | 'variables'> {
@@ -27,6 +28,7 @@ export interface Supervision {
    * restarted controller would count it as live for one session, and give it partitions that never get a leader.
    */
   readonly mayBeOmitted?: (directory: string) => Promise<boolean>
+  readonly probes?: Probes | undefined
   /** Called once, when every broker serves. */
   readonly onReady: (places: readonly Place[]) => Promise<void>
 }
@@ -94,6 +96,9 @@ async function run(
   process.once('exit', killAll)
   const release = onInterrupt(interrupt)
   if (context.environment[PARENT_VARIABLE] !== undefined) followParent(interrupt)
+
+  if (supervision.probes !== undefined)
+    supervision.probes.ask = () => Promise.all(plans.map(async (_, index) => (await brokers[index]?.status()) ?? null))
 
   const first = start(plans[0]!)
   const others = plans

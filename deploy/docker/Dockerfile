@@ -36,7 +36,8 @@ WORKDIR /var/lib/millrace
 VOLUME /var/lib/millrace
 ENV NODE_ENV=production MILLRACE_CONFIG=/etc/millrace/broker.properties
 EXPOSE 9092
+# In bash, because starting Node for each check takes CPU from the broker, and times out on a busy machine.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:9092/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
+  CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/${MILLRACE_PROBE_PORT:-9092} && printf 'GET /readyz HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' >&3 && read -r _ status _ <&3 && [ \"$status\" = 200 ] || exit 1"]
 ENTRYPOINT ["millrace"]
 CMD ["start", "--log-format", "json"]

@@ -11,8 +11,6 @@ x-broker: &broker
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  ulimits:
-    nofile: 131072
 
 x-settings: &settings
   MILLRACE_CLUSTER_ID: ${MILLRACE_CLUSTER_ID:-millrace-compose-00001}

@@ -216,8 +216,7 @@ export class Broker {
           ) ??
           answerHttp(request, {
             unreadiness: () => broker?.unreadiness() ?? ['The broker is starting'],
-            replicasBehind: () =>
-              broker === null ? null : describeReplicasBehind(broker.image, config.nodeId),
+            replicasBehind: () => broker?.replicasBehind() ?? null,
             awaitedVote: () => broker?.awaitedVote() ?? null,
             metrics: () => broker?.scrapeMetrics() ?? '',
             holdResponse: (bytes) => {
@@ -373,6 +372,11 @@ export class Broker {
       ({ topic, index, reason }) => `Partition ${topic}-${index} is offline: ${reason}`,
     )
     return [...offline, ...replication.unreadiness()]
+  }
+
+  /** Which of its replicas are outside the ISR, or null. @internal */
+  replicasBehind(): string | null {
+    return describeReplicasBehind(this.image, this.nodeId)
   }
 
   /** Why the vote of this node is still to be renewed, or null. @internal */

@@ -8,7 +8,8 @@ import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
-import { PARENT_VARIABLE, PORT_TAKEN, STOP, STOP_ALL } from './parent-channel.ts'
+import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL } from './parent-channel.ts'
+import type { BrokerStatus } from './parent-channel.ts'
 import type { Place } from './place.ts'
 
 export interface LaunchOptions {
@@ -58,6 +59,8 @@ export class LaunchError extends Error {
 export class BrokerChild {
   readonly #process: ChildProcess
   #isRunning = true
+  /** The unanswered `STATUS`. Callers share it, so nothing piles up behind a process that hangs. */
+  #question: { readonly answer: Promise<BrokerStatus | null>; readonly end: (status: BrokerStatus | null) => void } | null = null
   /** Resolves when the broker serves. Rejects with a `LaunchError`. */
   readonly ready: Promise<Place>
   /** Resolves when the process has exited and its log has been read. */
@@ -82,10 +85,14 @@ export class BrokerChild {
       options.onLog?.(line)
     }
     let isPortTaken = false
-    child.on('message', (message) => (isPortTaken ||= message === PORT_TAKEN))
+    child.on('message', (message) => {
+      isPortTaken ||= message === PORT_TAKEN
+      if (typeof message === 'object') this.#question?.end(message as BrokerStatus)
+    })
     this.exited = new Promise((resolve) => {
       const end = (exit: Exit): void => {
         this.#isRunning = false
+        this.#question?.end(null)
         resolve(exit)
       }
       child.once('close', (code, signal) => end({ code, signal }))
@@ -113,6 +120,22 @@ export class BrokerChild {
   /** Also true while the process is paused. */
   get isRunning(): boolean {
     return this.#isRunning
+  }
+
+  /** Null if the process has exited. It stays pending while the process hangs. */
+  status(): Promise<BrokerStatus | null> {
+    if (!this.#isRunning || !this.#process.connected) return Promise.resolve(null)
+    if (this.#question !== null) return this.#question.answer
+    let resolve: (status: BrokerStatus | null) => void
+    const answer = new Promise<BrokerStatus | null>((settle) => (resolve = settle))
+    const end = (status: BrokerStatus | null): void => {
+      this.#question = null
+      resolve(status)
+    }
+    this.#question = { answer, end }
+    // Sending fails only if the broker is exiting, which ends the question.
+    this.#process.send(STATUS, () => undefined)
+    return answer
   }
 
   /** Sends a signal, unless the process has exited. SIGTERM transfers leadership first. @returns `exited`. */

@@ -9,6 +9,23 @@ export const STOP = 'stop'
 /** From the broker: another process listens on its port. */
 export const PORT_TAKEN = 'port taken'
 
+/** To the broker, which responds with its `BrokerStatus`. */
+export const STATUS = 'status'
+
+/** What `/readyz` and `/syncz` say. */
+export interface BrokerStatus {
+  readonly isReady: boolean
+  readonly isInSync: boolean
+}
+
+/** The broker's end of `STATUS`. */
+export function reportStatus(getStatus: () => BrokerStatus): void {
+  process.on('message', (message) => {
+    // Sending fails only if the parent is exiting.
+    if (message === STATUS && process.connected) process.send?.(getStatus(), () => undefined)
+  })
+}
+
 /** The broker's end: calls `stop` when the parent asks for it or exits, also if it has exited already. */
 export function followParent(stop: (handsOver: boolean) => void): void {
   process.on('disconnect', () => stop(false))
