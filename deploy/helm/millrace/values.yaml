@@ -6,7 +6,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Pod N is node N. Decommission the highest brokers before you lower this.
+# Pod N is node N. Decommission the highest brokers before you lower this; the upgrade check names the commands.
 replicas: 3
 # Broker processes in each pod, on consecutive ports from `port`. Give each a core, and raise the memory limit.
 processes: 1
@@ -18,6 +18,57 @@ clusterDomain: cluster.local
 port: 9092
 # Use '[::]' in an IPv6 cluster.
 bindAddress: 0.0.0.0
+# How long clients may keep a pod's former address: CoreDNS's 30 s, plus any cache behind it, such as a JVM's. A pod is ready 5 s
+# after that at the earliest, so that rollouts and drains do not stop the next pod before clients can use this one. 0: no wait.
+dnsCacheSeconds: 30
+
+# Listeners by name, of up to 12 lower-case letters and digits. `default` is the one on `port`. Each needs `processes` ports.
+listeners: {}
+#   default: { enabled: true, tls: false, auth: false }
+#   secure:
+#     port: 9094
+#     # Default: whether the release has a certificate, auth.enabled, and tls.clientAuth.
+#     tls: true
+#     auth: true
+#     clientAuth: none
+#   outside:
+#     port: 9096
+#     # Gives each pod a Service, and adds one for bootstrapping.
+#     external:
+#       # NodePort or LoadBalancer
+#       type: NodePort
+#       # That of the bootstrap Service. Those of the brokers follow it. Default: Kubernetes chooses.
+#       nodePort: 30100
+#       # What the brokers advertise, with {pod} for the pod's number. Default: the address of the node or the load balancer.
+#       host: broker-{pod}.example.com
+#       # Which address of the node: ExternalIP, ExternalDNS, InternalIP, InternalDNS or Hostname. Default: its primary IP address.
+#       nodeAddressType: ExternalIP
+#       # NetworkPolicy peers. Empty: every source.
+#       from: []
+#       # Added to the Services. In `brokers`, {pod} is replaced too.
+#       bootstrap: { annotations: {}, labels: {}, spec: {} }
+#       brokers: { annotations: {}, labels: {}, spec: {} }
+# The listener between brokers. Running pods must have it already.
+interBrokerListener: default
+
+# The bootstrap Service and the one that names the pods. `spec` adds fields, such as ipFamilyPolicy.
+service:
+  type: ClusterIP
+  annotations: {}
+  labels: {}
+  spec: {}
+headlessService:
+  annotations: {}
+  labels: {}
+  spec: {}
+
+rack:
+  # A label of the nodes whose value becomes broker.rack, such as topology.kubernetes.io/zone. Pods are spread by it.
+  nodeLabel: ''
+
+rbac:
+  # Lets the pods read their node and their Services, if racks or outside addresses need that.
+  create: true
 
 # A Secret with the keys cluster-secret and, with auth.enabled, admin-password. Default: generated once.
 # Required where charts are rendered without cluster access, as in Argo CD: each rendering would generate new values.
@@ -28,12 +79,49 @@ tls:
   secretName: ''
   # none, requested or required
   clientAuth: none
+  # With issuerRef, cert-manager writes that Secret, by default NAME-tls. The issuer must provide ca.crt.
+  certManager: {}
+  #   issuerRef: { name: internal, kind: ClusterIssuer }
+  #   # Besides the names in the cluster and the hosts of external listeners.
+  #   dnsNames: []
+  #   ipAddresses: []
+  #   duration: 2160h
+  #   renewBefore: 720h
 
 auth:
   # SASL and ACLs, with the super user admin.
   enabled: false
   # Fails the installation unless TLS is on, because PLAIN and HTTP logins would send passwords unencrypted.
   requireTls: false
+  # Required if a listener has no logins. full: its clients keep all rights, while they move to another. acls: those of User:ANONYMOUS.
+  anonymousAccess: ''
+
+# A file for `millrace apply`, which a Job applies after each installation and upgrade.
+apply: {}
+#   topics: [{ name: orders, partitions: 6 }]
+#   queues: []
+#   # The key defaults to password.
+#   users: [{ name: alice, passwordSecret: { name: alice, key: password } }]
+#   acls: []
+#   quotas: []
+#   # As --prune and --shorten-retention.
+#   prune: false
+#   shortenRetention: false
+
+# A Job that stops an upgrade before it changes anything, if a setting is invalid, a pod is down or a removed broker is in use.
+upgradeCheck:
+  enabled: true
+  # Checks only the settings, so that an upgrade can repair a broken cluster. Pass it with --set, for one upgrade.
+  force: false
+  # How long it waits for the pods to be in sync.
+  waitSeconds: 40
+
+# The pods of those two Jobs. In a service mesh, turn its sidecar off here unless that ends with the Job.
+jobs:
+  podLabels: {}
+  podAnnotations: {}
+  # Default: requests of 50m and 128Mi, and a limit of 512Mi.
+  resources: {}
 
 remoteStorage:
   # s3://bucket/prefix, or file:///directory on a volume that all pods share. Setting it turns tiered storage on.
@@ -69,7 +157,7 @@ serviceAccountName: ''
 
 networkPolicy:
   enabled: true
-  # NetworkPolicy peers that may reach the broker port, such as clients and Prometheus. Empty: every source.
+  # NetworkPolicy peers that may reach the listeners in the cluster, such as clients and Prometheus. Empty: every source.
   from: []
   # Further ingress rules, such as one for the port of a sidecar.
   extraIngress: []
@@ -91,7 +179,8 @@ persistence:
 # There is no CPU limit, because throttling stalls the event loop. Memory above the process's needs is page cache.
 resources:
   requests:
-    cpu: 1
+    # Enough to start on a small node. For production, request one core for each process.
+    cpu: 250m
     memory: 1Gi
   limits:
     # Left out if the request is larger.
@@ -104,6 +193,14 @@ heapMiB: 1024
 # Time for log recovery and catching up, after which the container restarts. A rollout waits meanwhile.
 startupTimeoutSeconds: 86400
 terminationGracePeriodSeconds: 120
+
+probes:
+  # With several processes or required client certificates, the kubelet asks this port, or the next that no listener has.
+  # 0 is for images up to 0.4, which lack it: each probe then starts Node.
+  port: 8099
+  startup: { periodSeconds: 5, timeoutSeconds: 5 }
+  readiness: { periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
+  liveness: { periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 6 }
 
 podDisruptionBudget:
   enabled: true
@@ -137,7 +234,13 @@ nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ''
+# For every object and pod, except the volume claims.
+commonLabels: {}
+podLabels: {}
 podAnnotations: {}
+# They can mount the volume `data` and extraVolumes.
+initContainers: []
+extraContainers: []
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,80 +1,13 @@
-/** The Helm chart: what it renders, and three real brokers started from that. */
-import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
-import { parseAllDocuments } from 'yaml'
+/** What the Helm chart renders. The job `kubernetes` runs it. */
+import { expect, it } from 'vitest'
 import { flagsOf } from '../../../src/broker/config/broker-config.ts'
-import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
-import { Client, loadBrokerConfig } from '../../../src/index.ts'
-import { startBroker } from '../../../src/testing.ts'
+import { loadBrokerConfig } from '../../../src/index.ts'
 import { run } from '../../support/child-process.ts'
-import { reservePortRange } from '../../support/free-ports.ts'
 import { skipUnless } from '../../support/programs.ts'
-import { LoopbackPod, podAddress } from './loopback-pod.ts'
-import { DEPLOY, PATIENTLY, tool, useHosts } from './support.ts'
-
-const CHART = join(DEPLOY, 'helm/millrace')
-const BOOTSTRAP_HOST = 'log-millrace.data.svc.cluster.local'
-const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
+import { CHART, render, TWO_PROCESSES } from './chart.ts'
+import { tool } from './support.ts'
 
 const PORT_MAX = 65_535
-const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
-
-async function render(values: object = {}) {
-  const args = ['template', 'log', CHART, '--namespace', 'data', '--kube-version', '1.30.0', '--values', '-']
-  const { code, out, err } = await run('helm', args, { input: JSON.stringify(values) })
-  if (code !== 0) throw new Error(err)
-  const objects = parseAllDocuments(out.toString()).map((document) => document.toJS())
-  return (kind: string, name = 'log-millrace') =>
-    objects.find((object) => object.kind === kind && object.metadata.name === name)
-}
-
-/** Creates the pods and the DNS records that Kubernetes would, and starts nothing. */
-async function install(values: object, extraSecrets = {}) {
-  const port = await reservePortRange(2)
-  const find = await render({ ...values, port })
-  const statefulSet = find('StatefulSet')
-  const { serviceName, replicas } = statefulSet.spec
-  const indexes = Array.from({ length: replicas }, (_, index) => index)
-  const records = indexes.map((index) => [
-    `${statefulSet.metadata.name}-${index}.${serviceName}.data.svc.cluster.local`,
-    podAddress(index),
-  ])
-  const variables = useHosts({ ...Object.fromEntries(records), [BOOTSTRAP_HOST]: podAddress(0) })
-  const generated = Object.fromEntries(
-    Object.entries(find('Secret').data).map(([key, text]) => [key, atob(text)]),
-  )
-  const secrets = { 'log-millrace': generated, ...extraSecrets }
-  const pods = indexes.map((index) => new LoopbackPod(statefulSet, index, secrets, variables))
-  onTestFinished(() => Promise.all(pods.map((pod) => pod.process?.kill('SIGKILL'))))
-  const connect = (options = {}) => {
-    const client = new Client({ bootstrap: `${BOOTSTRAP_HOST}:${port}`, ...options })
-    onTestFinished(() => client.close())
-    return client
-  }
-  return { pods, connect, password: generated['admin-password'], find, secrets, variables }
-}
-
-const untilPasses = (pod: LoopbackPod, kind) => expect.poll(() => pod.probe(kind), PATIENTLY).toBe(true)
-
-async function startAll(pods: LoopbackPod[]) {
-  for (const pod of pods) pod.start()
-  for (const pod of pods) await untilPasses(pod, 'startup')
-}
-
-async function tlsSecret() {
-  const authority = await createAuthority()
-  const { cert, key } = await issueCertificate(authority, 'CN=broker', {
-    hosts: [BOOTSTRAP_HOST, `*.${POD_DOMAIN}`],
-  })
-  return { 'tls.crt': cert, 'tls.key': key, 'ca.crt': authority.cert }
-}
-
-async function readAll(client: Client, topic: string) {
-  const values = []
-  for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', untilEnd: true }))
-    values.push(Buffer.from(value).toString())
-  return values
-}
 
 skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   it('passes helm lint', async () => {
@@ -161,12 +94,14 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(await Promise.all(cases.map(isRecommended))).toEqual([false, true, false])
   })
 
-  it('admits only the broker port, and brokers besides the listed peers', async () => {
+  it('admits only the broker port, and brokers and Jobs besides the listed peers', async () => {
     const ports = [{ port: 'broker' }]
     expect((await render())('NetworkPolicy').spec.ingress).toEqual([{ ports }])
     const peer = { namespaceSelector: { matchLabels: { team: 'a' } } }
     const { spec } = (await render({ networkPolicy: { from: [peer] } }))('NetworkPolicy')
-    expect(spec.ingress).toEqual([{ ports, from: [{ podSelector: spec.podSelector }, peer] }])
+    const job = (await render())('Job', 'log-millrace-check').spec.template.metadata.labels
+    const from = [{ podSelector: spec.podSelector }, { podSelector: { matchLabels: job } }, peer]
+    expect(spec.ingress).toEqual([{ ports, from }])
   })
 
   it('opens, admits and scrapes the port of each process', async () => {
@@ -278,119 +213,5 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ auth: { enabled: true }, podMonitor: { enabled: true } }, 'no credentials'],
   ])('rejects %j', async (values, message) => {
     await expect(render(values)).rejects.toThrow(message)
-  })
-
-  it('forms a cluster that takes writes throughout a rolling restart', async () => {
-    const { pods, connect } = await install({})
-    pods[0].start()
-    await untilPasses(pods[0], 'liveness')
-    expect(await pods[0].probe('startup')).toBe(false)
-    await startAll(pods.slice(1))
-    await untilPasses(pods[0], 'startup')
-    const client = connect()
-    await client.admin().createTopics([{ name: 'events' }])
-    const producer = client.producer()
-    for (const [index, pod] of [...pods.entries()].reverse()) {
-      expect(await pod.process.kill('SIGTERM')).toEqual({ code: 0, signal: null })
-      await producer.send({ topic: 'events', value: `without ${index}` })
-      await startAll([pod])
-      await untilPasses(pod, 'readiness')
-    }
-    expect(await readAll(client, 'events')).toEqual(['without 2', 'without 1', 'without 0'])
-  })
-
-  it('forms a cluster with TLS, SASL and ACLs, whose probes need no credentials', async () => {
-    const secret = await tlsSecret()
-    const values = { tls: { secretName: 'certificate' }, auth: { enabled: true } }
-    const { pods, connect, password } = await install(values, { certificate: secret })
-    await startAll(pods)
-    const tls = { ca: secret['ca.crt'] }
-    const client = connect({ tls, sasl: { mechanism: 'SCRAM-SHA-256', username: 'admin', password } })
-    await client.admin().createTopics([{ name: 'events' }])
-    await client.producer().send({ topic: 'events', value: 'secured' })
-    expect(await readAll(client, 'events')).toEqual(['secured'])
-    const stranger = connect({
-      tls,
-      sasl: { mechanism: 'SCRAM-SHA-256', username: 'admin', password: 'wrong' },
-    })
-    await expect(stranger.admin().describeCluster()).rejects.toMatchObject({
-      code: 'SASL_AUTHENTICATION_FAILED',
-    })
-  })
-
-  it('forms a secured cluster of pods with two processes, and probes both', async () => {
-    const secret = await tlsSecret()
-    const values = { ...TWO_PROCESSES, tls: { secretName: 'certificate' }, auth: { enabled: true } }
-    const { pods, connect, password } = await install(values, { certificate: secret })
-    // After SIGKILL the brokers would still be writing when their directories are removed.
-    onTestFinished(() => Promise.all(pods.map((pod) => pod.process?.kill('SIGTERM'))))
-    await startAll(pods)
-    const sasl = { mechanism: 'SCRAM-SHA-256', username: 'admin', password }
-    const client = connect({ tls: { ca: secret['ca.crt'] }, sasl })
-    const brokerIds = async () =>
-      (await client.admin().describeCluster()).brokers.filter(({ isFenced }) => !isFenced).map(({ id }) => id)
-    await expect.poll(brokerIds, PATIENTLY).toEqual([0, 1, 2, 10_000, 10_001, 10_002])
-    await client.admin().createTopics([{ name: 'events', partitions: 6 }])
-    await client.producer().send({ topic: 'events', value: 'secured' })
-    expect(await readAll(client, 'events')).toEqual(['secured'])
-
-    const second = await pods[0].process.line((line) => line.includes('"brokers"'))
-    process.kill(JSON.parse(second).brokers[1].pid, 'SIGTERM')
-    await pods[0].process.errLine((line) => line.includes('will not be restarted'))
-    expect([await pods[0].probe('readiness'), await pods[0].probe('liveness')]).toEqual([false, true])
-    expect(await pods[0].process.kill('SIGTERM')).toEqual({ code: 0, signal: null })
-    expect(await pods[0].probe('liveness')).toBe(false)
-  })
-
-  it('mirrors a secured source into a secured release', async () => {
-    await using source = await startBroker({ secure: true })
-    await source.client().producer().send({ topic: 'orders', value: 'pens' })
-    const { ca, password: sourcePassword } = source.security
-    const properties = [
-      'security.protocol=SASL_SSL',
-      'sasl.mechanism=SCRAM-SHA-256',
-      'sasl.username=admin',
-      `sasl.password=${sourcePassword}`,
-      `ssl.truststore.certificates=${ca.replaceAll('\n', '\\n')}`,
-    ]
-    const main = {
-      source: source.bootstrap,
-      sourceSecret: 'source',
-      topics: ['orders'],
-      skip: ['users', 'acls'],
-      rate: '50MiB',
-    }
-    const tls = await tlsSecret()
-    const { pods, connect, password, find, secrets, variables } = await install(
-      { replicas: 1, voters: 1, tls: { secretName: 'tls' }, auth: { enabled: true }, mirrors: { main } },
-      { tls, source: { 'client.properties': properties.join('\n') } },
-    )
-    await startAll(pods)
-    const deployment = JSON.stringify(find('Deployment', 'log-millrace-mirror-main'))
-    const port = await reservePortRange(1)
-    const mirror = new LoopbackPod(
-      JSON.parse(deployment.replace(/\b9404\b/g, String(port))),
-      1,
-      secrets,
-      variables,
-    )
-    mirror.start()
-    onTestFinished(() => mirror.process.kill('SIGKILL'))
-    await untilPasses(mirror, 'liveness')
-    const target = connect({
-      tls: { ca: tls['ca.crt'] },
-      sasl: { mechanism: 'SCRAM-SHA-256', username: 'admin', password },
-    })
-    const scrape = async () => (await fetch(`http://${podAddress(1)}:${port}/metrics`)).text()
-    await expect.poll(scrape, PATIENTLY).toContain('millrace_mirror_copied_records_total{mirror="main"} 1')
-    expect(await readAll(target, 'orders')).toEqual(['pens'])
-  })
-
-  it('probes a single broker that requires client certificates', async () => {
-    const values = { replicas: 1, voters: 1, tls: { secretName: 'certificate', clientAuth: 'required' } }
-    const { pods } = await install(values, { certificate: await tlsSecret() })
-    expect(await pods[0].probe('liveness')).toBe(false)
-    await startAll(pods)
-    expect(await pods[0].probe('liveness')).toBe(true)
   })
 })

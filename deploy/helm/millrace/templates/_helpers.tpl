@@ -16,11 +16,45 @@ app.kubernetes.io/name: millrace-mirror
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{- define "millrace.jobSelector" -}}
+app.kubernetes.io/name: millrace-job
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
 {{- define "millrace.labels" -}}
-{{ include "millrace.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+{{- $own := dict "app.kubernetes.io/version" .Chart.AppVersion "app.kubernetes.io/managed-by" .Release.Service "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version) -}}
+{{- merge (include "millrace.selector" . | fromYaml) $own (.Values.commonLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{/* Takes the root context, a selector as YAML, and further labels. The selector wins. */}}
+{{- define "millrace.podLabels" -}}
+{{- merge (index . 1 | fromYaml) (index . 2 | default dict) ((index . 0).Values.commonLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{/* Takes the root context, a name, and options that may have labels and annotations. */}}
+{{- define "millrace.metadata" -}}
+{{- $root := index . 0 -}}
+{{- $options := index . 2 | default dict -}}
+name: {{ index . 1 | quote }}
+namespace: {{ $root.Release.Namespace | quote }}
+labels: {{- merge (include "millrace.labels" $root | fromYaml) ($options.labels | default dict) | toYaml | nindent 2 }}
+{{- with $options.annotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- define "millrace.image" -}}
+image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- end -}}
+
+{{/* A text for a container's command or variables, in which Kubernetes then expands nothing. */}}
+{{- define "millrace.literal" -}}
+{{ replace "$" "$$" . | toJson }}
+{{- end -}}
+
+{{- define "millrace.processes" -}}
+{{ int (.Values.processes | default 1) }}
 {{- end -}}
 
 {{/* Each pod has a DNS name under this domain. */}}
@@ -36,25 +70,23 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ .Values.existingSecret | default (include "millrace.name" .) }}
 {{- end -}}
 
-{{- define "millrace.protocol" -}}
-{{ if .Values.auth.enabled }}SASL_{{ end }}{{ if .Values.tls.secretName }}SSL{{ else }}PLAINTEXT{{ end }}
-{{- end -}}
-
-{{/* The name and number of each process's port, as a YAML map under `ports`. */}}
-{{- define "millrace.ports" -}}
-ports:
-{{- range until (int (.Values.processes | default 1)) }}
-  - name: broker{{ if . }}-{{ add1 . }}{{ end }}
-    port: {{ add $.Values.port . }}
-{{- end }}
+{{/* Empty without a certificate. */}}
+{{- define "millrace.tlsSecret" -}}
+{{ .Values.tls.secretName | default (empty ((.Values.tls.certManager).issuerRef) | ternary "" (printf "%s-tls" (include "millrace.name" .))) }}
 {{- end -}}
 
 {{/* The settings that the chart derives, as YAML. None depends on replicas, so scaling restarts no broker. */}}
 {{- define "millrace.settings" -}}
 {{- $name := include "millrace.name" . -}}
 {{- $domain := include "millrace.podDomain" . -}}
-{{- $protocol := include "millrace.protocol" . -}}
-{{- $port := int .Values.port -}}
+{{- $listeners := include "millrace.listeners" . | fromJson -}}
+{{- $port := int $listeners.peers.port -}}
+{{- $bound := list -}}
+{{- $protocols := list -}}
+{{- range $listeners.all -}}
+{{- $bound = append $bound (printf "%s://%s:%d" .name $.Values.bindAddress (int .port)) -}}
+{{- $protocols = append $protocols (printf "%s:%s" .name .protocol) -}}
+{{- end -}}
 {{- $voters := list -}}
 {{- range until (int .Values.voters) -}}
 {{- $voters = append $voters (printf "%d@%s-%d.%s:%d" . $name . $domain $port) -}}
@@ -62,16 +94,86 @@ ports:
 node.id: $(POD_INDEX)
 cluster.id: {{ .Values.clusterId | default (printf "%s/%s" .Release.Namespace .Release.Name | sha256sum | trunc 22) | quote }}
 controller.quorum.voters: {{ join "," $voters | quote }}
-listeners: {{ printf "%s://%s:%d" $protocol .Values.bindAddress $port | quote }}
-advertised.listeners: {{ printf "%s://$(POD_NAME).%s:%d" $protocol $domain $port | quote }}
+listeners: {{ join "," $bound | quote }}
+{{- if not $listeners.outside }}
+advertised.listeners: {{ include "millrace.inClusterListeners" . | quote }}
+{{- end }}
+{{- if or (gt (len $listeners.all) 1) (ne $listeners.peers.key "default") }}
+listener.security.protocol.map: {{ join "," $protocols | quote }}
+inter.broker.listener.name: {{ quote $listeners.peers.name }}
+{{- end }}
 {{- /* A subdirectory, because the root of a volume can hold lost+found. */}}
 log.dir: /var/lib/millrace/data
-{{- if .Values.tls.secretName }}
+{{- if include "millrace.tlsSecret" . }}
 ssl.keystore.location: /etc/millrace/tls/tls.crt
 ssl.key.location: /etc/millrace/tls/tls.key
 ssl.truststore.location: /etc/millrace/tls/ca.crt
-listener.name.{{ lower $protocol }}.ssl.client.auth: {{ .Values.tls.clientAuth }}
 {{- end }}
+{{- range $listeners.all }}
+{{- if .tls }}
+listener.name.{{ lower .name }}.ssl.client.auth: {{ .clientAuth }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* The brokers' --set flags, as a YAML list. */}}
+{{- define "millrace.settingFlags" -}}
+{{- range $key, $value := include "millrace.settings" . | fromYaml }}
+- {{ printf "--set=%s=%s" $key $value | quote }}
+{{- end }}
+{{- $settings := mergeOverwrite (include "millrace.defaultSettings" . | fromYaml) .Values.settings }}
+{{- if and .Values.auth.enabled (eq (toString .Values.auth.anonymousAccess) "full") }}
+{{- $_ := set $settings "super.users" (printf "%s;User:ANONYMOUS" (get $settings "super.users")) }}
+{{- end }}
+{{- range $key, $value := $settings }}
+{{- /* toJson writes a large number without an exponent; $$ keeps Kubernetes from expanding a value. */}}
+- {{ printf "--set=%s=%s" $key (kindIs "string" $value | ternary (toString $value) (toJson $value)) | replace "$" "$$" | quote }}
+{{- end }}
+{{- end -}}
+
+{{/* The brokers' variables that are the same in every pod, as a YAML list. */}}
+{{- define "millrace.env" -}}
+{{- with include "millrace.heapMiB" . }}
+- name: NODE_OPTIONS
+  value: --max-old-space-size={{ . }}
+{{- end }}
+- name: MILLRACE_CLUSTER_SECRET
+  valueFrom:
+    secretKeyRef:
+      name: {{ include "millrace.secretName" . }}
+      key: cluster-secret
+{{- if .Values.auth.enabled }}
+- name: ADMIN_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ include "millrace.secretName" . }}
+      key: admin-password
+- name: MILLRACE_SASL_BOOTSTRAP_USERS
+  value: admin="$(ADMIN_PASSWORD)"
+{{- end }}
+{{- with $secret := (.Values.remoteStorage).existingSecret }}
+{{- range list "access-key-id" "secret-access-key" }}
+- name: MILLRACE_REMOTE_LOG_STORAGE_S3_{{ . | upper | replace "-" "_" }}
+  valueFrom:
+    secretKeyRef:
+      name: {{ quote $secret }}
+      key: {{ . }}
+{{- end }}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{- define "millrace.podVariables" -}}
+- name: POD_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.name
+- name: POD_INDEX
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
 {{- end -}}
 
 {{/* Settings that `settings` may override, as YAML. */}}
@@ -132,77 +234,5 @@ remote.log.storage.s3.{{ $key }}: {{ quote $value }}
 {{- if and $limit $heapMiB -}}
 {{- $neededMiB := mul (.Values.processes | default 1) (add (div (mul $heapMiB 7) 4) 2122) -}}
 {{- if lt (include "millrace.mebibytes" $limit | int64) $neededMiB }}{{ $neededMiB }}{{ end -}}
-{{- end -}}
-{{- end -}}
-
-{{/* The action of a probe. Takes the root context and a path. */}}
-{{- define "millrace.probe" -}}
-{{- $values := (index . 0).Values -}}
-{{- $path := index . 1 -}}
-{{- if or (eq $values.tls.clientAuth "required") (gt (int ($values.processes | default 1)) 1) -}}
-{{- /* The kubelet probes one port, and cannot present a certificate. This probe uses the broker's own. */ -}}
-exec:
-  command:
-    - node
-    - -e
-    - |
-      const host = process.env.POD_NAME + '.{{ include "millrace.podDomain" (index . 0) }}'
-      const lookup = (name, options, done) => require('node:dns').lookup(process.env.POD_IP, options, done)
-      const options = { host, lookup, path: '{{ $path }}' }
-      {{- if eq $values.tls.clientAuth "required" }}
-      const read = (name) => require('node:fs').readFileSync('/etc/millrace/tls/' + name)
-      Object.assign(options, { cert: read('tls.crt'), key: read('tls.key'), ca: read('ca.crt') })
-      {{- else if $values.tls.secretName }}
-      options.rejectUnauthorized = false // As in the kubelet's own probes.
-      {{- end }}
-      const ask = (port) => new Promise((resolve) => {
-        require('node:http{{ if $values.tls.secretName }}s{{ end }}')
-          .get({ ...options, port }, ({ statusCode }) => resolve(statusCode))
-          .on('error', ({ code }) => resolve(code))
-      })
-      Promise.all(Array.from({ length: {{ int ($values.processes | default 1) }} }, (_, index) => ask({{ int $values.port }} + index))).then((answers) => {
-        {{- if eq $path "/healthz" }}
-        // A process that crashed is being restarted within the pod; one that hangs makes this probe time out.
-        answers = answers.includes(200) ? answers.filter((answer) => answer !== 'ECONNREFUSED') : answers
-        {{- end }}
-        process.exit(answers.every((answer) => answer === 200) ? 0 : 1)
-      })
-{{- else -}}
-httpGet:
-  path: {{ $path }}
-  port: broker
-  scheme: {{ if $values.tls.secretName }}HTTPS{{ else }}HTTP{{ end }}
-{{- end -}}
-{{- end -}}
-
-{{- define "millrace.validate" -}}
-{{- $name := include "millrace.name" . -}}
-{{- if and (regexMatch "^[0-9]" $name) (not (lookup "v1" "Service" .Release.Namespace $name)) -}}
-{{- fail "Cannot name the Services: the release name begins with a digit. Choose one that begins with a letter" -}}
-{{- end -}}
-{{- if and (gt (int .Values.replicas) 0) (lt (int .Values.replicas) (int .Values.voters)) -}}
-{{- fail "Cannot run fewer replicas than voters: a new cluster waits for every voter. Lower voters or raise replicas" -}}
-{{- end -}}
-{{- if and (ne .Values.tls.clientAuth "none") (not .Values.tls.secretName) -}}
-{{- fail "Cannot use tls.clientAuth: TLS is off. Set tls.secretName" -}}
-{{- end -}}
-{{- if and .Values.auth.enabled .Values.auth.requireTls (not .Values.tls.secretName) -}}
-{{- fail "Cannot enable auth without TLS: auth.requireTls forbids it. Set tls.secretName" -}}
-{{- end -}}
-{{- if gt (int (.Values.processes | default 1)) 1 -}}
-{{- if gt (add .Values.port .Values.processes) 65536 -}}
-{{- fail "Cannot give each process a port: the last would be above 65535. Lower port" -}}
-{{- end -}}
-{{- $limit := ((.Values.resources).limits).memory | toString -}}
-{{- $neededMiB := include "millrace.missingMemory" . -}}
-{{- if and (regexMatch "^[0-9]+[MG]i$" $limit) $neededMiB -}}
-{{- fail (printf "Cannot run %d processes within a memory limit of %s: they can use %sMi. Raise resources.limits.memory or lower heapMiB" (int .Values.processes) $limit $neededMiB) -}}
-{{- end -}}
-{{- end -}}
-{{- $derived := include "millrace.settings" . | fromYaml -}}
-{{- range $key, $_ := .Values.settings -}}
-{{- if or (hasKey $derived $key) (has $key (list "broker.id" "log.dirs" "cluster.secret" "ssl.client.auth")) -}}
-{{- fail (printf "Cannot set %s in settings: the chart derives it from other values" $key) -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}

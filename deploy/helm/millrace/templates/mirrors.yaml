@@ -2,7 +2,8 @@
 {{- $fullName := printf "%s-mirror-%s" (include "millrace.name" $) $name }}
 {{- $selector := printf "%s\napp.kubernetes.io/component: %q" (include "millrace.mirrorSelector" $) $name }}
 {{- $labels := merge (fromYaml $selector) (include "millrace.labels" $ | fromYaml) | toYaml }}
-{{- $needsCertificate := eq $.Values.tls.clientAuth "required" }}
+{{- $listener := (include "millrace.listeners" $ | fromJson).client }}
+{{- $needsCertificate := eq $listener.clientAuth "required" }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -17,7 +18,7 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- $selector | nindent 8 }}
+      labels: {{- include "millrace.podLabels" (list $ $selector nil) | nindent 8 }}
       {{- with $mirror.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -43,8 +44,7 @@ spec:
                   matchLabels: {{- $selector | nindent 20 }}
       containers:
         - name: mirror
-          image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          {{- include "millrace.image" $ | nindent 10 }}
           command: [millrace]
           {{- $args := list "mirror" "run" $name (printf "--source=%s" $mirror.source) }}
           {{- if $mirror.sourceSecret }}
@@ -66,16 +66,11 @@ spec:
           {{- $args = append $args "--consistent" }}
           {{- end }}
           {{- $args = concat $args (list (printf "--metrics-host=%s" $.Values.bindAddress) "--metrics-port=9404") }}
-          {{- $args = append $args (printf "--bootstrap=%s:%d" (include "millrace.bootstrapHost" $) (int $.Values.port)) }}
-          {{- if $.Values.tls.secretName }}
-          {{- $args = append $args "--tls-ca=/etc/millrace/tls/ca.crt" }}
-          {{- end }}
-          {{- if $needsCertificate }}
-          {{- $args = concat $args (list "--tls-cert=/etc/millrace/tls/tls.crt" "--tls-key=/etc/millrace/tls/tls.key") }}
-          {{- end }}
-          {{- if $.Values.auth.enabled }}
+          {{- $args = append $args (printf "--bootstrap=%s:%d" (include "millrace.bootstrapHost" $) (int $listener.port)) }}
+          {{- $args = concat $args $listener.flags }}
+          {{- if $listener.auth }}
           {{- /* A file, because $MILLRACE_PASSWORD could also be sent to the source. */}}
-          {{- $args = concat $args (list "--username=admin" "--password-file=/etc/millrace/target/admin-password") }}
+          {{- $args = append $args "--password-file=/etc/millrace/target/admin-password" }}
           {{- end }}
           args:
             {{- range concat $args ($mirror.extraArgs | default list) }}
@@ -115,10 +110,10 @@ spec:
           {{- with $mirror.sourceSecret }}
           {{- $_ := set $secrets "source" (dict "name" .) }}
           {{- end }}
-          {{- with $.Values.tls.secretName }}
-          {{- $_ := set $secrets "tls" (dict "name" . "key" ($needsCertificate | ternary "" "ca.crt")) }}
+          {{- if $listener.tls }}
+          {{- $_ := set $secrets "tls" (dict "name" (include "millrace.tlsSecret" $) "key" ($needsCertificate | ternary "" "ca.crt")) }}
           {{- end }}
-          {{- if $.Values.auth.enabled }}
+          {{- if $listener.auth }}
           {{- $_ := set $secrets "target" (dict "name" (include "millrace.secretName" $) "key" "admin-password") }}
           {{- end }}
           volumeMounts:

@@ -1,0 +1,97 @@
+{{- $apply := deepCopy (.Values.apply | default dict) }}
+{{- with $file := pick $apply "topics" "queues" "users" "acls" "quotas" }}
+{{- $name := printf "%s-apply" (include "millrace.name" $) }}
+{{- $listener := (include "millrace.listeners" $ | fromJson).client }}
+{{- $env := list }}
+{{- if $listener.auth }}
+{{- $env = append $env (dict "name" "MILLRACE_PASSWORD" "valueFrom" (dict "secretKeyRef" (dict "name" (include "millrace.secretName" $) "key" "admin-password"))) }}
+{{- end }}
+{{- range $index, $user := $file.users }}
+{{- with .passwordSecret }}
+{{- $variable := printf "USER_PASSWORD_%d" $index }}
+{{- $env = append $env (dict "name" $variable "valueFrom" (dict "secretKeyRef" (dict "name" .name "key" (.key | default "password")))) }}
+{{- $_ := set (unset $user "passwordSecret") "passwordEnv" $variable }}
+{{- end }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "millrace.metadata" (list $ $name nil) | nindent 2 }}
+data:
+  cluster.yaml: |
+    {{- toYaml $file | nindent 4 }}
+{{- if $.Values.replicas }}
+{{- /* The pods' own names, because the Service has no endpoints until they are ready. */}}
+{{- $hosts := list }}
+{{- range until (int $.Values.voters) }}
+{{- $hosts = append $hosts (printf "%s-%d.%s:%d" (include "millrace.name" $) . (include "millrace.podDomain" $) (int $listener.port)) }}
+{{- end }}
+{{- $connection := concat (list (printf "--bootstrap=%s" (join "," $hosts)) "--connect-timeout=2m") $listener.flags }}
+{{- $mounts := list (dict "name" "file" "mountPath" "/etc/millrace/apply" "readOnly" true) }}
+{{- if $listener.tls }}{{ $mounts = append $mounts (dict "name" "tls" "mountPath" "/etc/millrace/tls" "readOnly" true) }}{{ end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "millrace.metadata" (list $ $name nil) | nindent 2 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  # A rollout can stop a broker at any time.
+  backoffLimit: 2
+  activeDeadlineSeconds: 900
+  ttlSecondsAfterFinished: 600
+  template:
+    {{- include "millrace.jobPod" $ | nindent 4 }}
+      {{- with $.Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      # New topics go to the brokers that are live. One that stays down must not block the file.
+      initContainers:
+        - name: await-brokers
+          {{- include "millrace.jobContainer" $ | nindent 10 }}
+          command:
+            - bash
+            - -c
+            - |
+              until [ "`millrace broker list --output=plain "$@" | grep -cw live`" -ge {{ mul $.Values.replicas (include "millrace.processes" $) }} ]; do
+                [ $SECONDS -lt 60 ] || exit 0
+                sleep 3
+              done
+            - await-brokers
+          args: {{- toYaml $connection | nindent 12 }}
+          env: {{- toYaml $env | nindent 12 }}
+          volumeMounts: {{- toYaml $mounts | nindent 12 }}
+      containers:
+        - name: apply
+          {{- include "millrace.jobContainer" $ | nindent 10 }}
+          command: [millrace]
+          args:
+            - apply
+            - -f
+            - /etc/millrace/apply/cluster.yaml
+            {{- if $apply.prune }}
+            - --prune
+            {{- end }}
+            {{- if $apply.shortenRetention }}
+            - --shorten-retention
+            {{- end }}
+            {{- toYaml $connection | nindent 12 }}
+          env: {{- toYaml $env | nindent 12 }}
+          volumeMounts: {{- toYaml $mounts | nindent 12 }}
+      volumes:
+        - name: file
+          configMap:
+            name: {{ $name }}
+        {{- if $listener.tls }}
+        - name: tls
+          secret:
+            secretName: {{ include "millrace.tlsSecret" $ | quote }}
+            defaultMode: 288 # 0440
+            {{- if ne $listener.clientAuth "required" }}
+            items: [{ key: ca.crt, path: ca.crt }]
+            {{- end }}
+        {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,32 @@
+/** Renders the Helm chart as release `log` in namespace `data`. */
+import { join } from 'node:path'
+import { parseAllDocuments } from 'yaml'
+import { run } from '../../support/child-process.ts'
+import { DEPLOY } from './support.ts'
+
+export const CHART = join(DEPLOY, 'helm/millrace')
+export const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
+export const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
+
+/** @returns Finds an object by its kind and name. */
+export async function render(values: object = {}) {
+  const args = ['template', 'log', CHART, '--namespace', 'data', '--kube-version', '1.30.0', '--values', '-']
+  const { code, out, err } = await run('helm', args, { input: JSON.stringify(values) })
+  if (code !== 0) throw new Error(err)
+  const objects = parseAllDocuments(out.toString()).map((document) => document.toJS())
+  return (kind: string, name = 'log-millrace') =>
+    objects.find((object) => object.kind === kind && object.metadata.name === name)
+}
+
+export async function renderPod(values: object = {}) {
+  return (await render(values))('StatefulSet').spec.template.spec
+}
+
+/** A container's command line and variables, as the kubelet expands them. @param given - The values of its references. */
+export function expand({ command, args, env }, given: Record<string, string>) {
+  const variables = { ...given }
+  const expanded = (text: string) =>
+    text.replace(/\$\$|\$\((\w+)\)/g, (all, name) => (name ? (variables[name] ?? all) : '$'))
+  for (const { name, value } of env) if (value !== undefined) variables[name] = expanded(value)
+  return { words: [...command, ...args].map(expanded), variables }
+}
