@@ -116,7 +116,7 @@ upgradeCheck:
   # How long it waits for the pods to be in sync.
   waitSeconds: 40
 
-# The pods of those two Jobs. In a service mesh, turn its sidecar off here unless that ends with the Job.
+# The pods of those two Jobs. Annotations turn the sidecars of Istio and Linkerd off, unless you replace them.
 jobs:
   podLabels: {}
   podAnnotations: {}

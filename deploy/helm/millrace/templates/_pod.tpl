@@ -135,9 +135,8 @@ spec:
 {{- define "millrace.jobPod" -}}
 metadata:
   labels: {{- include "millrace.podLabels" (list . (include "millrace.jobSelector" .) (.Values.jobs).podLabels) | nindent 4 }}
-  {{- with (.Values.jobs).podAnnotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- /* The sidecar of a service mesh can keep a Job from ending. */}}
+  annotations: {{- mergeOverwrite (dict "sidecar.istio.io/inject" "false" "linkerd.io/inject" "disabled") ((.Values.jobs).podAnnotations | default dict) | toYaml | nindent 4 }}
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false

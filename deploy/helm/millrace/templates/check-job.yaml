@@ -20,8 +20,10 @@
 {{- $_ := set $plan "isIssued" (not (empty (.Values.tls.certManager).issuerRef)) }}
 {{- $_ := set $plan "usesProbePort" (not (empty (include "millrace.probePort" .))) }}
 {{- /* The same upgrade may create what the brokers refer to, so every reference is optional. Other volumes may be exclusive. */}}
-{{- $env := include "millrace.env" . | fromYamlArray }}
-{{- range $env }}
+{{- $env := list }}
+{{- range include "millrace.env" . | fromYamlArray }}
+{{- /* NODE_OPTIONS may preload a file from such a volume. */}}
+{{- if ne .name "NODE_OPTIONS" }}{{ $env = append $env . }}{{ end }}
 {{- with or (.valueFrom).secretKeyRef (.valueFrom).configMapKeyRef }}{{ $_ := set . "optional" true }}{{ end }}
 {{- with (.valueFrom).resourceFieldRef }}{{ $_ := unset . "containerName" }}{{ end }}
 {{- end }}
