@@ -68,7 +68,7 @@ export default tseslint.config(
   },
   { files: ['**/*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
   {
-    files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**'],
+    files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**', 'deploy/**'],
     rules: { 'no-console': 'off' },
   },
 )
