@@ -1,28 +1,18 @@
 /** What the tests of deploy/ share. test/support/install-deploy-tools.sh installs their tools. */
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { onTestFinished } from 'vitest'
 import type { Program } from '../../support/programs.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 
 export const DEPLOY = join(REPOSITORY, 'deploy')
 export const PATIENTLY = { timeout: 90_000, interval: 100 }
 
-const RESOLVER = join(import.meta.dirname, 'loopback-dns.cjs')
-
 export function tool(name: string, versionArgument = '--version'): Program {
   // Only Linux routes all of 127.0.0.0/8 to loopback.
   if (process.platform !== 'linux') return { name, command: name, missing: 'the test needs Linux' }
   const isThere = spawnSync(name, [versionArgument], { stdio: 'ignore' }).status === 0
   return { name, command: name, missing: isThere ? null : `${name} is not in the PATH` }
-}
-
-/** Makes the names resolve in this process until the test ends. Returns the variables that do so in a child process. */
-export function useHosts(hosts: Record<string, string>): Record<string, string> {
-  onTestFinished(createRequire(import.meta.url)(RESOLVER).resolveNames(hosts))
-  return { LOOPBACK_HOSTS: JSON.stringify(hosts), NODE_OPTIONS: `--require ${JSON.stringify(RESOLVER)}` }
 }
 
 /** The first block of commands under a heading of the manual's page on upgrades. */

@@ -79,6 +79,8 @@ for (const mode of ['plain', 'secured']) {
       expect(said).toContain('Cannot remove broker 3')
       expect(said).toContain('upgradeCheck.force=true')
       await operate('shrinking', async () => {
+        if (mode === 'plain') return release.follow(sampleWith('kubernetes.md', '--drain-only'))
+        // The command that the check prints has the flags for TLS and the login.
         await release.shell.succeed(/kubectl .*decommission 3.*/.exec(await release.checkLog())[0])
         await release.upgrade({ replicas: 3 })
         await release.millrace('broker decommission 3')
