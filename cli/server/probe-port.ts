@@ -19,7 +19,8 @@ export class Probes {
   /** @throws {CommandError} If the address cannot be bound. */
   async serve(host: string, port: number): Promise<StatusServer> {
     const page = (state: string, holds: (all: readonly (BrokerStatus | null)[]) => boolean) => {
-      return async (): Promise<Page> => (holds(await this.ask()) ? [200, `${state}\n`] : [503, `not ${state}\n`])
+      return async (): Promise<Page> =>
+        holds(await this.ask()) ? [200, `${state}\n`] : [503, `not ${state}\n`]
     }
     const pages = new Map([
       // The supervisor restarts a process that has crashed, so the others need no restart.

@@ -11,7 +11,12 @@ import type { Context } from '../context.ts'
 import { codeOf, CommandError, describeError, printError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { onInterrupt } from '../interrupts.ts'
-import { followParent, PARENT_VARIABLE, PORT_TAKEN, reportStatus } from '../../src/env/node/launch/parent-channel.ts'
+import {
+  followParent,
+  PARENT_VARIABLE,
+  PORT_TAKEN,
+  reportStatus,
+} from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
 import { Probes, statusOf } from './probe-port.ts'
@@ -57,7 +62,10 @@ export function startCommand(context: Context): Command {
         .conflicts('brokers'),
     )
     .addOption(
-      new Option('--probe-port <number>', 'also serve /healthz, /readyz and /syncz there, without TLS, for all processes')
+      new Option(
+        '--probe-port <number>',
+        'also serve /healthz, /readyz and /syncz there, without TLS, for all processes',
+      )
         .argParser((text) => parseWhole(text, 1, 65_535))
         .env('MILLRACE_PROBE_PORT'),
     )
@@ -112,7 +120,10 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   const server =
     probePort === undefined
       ? null
-      : await probes.serve(await firstHostOf(effective, { ...context.environment, ...secure?.variables }), probePort)
+      : await probes.serve(
+          await firstHostOf(effective, { ...context.environment, ...secure?.variables }),
+          probePort,
+        )
   try {
     if (options.brokers === undefined && (options.processes ?? 1) === 1)
       await startSingle(context, effective, secure, probes)

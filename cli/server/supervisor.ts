@@ -98,7 +98,8 @@ async function run(
   if (context.environment[PARENT_VARIABLE] !== undefined) followParent(interrupt)
 
   if (supervision.probes !== undefined)
-    supervision.probes.ask = () => Promise.all(plans.map(async (_, index) => (await brokers[index]?.status()) ?? null))
+    supervision.probes.ask = () =>
+      Promise.all(plans.map(async (_, index) => (await brokers[index]?.status()) ?? null))
 
   const first = start(plans[0]!)
   const others = plans

@@ -80,7 +80,8 @@ export const clusterConfigShape = {
     min: 1,
     fallback: '300',
     update: 'read-only',
-    documentation: 'Interval between preferred leader checks. A check skips brokers that started within a fifth of it, or a minute if that is less.',
+    documentation:
+      'Interval between preferred leader checks. A check skips brokers that started within a fifth of it, or a minute if that is less.',
   }),
   brokerReplacementDelayMs: longConfig({
     name: 'broker.replacement.delay.ms',

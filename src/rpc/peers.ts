@@ -233,7 +233,11 @@ export class Peers {
     return this.#sessions.countOf(nodeId, purpose) > 0
   }
 
-  #probe(url: string, nodeId: number, address?: string): Promise<PeerError['code'] | 'opened' | 'no response'> {
+  #probe(
+    url: string,
+    nodeId: number,
+    address?: string,
+  ): Promise<PeerError['code'] | 'opened' | 'no response'> {
     return new Promise((resolve) => {
       const end: typeof resolve = (outcome) => {
         this.#probes.delete(giveUp)

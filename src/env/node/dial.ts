@@ -171,7 +171,9 @@ function fixedLookup(address: string): LookupFunction {
   const family = isIP(address)
   // A socket expects its lookup to be asynchronous: an immediate failure would precede its error listener.
   return (_name, { all }, callback) =>
-    void setImmediate(() => (all === true ? callback(null, [{ address, family }]) : callback(null, address, family)))
+    void setImmediate(() =>
+      all === true ? callback(null, [{ address, family }]) : callback(null, address, family),
+    )
 }
 
 function dialTcp(

@@ -47,15 +47,18 @@ it.skipIf(process.platform === 'win32')('answers for all processes of a secured 
   expect(await healthCheck(port)).toBe(1)
 })
 
-it.skipIf(process.platform === 'win32')('is live but not ready while the broker waits for its cluster', async () => {
-  const [own, other] = await reservePorts(2)
-  const { port, statuses } = await start([
-    ...['--port', String(own), '--set', 'node.id=1', '--set', 'cluster.id=fvPibgB87sRG_-gyOD6VAQ'],
-    ...['--set', `controller.quorum.voters=1@127.0.0.1:${own},2@127.0.0.1:${other}`],
-  ])
-  await expect.poll(statuses, PATIENTLY).toEqual([200, 503, 503])
-  expect(await healthCheck(port)).toBe(1)
-})
+it.skipIf(process.platform === 'win32')(
+  'is live but not ready while the broker waits for its cluster',
+  async () => {
+    const [own, other] = await reservePorts(2)
+    const { port, statuses } = await start([
+      ...['--port', String(own), '--set', 'node.id=1', '--set', 'cluster.id=fvPibgB87sRG_-gyOD6VAQ'],
+      ...['--set', `controller.quorum.voters=1@127.0.0.1:${own},2@127.0.0.1:${other}`],
+    ])
+    await expect.poll(statuses, PATIENTLY).toEqual([200, 503, 503])
+    expect(await healthCheck(port)).toBe(1)
+  },
+)
 
 it('says that the port is taken, and the health check also understands a listener', async () => {
   const { child, port, statuses } = await start(['--port', '0'])

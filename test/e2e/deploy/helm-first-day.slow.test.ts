@@ -22,7 +22,9 @@ const outside = (external: object) => ({ listeners: { outside: { port: 9094, ext
 async function configOf(values: object) {
   const [broker] = (await renderPod(values)).containers
   const { words } = expand(broker, { POD_NAME: 'log-millrace-1', POD_INDEX: '1' })
-  const settings = words.flatMap((word) => (word.startsWith('--set=') ? [/=(.*?)=(.*)/.exec(word).slice(1)] : []))
+  const settings = words.flatMap((word) =>
+    word.startsWith('--set=') ? [/=(.*?)=(.*)/.exec(word).slice(1)] : [],
+  )
   return loadBrokerConfig({ flags: flagsOf(Object.fromEntries(settings)) })
 }
 
@@ -35,7 +37,13 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   })
 
   it('keeps a new pod unready until DNS caches have its address', async () => {
-    const cases = [{}, { dnsCacheSeconds: 60 }, { dnsCacheSeconds: null }, { dnsCacheSeconds: 0 }, { voters: 1 }]
+    const cases = [
+      {},
+      { dnsCacheSeconds: 60 },
+      { dnsCacheSeconds: null },
+      { dnsCacheSeconds: 0 },
+      { voters: 1 },
+    ]
     const pods = await Promise.all(cases.map(renderPod))
     const delays = pods.map(({ containers }) => containers[0].readinessProbe.initialDelaySeconds)
     expect(delays).toEqual([35, 65, 35, undefined, undefined])
@@ -56,15 +64,22 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     expect(broker.env).toContainEqual({ name: 'MILLRACE_PROBE_PORT', value: String(port) })
   })
 
-  it.each([{ image: { tag: '0.3.0' } }, { probes: { port: 0 } }])('probes an earlier image as before: %j', async (values) => {
-    const [broker] = (await renderPod({ ...TWO_PROCESSES, ...values })).containers
-    expect(broker.readinessProbe.exec.command.at(-1)).toContain('{ length: 2 }, (_, index) => ask(9092 + index)')
-  })
+  it.each([{ image: { tag: '0.3.0' } }, { probes: { port: 0 } }])(
+    'probes an earlier image as before: %j',
+    async (values) => {
+      const [broker] = (await renderPod({ ...TWO_PROCESSES, ...values })).containers
+      expect(broker.readinessProbe.exec.command.at(-1)).toContain(
+        '{ length: 2 }, (_, index) => ask(9092 + index)',
+      )
+    },
+  )
 
   it('secures a release in steps, each of which keeps the listener that the previous pods dial', async () => {
     const second = { ...BOTH_LISTENERS, interBrokerListener: 'secure' }
     const listeners = { ...second.listeners, default: { enabled: false } }
-    const steps = await Promise.all([{}, BOTH_LISTENERS, second, { ...second, listeners, auth: { enabled: true } }].map(configOf))
+    const steps = await Promise.all(
+      [{}, BOTH_LISTENERS, second, { ...second, listeners, auth: { enabled: true } }].map(configOf),
+    )
     expect(
       steps.map((config) => [
         config.listeners.map(({ name, port, securityProtocol }) => `${name} ${port} ${securityProtocol}`),
@@ -95,7 +110,9 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
       publishNotReadyAddresses: true,
       selector: { 'statefulset.kubernetes.io/pod-name': 'log-millrace-3' },
     })
-    expect(find('NetworkPolicy').spec.ingress[1]).toEqual({ ports: [{ port: 'outside' }, { port: 'outside-2' }] })
+    expect(find('NetworkPolicy').spec.ingress[1]).toEqual({
+      ports: [{ port: 'outside' }, { port: 'outside-2' }],
+    })
     expect(find('StatefulSet').spec.template.spec).toEqual(await renderPod(values))
   })
 
@@ -118,9 +135,17 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
 
   it('asks cert-manager for every name that clients use', async () => {
     const certManager = { issuerRef: { name: 'ca' }, dnsNames: ['log.example.com'] }
-    const find = await render({ tls: { certManager }, ...outside({ type: 'LoadBalancer', host: 'b{pod}.example.com' }) })
+    const find = await render({
+      tls: { certManager },
+      ...outside({ type: 'LoadBalancer', host: 'b{pod}.example.com' }),
+    })
     const { spec } = find('Certificate')
-    const names = ['log-millrace.data.svc.cluster.local', `*.${POD_DOMAIN}`, 'b2.example.com', 'log.example.com']
+    const names = [
+      'log-millrace.data.svc.cluster.local',
+      `*.${POD_DOMAIN}`,
+      'b2.example.com',
+      'log.example.com',
+    ]
     expect(spec.dnsNames).toEqual(expect.arrayContaining(names))
     expect(find('StatefulSet').spec.template.spec.volumes[0].secret.secretName).toBe(spec.secretName)
   })
@@ -132,7 +157,11 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
       podLabels: { tier: 'log', ...stolen },
       initContainers: [{ name: 'first' }],
       extraContainers: [{ name: 'beside' }],
-      service: { type: 'NodePort', annotations: { a: 'b' }, spec: { sessionAffinity: 'ClientIP', selector: { a: 'b' } } },
+      service: {
+        type: 'NodePort',
+        annotations: { a: 'b' },
+        spec: { sessionAffinity: 'ClientIP', selector: { a: 'b' } },
+      },
     })
     const { template, ...fixed } = find('StatefulSet').spec
     expect({ ...(await render())('StatefulSet').spec, template: undefined }).toEqual(fixed)

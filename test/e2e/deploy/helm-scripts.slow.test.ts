@@ -46,7 +46,9 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
     }
 
     beforeAll(async () => {
-      writeFileSync(join(directory, 'millrace'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, { mode: 0o755 })
+      writeFileSync(join(directory, 'millrace'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, {
+        mode: 0o755,
+      })
       // Pod N is at 127.0.0.1N. No query leaves the machine.
       const resolver = `
         const dns = require('node:dns'), { lookup } = dns
@@ -72,7 +74,8 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
         ),
       )
       await using client = new Client({ bootstrap: `127.0.0.10:${port}` })
-      const create = () => client.admin().createTopics([{ name: 'orders', partitions: 4, replicationFactor: 4 }])
+      const create = () =>
+        client.admin().createTopics([{ name: 'orders', partitions: 4, replicationFactor: 4 }])
       await expect.poll(create, PATIENTLY).toBeDefined()
       return () => Promise.all(brokers.map((broker) => broker.kill()))
     }, 120_000)
@@ -97,12 +100,16 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       const { code, text } = await check({ replicas: 3 }, running)
       expect(code).toBe(1)
       expect(text).toContain('Cannot remove broker 3: it holds 4 partitions')
-      expect(text).toContain('kubectl -n data exec log-millrace-0 -- millrace broker decommission 3 --drain-only')
+      expect(text).toContain(
+        'kubectl -n data exec log-millrace-0 -- millrace broker decommission 3 --drain-only',
+      )
       expect(text).toContain(OVERRIDE)
     })
 
     it('stops the removal of a voter, and lets the whole cluster stop', async () => {
-      expect((await check({ replicas: 2, voters: 1 })).text).toContain('Cannot remove broker 2: it is a voter')
+      expect((await check({ replicas: 2, voters: 1 })).text).toContain(
+        'Cannot remove broker 2: it is a voter',
+      )
       expect((await check({ replicas: 0 })).code).toBe(0)
     })
 
@@ -145,7 +152,10 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
     async function locate(values: object) {
       const directory = temporaryDirectory('locate')
       const authority = await createAuthority()
-      const objects = { '/api/v1/nodes/n1': NODE, '/api/v1/namespaces/data/services/log-millrace-out-2': SERVICE }
+      const objects = {
+        '/api/v1/nodes/n1': NODE,
+        '/api/v1/namespaces/data/services/log-millrace-out-2': SERVICE,
+      }
       const credentials = await issueCertificate(authority, 'CN=api', { hosts: ['127.0.0.1'] })
       const server = createServer(credentials, ({ url, headers }, response) => {
         const found = headers.authorization === 'Bearer token' ? objects[url] : undefined
@@ -157,7 +167,10 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       writeFileSync(join(directory, 'token'), 'token')
       const given = {
         ...{ POD_NAME: 'log-millrace-2', POD_INDEX: '2', NODE_NAME: 'n1', NODE_IP: '192.0.2.1' },
-        ...{ KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: String(server.address()['port']) },
+        ...{
+          KUBERNETES_SERVICE_HOST: '127.0.0.1',
+          KUBERNETES_SERVICE_PORT: String(server.address()['port']),
+        },
       }
       const output = join(directory, 'location')
       const [container] = (await renderPod(values)).initContainers

@@ -169,7 +169,10 @@ function findRemovedBrokers(running) {
   const isShrinking = running.replicas > plan.replicas || running.processes > plan.processes
   // Without cluster access, only the brokers know how many processes they run.
   if (!isShrinking && plan.running !== null) return []
-  const hosts = Array.from({ length: running.replicas }, (_, index) => `${podHost(index)}:${plan.client.port}`)
+  const hosts = Array.from(
+    { length: running.replicas },
+    (_, index) => `${podHost(index)}:${plan.client.port}`,
+  )
   const connection = [`--bootstrap=${hosts.join(',')}`, '--connect-timeout=10s', ...plan.client.flags]
   const login = plan.client.logsIn ? { MILLRACE_PASSWORD: process.env.ADMIN_PASSWORD } : {}
   const results = ['describe', 'quorum'].map((command) =>
@@ -193,6 +196,9 @@ function findRemovedBrokers(running) {
       ),
     ...nodes
       .filter(({ nodeId, role }) => isRemoved(nodeId) && role !== 'observer')
-      .map(({ nodeId: id }) => `Cannot remove broker ${id}: it is a voter. ${run(`cluster quorum remove ${id}`)}`),
+      .map(
+        ({ nodeId: id }) =>
+          `Cannot remove broker ${id}: it is a voter. ${run(`cluster quorum remove ${id}`)}`,
+      ),
   ]
 }

@@ -60,7 +60,10 @@ export class BrokerChild {
   readonly #process: ChildProcess
   #isRunning = true
   /** The unanswered `STATUS`. Callers share it, so nothing piles up behind a process that hangs. */
-  #question: { readonly answer: Promise<BrokerStatus | null>; readonly end: (status: BrokerStatus | null) => void } | null = null
+  #question: {
+    readonly answer: Promise<BrokerStatus | null>
+    readonly end: (status: BrokerStatus | null) => void
+  } | null = null
   /** Resolves when the broker serves. Rejects with a `LaunchError`. */
   readonly ready: Promise<Place>
   /** Resolves when the process has exited and its log has been read. */
