@@ -2,7 +2,7 @@
  * `millrace start --probe-port`: the health routes of all brokers of this command, on one port with plain HTTP. A kubelet asks one
  * port and has no client certificate. The responses hold only a status, because the reasons name topics.
  */
-import type { BrokerStatus } from '../../src/env/node/launch/parent-channel.ts'
+import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Broker } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -14,11 +14,11 @@ const IDLE_MS = 120_000
 
 export class Probes {
   /** The status of each broker; null for one whose process is down. It stays pending while a process hangs. */
-  ask: () => Promise<readonly (BrokerStatus | null)[]> = () => Promise.resolve([statusOf(null)])
+  ask: () => Promise<readonly (ProbeStatus | null)[]> = () => Promise.resolve([statusOf(null)])
 
   /** @throws {CommandError} If the address cannot be bound. */
   async serve(host: string, port: number): Promise<StatusServer> {
-    const page = (state: string, holds: (all: readonly (BrokerStatus | null)[]) => boolean) => {
+    const page = (state: string, holds: (all: readonly (ProbeStatus | null)[]) => boolean) => {
       return async (): Promise<Page> =>
         holds(await this.ask()) ? [200, `${state}\n`] : [503, `not ${state}\n`]
     }
@@ -38,7 +38,7 @@ export class Probes {
 }
 
 /** @param broker - Null while it starts. */
-export function statusOf(broker: Broker | null): BrokerStatus {
+export function statusOf(broker: Broker | null): ProbeStatus {
   const isReady = broker?.unreadiness().length === 0
   return { isReady, isInSync: isReady && broker.replicasBehind() === null && broker.awaitedVote() === null }
 }

@@ -5,7 +5,7 @@
 import type { Context } from '../context.ts'
 import { BrokerChild, describeExit } from '../../src/env/node/launch/broker-child.ts'
 import type { Exit, LaunchOptions } from '../../src/env/node/launch/broker-child.ts'
-import type { BrokerStatus } from '../../src/env/node/launch/parent-channel.ts'
+import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
 
@@ -47,7 +47,7 @@ export class SupervisedBroker {
   }
 
   /** As `BrokerChild.status`. */
-  status(): Promise<BrokerStatus | null> {
+  status(): Promise<ProbeStatus | null> {
     return this.#child.status()
   }
 

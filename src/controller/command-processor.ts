@@ -61,6 +61,7 @@ export type BrokerStatus = Pick<
   | 'isMetadataStalled'
   | 'isResponsive'
   | 'isNewController'
+  | 'registeredForMs'
   | 'isOutvoted'
   | 'diskConditions'
   | 'reportsOf'

@@ -92,7 +92,8 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
       [['PLAINTEXT 9092 undefined', 'SECURE 9094 SASL_SSL'], 'SECURE 9094', 'User:admin;User:ANONYMOUS'],
       [['SECURE 9094 SASL_SSL'], 'SECURE 9094', 'User:admin'],
     ])
-    expect(steps.flatMap(({ warnings }) => warnings)).toEqual([])
+    const unencrypted = expect.stringContaining('Traffic between nodes is not encrypted')
+    expect(steps.map(({ warnings }) => warnings)).toEqual([[], [unencrypted], [], []])
   })
 
   it('keeps anonymous access beside the super users of the settings', async () => {
@@ -176,7 +177,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   })
 
   it('applies the given lists, with passwords from Secrets, and restarts no pod for them', async () => {
-    const topics = [{ name: 'orders', config: { 'retention.ms': 31_536_000_000 } }]
+    const topics = [{ name: 'orders', configs: { 'retention.ms': 31_536_000_000 } }]
     const apply = { topics, users: [{ name: 'alice', passwordSecret: { name: 'logins' } }], prune: true }
     const secured = { ...TLS, auth: { enabled: true } }
     const find = await render({ ...secured, apply })

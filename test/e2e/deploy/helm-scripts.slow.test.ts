@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import { delimiter, join } from 'node:path'
-import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
 import { Client } from '../../../src/index.ts'
 import { BrokerProcess, MAIN } from '../../support/broker-process.ts'
@@ -76,7 +76,7 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       await using client = new Client({ bootstrap: `127.0.0.10:${port}` })
       const create = () =>
         client.admin().createTopics([{ name: 'orders', partitions: 4, replicationFactor: 4 }])
-      await expect.poll(create, PATIENTLY).toBeDefined()
+      await vi.waitFor(create, PATIENTLY)
       return () => Promise.all(brokers.map((broker) => broker.kill()))
     }, 120_000)
 

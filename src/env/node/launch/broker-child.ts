@@ -9,7 +9,7 @@ import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
 import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL } from './parent-channel.ts'
-import type { BrokerStatus } from './parent-channel.ts'
+import type { ProbeStatus } from './parent-channel.ts'
 import type { Place } from './place.ts'
 
 export interface LaunchOptions {
@@ -61,8 +61,8 @@ export class BrokerChild {
   #isRunning = true
   /** The unanswered `STATUS`. Callers share it, so nothing piles up behind a process that hangs. */
   #question: {
-    readonly answer: Promise<BrokerStatus | null>
-    readonly end: (status: BrokerStatus | null) => void
+    readonly answer: Promise<ProbeStatus | null>
+    readonly end: (status: ProbeStatus | null) => void
   } | null = null
   /** Resolves when the broker serves. Rejects with a `LaunchError`. */
   readonly ready: Promise<Place>
@@ -90,7 +90,7 @@ export class BrokerChild {
     let isPortTaken = false
     child.on('message', (message) => {
       isPortTaken ||= message === PORT_TAKEN
-      if (typeof message === 'object') this.#question?.end(message as BrokerStatus)
+      if (typeof message === 'object') this.#question?.end(message as ProbeStatus)
     })
     this.exited = new Promise((resolve) => {
       const end = (exit: Exit): void => {
@@ -126,12 +126,12 @@ export class BrokerChild {
   }
 
   /** Null if the process has exited. It stays pending while the process hangs. */
-  status(): Promise<BrokerStatus | null> {
+  status(): Promise<ProbeStatus | null> {
     if (!this.#isRunning || !this.#process.connected) return Promise.resolve(null)
     if (this.#question !== null) return this.#question.answer
-    let resolve: (status: BrokerStatus | null) => void
-    const answer = new Promise<BrokerStatus | null>((settle) => (resolve = settle))
-    const end = (status: BrokerStatus | null): void => {
+    let resolve: (status: ProbeStatus | null) => void
+    const answer = new Promise<ProbeStatus | null>((settle) => (resolve = settle))
+    const end = (status: ProbeStatus | null): void => {
       this.#question = null
       resolve(status)
     }

@@ -9,17 +9,17 @@ export const STOP = 'stop'
 /** From the broker: another process listens on its port. */
 export const PORT_TAKEN = 'port taken'
 
-/** To the broker, which responds with its `BrokerStatus`. */
+/** To the broker, which responds with its `ProbeStatus`. */
 export const STATUS = 'status'
 
 /** What `/readyz` and `/syncz` say. */
-export interface BrokerStatus {
+export interface ProbeStatus {
   readonly isReady: boolean
   readonly isInSync: boolean
 }
 
 /** The broker's end of `STATUS`. */
-export function reportStatus(getStatus: () => BrokerStatus): void {
+export function reportStatus(getStatus: () => ProbeStatus): void {
   process.on('message', (message) => {
     // Sending fails only if the parent is exiting.
     if (message === STATUS && process.connected) process.send?.(getStatus(), () => undefined)
