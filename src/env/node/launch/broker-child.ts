@@ -9,7 +9,7 @@ import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Settings } from './cluster-settings.ts'
 import { PARENT_VARIABLE, PORT_TAKEN, STATUS, STOP, STOP_ALL } from './parent-channel.ts'
-import type { BrokerStatus } from './parent-channel.ts'
+import type { ProbeStatus } from './parent-channel.ts'
 import type { Place } from './place.ts'
 
 export interface LaunchOptions {
@@ -60,7 +60,10 @@ export class BrokerChild {
   readonly #process: ChildProcess
   #isRunning = true
   /** The unanswered `STATUS`. Callers share it, so nothing piles up behind a process that hangs. */
-  #question: { readonly answer: Promise<BrokerStatus | null>; readonly end: (status: BrokerStatus | null) => void } | null = null
+  #question: {
+    readonly answer: Promise<ProbeStatus | null>
+    readonly end: (status: ProbeStatus | null) => void
+  } | null = null
   /** Resolves when the broker serves. Rejects with a `LaunchError`. */
   readonly ready: Promise<Place>
   /** Resolves when the process has exited and its log has been read. */
@@ -87,7 +90,7 @@ export class BrokerChild {
     let isPortTaken = false
     child.on('message', (message) => {
       isPortTaken ||= message === PORT_TAKEN
-      if (typeof message === 'object') this.#question?.end(message as BrokerStatus)
+      if (typeof message === 'object') this.#question?.end(message as ProbeStatus)
     })
     this.exited = new Promise((resolve) => {
       const end = (exit: Exit): void => {
@@ -123,12 +126,12 @@ export class BrokerChild {
   }
 
   /** Null if the process has exited. It stays pending while the process hangs. */
-  status(): Promise<BrokerStatus | null> {
+  status(): Promise<ProbeStatus | null> {
     if (!this.#isRunning || !this.#process.connected) return Promise.resolve(null)
     if (this.#question !== null) return this.#question.answer
-    let resolve: (status: BrokerStatus | null) => void
-    const answer = new Promise<BrokerStatus | null>((settle) => (resolve = settle))
-    const end = (status: BrokerStatus | null): void => {
+    let resolve: (status: ProbeStatus | null) => void
+    const answer = new Promise<ProbeStatus | null>((settle) => (resolve = settle))
+    const end = (status: ProbeStatus | null): void => {
       this.#question = null
       resolve(status)
     }
