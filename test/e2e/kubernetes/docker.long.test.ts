@@ -14,7 +14,10 @@ const COMPOSE = 'docker compose -f deploy/docker/compose.yaml'
 
 const shell = new Shell('docker')
 const untilHealthy = () =>
-  vi.waitFor(() => shell.succeed('millrace cluster health -b localhost:9092'), { ...PATIENTLY, interval: 5000 })
+  vi.waitFor(() => shell.succeed('millrace cluster health -b localhost:9092'), {
+    ...PATIENTLY,
+    interval: 5000,
+  })
 
 /** Makes the shell's directory a clone, and gives the stand-in the name of the Dockerfile's base image. */
 async function clone() {
@@ -69,7 +72,9 @@ describeOn('docker', 'The Compose file', () => {
     // Compose builds only missing images, so the cluster starts on the last release.
     await shell.succeed('for id in 1 2 3; do docker tag localhost/millrace:released millrace-broker$id; done')
     // The node has no images of Prometheus and Grafana.
-    await shell.succeed(sampleWith('deployment.md', 'up --detach --wait').replace(' --profile monitoring', ''))
+    await shell.succeed(
+      sampleWith('deployment.md', 'up --detach --wait').replace(' --profile monitoring', ''),
+    )
     await untilHealthy()
     expect(await releasedCount()).toBe(3)
     ledger = await Ledger.start(LOCAL)

@@ -75,7 +75,9 @@ describeOn('kubernetes', 'A secured release with outside listeners', () => {
   /** Plays the cloud's part. kube-proxy then forwards the addresses. */
   async function assignLoadBalancers() {
     for (const [index, suffix] of ['-0', '-1', '-2', ''].entries()) {
-      const patch = JSON.stringify({ status: { loadBalancer: { ingress: [{ ip: balancerAddress(index) }] } } })
+      const patch = JSON.stringify({
+        status: { loadBalancer: { ingress: [{ ip: balancerAddress(index) }] } },
+      })
       const args = `patch service millrace-balanced${suffix} --subresource status --patch '${patch}'`
       await vi.waitFor(() => release.kubectl(args), PATIENTLY)
     }
@@ -117,12 +119,19 @@ describeOn('kubernetes', 'A secured release with outside listeners', () => {
     const succeeds = async (where, script) =>
       (await run('bash', [NODE_SCRIPT, where, 'bash', '-c', script])).code === 0
     for (const script of [`getent hosts ${release.host}`, `exec 3<>/dev/tcp/${podIP}/9092`])
-      expect([await succeeds('run', script), await succeeds('outside', script)], script).toEqual([true, false])
+      expect([await succeeds('run', script), await succeeds('outside', script)], script).toEqual([
+        true,
+        false,
+      ])
   })
 
   it.each([
     ['node ports', `${NODE_IP}:${NODE_PORT}`, (pod) => `${NODE_IP}:${NODE_PORT + 1 + pod}`],
-    ['load balancers', `${balancerAddress(3)}:${BALANCED_PORT}`, (pod) => `${balancerAddress(pod)}:${BALANCED_PORT}`],
+    [
+      'load balancers',
+      `${balancerAddress(3)}:${BALANCED_PORT}`,
+      (pod) => `${balancerAddress(pod)}:${BALANCED_PORT}`,
+    ],
   ])('serves that neighbour by %s, through a restart', async (name, bootstrap, addressOf) => {
     const config = { 'bootstrap.servers': bootstrap, ...(await release.login()) }
     const ledger = await Ledger.start(config, { topic: name.replace(' ', '-'), isOutside: true })
@@ -166,7 +175,10 @@ describeOn('cert-manager', 'A release with a certificate from cert-manager', () 
     const certManager = { issuerRef: { name: 'authority', kind: 'Issuer' } }
     await release.install({ ...QUICK, tls: { certManager }, auth: { enabled: true } })
     const address = `${release.host}:9092`
-    const ledger = await Ledger.start({ 'bootstrap.servers': address, ...(await release.login('millrace-tls')) })
+    const ledger = await Ledger.start({
+      'bootstrap.servers': address,
+      ...(await release.login('millrace-tls')),
+    })
     onTestFinished(() => ledger.abandon())
 
     const pods = await release.pods()
@@ -195,14 +207,25 @@ describeOn('kubernetes', 'A secured release with a mirror', () => {
     await source.millrace('produce orders <<< pens')
     const login = await source.login()
     const properties = [
-      ...['security.protocol', 'sasl.mechanism', 'sasl.username', 'sasl.password'].map((key) => `${key}=${login[key]}`),
+      ...['security.protocol', 'sasl.mechanism', 'sasl.username', 'sasl.password'].map(
+        (key) => `${key}=${login[key]}`,
+      ),
       `ssl.truststore.certificates=${String(login['ssl.ca.pem']).replaceAll('\n', '\\n')}`,
     ]
     const stringData = { 'client.properties': properties.join('\n') }
     await release.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'source' }, stringData })
-    const main = { source: `${source.host}:9092`, sourceSecret: 'source', topics: ['orders'], skip: ['users', 'acls'] }
+    const main = {
+      source: `${source.host}:9092`,
+      sourceSecret: 'source',
+      topics: ['orders'],
+      skip: ['users', 'acls'],
+    }
 
-    await release.install({ ...SINGLE, ...SECURED, mirrors: { main: { ...main, replicas: 1, resources: QUICK.resources } } })
+    await release.install({
+      ...SINGLE,
+      ...SECURED,
+      mirrors: { main: { ...main, replicas: 1, resources: QUICK.resources } },
+    })
 
     await release.kubectl('rollout status deployment/millrace-mirror-main --timeout 5m')
     await expect.poll(() => release.millrace('consume orders --exit-at-end'), PATIENTLY).toBe('pens')

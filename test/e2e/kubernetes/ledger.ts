@@ -70,7 +70,8 @@ export class Ledger {
     const history = new LogHistory()
     for (const { partition, id, content } of this.#eventsOf('sent'))
       history.sent('librdkafka', String(partition), id, content)
-    for (const { id, offset } of this.#eventsOf('acknowledged')) history.acknowledged(history.find(id), offset)
+    for (const { id, offset } of this.#eventsOf('acknowledged'))
+      history.acknowledged(history.find(id), offset)
     const reads = [
       ...readsOf('the final read', this.#eventsOf('stored'), true),
       ...this.#assignments().flatMap((records, index) => readsOf(`assignment ${index}`, records, false)),

@@ -98,7 +98,9 @@ describeOn('kubernetes', 'The probes of pods with two processes and client certi
   })
 
   it('take a pod out of service when its second process stops, but leave the first running', async () => {
-    const { brokers } = JSON.parse(await release.kubectl(`logs millrace-1 | grep '"brokers":\\[' | tail -n 1`))
+    const { brokers } = JSON.parse(
+      await release.kubectl(`logs millrace-1 | grep '"brokers":\\[' | tail -n 1`),
+    )
     await release.kubectl(`exec millrace-1 -- sh -c 'kill ${brokers[1].pid}'`)
     await expect.poll(async () => (await release.pods())[1].isReady, PATIENTLY).toBe(false)
     const { status, spec } = await release.get('pod/millrace-1')

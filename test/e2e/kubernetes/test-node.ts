@@ -11,7 +11,7 @@ import { REPOSITORY } from '../../support/repository.ts'
 export const NODE_SCRIPT = join(import.meta.dirname, 'node/node.sh')
 /** As in node/common.sh. */
 export const NODE_IP = '198.18.2.1'
-export const PATIENTLY = { timeout: 300_000, interval: 1000 }
+export const PATIENTLY = { timeout: 300_000, interval: 2000 }
 /** A rolling restart alone takes minutes. */
 export const STEP_MS_MAX = 900_000
 

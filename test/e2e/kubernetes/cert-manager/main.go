@@ -8,9 +8,6 @@ import (
 	"os"
 
 	"github.com/cert-manager/cert-manager/pkg/controller"
-	"github.com/cert-manager/cert-manager/pkg/metrics"
-	"k8s.io/klog/v2"
-	"k8s.io/utils/clock"
 
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/approver"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/ca"
@@ -31,8 +28,6 @@ func main() {
 		Kubeconfig:         os.Getenv("KUBECONFIG"),
 		KubernetesAPIQPS:   20,
 		KubernetesAPIBurst: 50,
-		Clock:              clock.RealClock{},
-		Metrics:            metrics.New(klog.Background(), clock.RealClock{}),
 	}))
 	for name, create := range controller.Known() {
 		one := must(create(factory))

@@ -141,8 +141,9 @@ END
   daemon containerd --config containerd.toml
   wait_for ctr version
   ctr -n k8s.io images import "$TOOLS/images/pause.tar" >/dev/null
-  load_image checkout
-  if [ -f "$TOOLS/images/millrace-released.tar" ]; then load_image released; fi
+  for tag in checkout released; do
+    if [ -f "$TOOLS/images/millrace-$tag.tar" ]; then load_image "$tag"; fi
+  done
 }
 
 # load_image <tag>. The checkout's image also gets the tag that the chart uses by default.
