@@ -6,6 +6,8 @@ import { DEPLOY } from './support.ts'
 
 export const CHART = join(DEPLOY, 'helm/millrace')
 export const POD_DOMAIN = 'log-millrace-headless.data.svc.cluster.local'
+/** Of a further listener. It is only rendered; no test binds it. */
+export const SECOND_PORT = 9094
 export const TWO_PROCESSES = { processes: 2, resources: { limits: { memory: '8Gi' } } }
 
 /** @returns Finds an object by its kind and name. */

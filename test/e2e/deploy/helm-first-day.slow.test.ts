@@ -8,16 +8,18 @@ import { loadBrokerConfig } from '../../../src/index.ts'
 import { findSamples } from '../../support/markdown.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { REPOSITORY } from '../../support/repository.ts'
-import { expand, POD_DOMAIN, render, renderPod, TWO_PROCESSES } from './chart.ts'
+import { expand, POD_DOMAIN, render, renderPod, SECOND_PORT, TWO_PROCESSES } from './chart.ts'
 import { tool } from './support.ts'
 
+const DEFAULT_PORT = 9092
+const PROBE_PORT = 8099
 const TLS = { tls: { secretName: 'tls' } }
 const BOTH_LISTENERS = {
   ...TLS,
   auth: { enabled: true, anonymousAccess: 'full' },
-  listeners: { default: { tls: false, auth: false }, secure: { port: 9094 } },
+  listeners: { default: { tls: false, auth: false }, secure: { port: SECOND_PORT } },
 }
-const outside = (external: object) => ({ listeners: { outside: { port: 9094, external } } })
+const outside = (external: object) => ({ listeners: { outside: { port: SECOND_PORT, external } } })
 
 async function configOf(values: object) {
   const [broker] = (await renderPod(values)).containers
@@ -52,7 +54,7 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   it.each([
     ['several processes', TWO_PROCESSES, 8099],
     ['client certificates', { tls: { secretName: 'tls', clientAuth: 'required' } }, 8099],
-    ['listeners on its port', { ...TWO_PROCESSES, port: 8099 }, 8101],
+    ['listeners on its port', { ...TWO_PROCESSES, port: PROBE_PORT }, 8101],
   ])('starts no process for a probe with %s', async (_, values, port) => {
     const probes = { liveness: { timeoutSeconds: 30 }, startup: { periodSeconds: 60 } }
     const [broker] = (await renderPod({ ...values, probes })).containers
@@ -212,15 +214,18 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
   })
 
   it.each([
-    [{ listeners: { a: { port: 9092 } } }, 'listener default has one of its ports'],
-    [{ ...TWO_PROCESSES, listeners: { a: { port: 9093 } } }, 'Each needs 2'],
-    [{ listeners: { a: { port: 9094, tls: true } } }, 'there is no certificate'],
-    [{ listeners: { a: { port: 9094, auth: true } } }, 'there are no users'],
+    [{ listeners: { a: { port: DEFAULT_PORT } } }, 'listener default has one of its ports'],
+    [{ ...TWO_PROCESSES, listeners: { a: { port: DEFAULT_PORT + 1 } } }, 'Each needs 2'],
+    [{ listeners: { a: { port: SECOND_PORT, tls: true } } }, 'there is no certificate'],
+    [{ listeners: { a: { port: SECOND_PORT, auth: true } } }, 'there are no users'],
     [{ listeners: { default: { enabled: false } } }, 'Cannot connect the brokers through listener default'],
     [{ ...outside({ type: 'NodePort' }), interBrokerListener: 'outside' }, 'missing, disabled or external'],
     [{ ...BOTH_LISTENERS, auth: { enabled: true } }, 'Set auth.anonymousAccess'],
     [
-      { ...BOTH_LISTENERS, listeners: { a: { port: 9094, auth: false, external: { type: 'NodePort' } } } },
+      {
+        ...BOTH_LISTENERS,
+        listeners: { a: { port: SECOND_PORT, auth: false, external: { type: 'NodePort' } } },
+      },
       'its clients would be super users',
     ],
     [{ ...TWO_PROCESSES, ...outside({ type: 'NodePort' }) }, 'Set its nodePort'],

@@ -11,7 +11,7 @@ import { run } from '../../support/child-process.ts'
 import { reservePortRange } from '../../support/free-ports.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { expand, POD_DOMAIN, render, renderPod, TWO_PROCESSES } from './chart.ts'
+import { expand, POD_DOMAIN, render, renderPod, SECOND_PORT, TWO_PROCESSES } from './chart.ts'
 import { PATIENTLY, tool } from './support.ts'
 
 const OVERRIDE = '--set upgradeCheck.force=true'
@@ -184,7 +184,7 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       [{ type: 'LoadBalancer' }, {}, 'lb.example.com:9094'],
       [{ type: 'LoadBalancer', host: 'b{pod}.example.com' }, {}, 'b2.example.com:9094'],
     ])('finds the address for %j', async (external, values, address) => {
-      expect(await locate({ ...values, listeners: { out: { port: 9094, external } } })).toBe(
+      expect(await locate({ ...values, listeners: { out: { port: SECOND_PORT, external } } })).toBe(
         `export MILLRACE_ADVERTISED_LISTENERS='PLAINTEXT://log-millrace-2.${POD_DOMAIN}:9092,OUT://${address}'\n`,
       )
     })
@@ -192,7 +192,7 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
     it('finds the rack, and says what is missing', async () => {
       expect(await locate({ rack: { nodeLabel: 'zone' } })).toBe("export MILLRACE_BROKER_RACK='zone-b'\n")
       expect(await locate({ rack: { nodeLabel: 'row' } })).toContain('node n1 has no label row')
-      const listeners = { other: { port: 9094, external: { type: 'LoadBalancer' } } }
+      const listeners = { other: { port: SECOND_PORT, external: { type: 'LoadBalancer' } } }
       expect(await locate({ listeners })).toContain('from the Kubernetes API: forbidden')
     })
   })
