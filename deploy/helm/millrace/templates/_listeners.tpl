@@ -59,7 +59,7 @@ The listeners, as JSON:
 {{- end -}}
 {{- end -}}
 
-{{/* The command line that runs `millrace COMMAND` in the first pod. */}}
+{{/* The command line that runs `millrace COMMAND` in the first pod. It has no double quotes, which Helm escapes in a log. */}}
 {{- define "millrace.exec" -}}
 {{- $listener := (include "millrace.listeners" . | fromJson).client -}}
 {{- $words := list "millrace COMMAND" -}}
@@ -67,5 +67,5 @@ The listeners, as JSON:
 {{- $words = append $words (printf "-b %s-0.%s:%d" (include "millrace.name" .) (include "millrace.podDomain" .) (int $listener.port)) -}}
 {{- end -}}
 {{- $command := concat $words $listener.flags | join " " -}}
-kubectl -n {{ .Release.Namespace }} exec {{ include "millrace.name" . }}-0 -- {{ if $listener.auth }}sh -c 'MILLRACE_PASSWORD="$ADMIN_PASSWORD" {{ $command }}'{{ else }}{{ $command }}{{ end }}
+kubectl -n {{ .Release.Namespace }} exec {{ include "millrace.name" . }}-0 -- {{ if $listener.auth }}sh -c 'MILLRACE_PASSWORD=$ADMIN_PASSWORD {{ $command }}'{{ else }}{{ $command }}{{ end }}
 {{- end -}}
