@@ -19,6 +19,7 @@ export function inProcessNetwork(clock: Clock): InProcessNetwork {
 /** Listens in-process or on the machine, by the ending of the host name. */
 export function joinNetworks(inProcess: Network, machine: Network): Network {
   return {
+    resolvesNames: machine.resolvesNames,
     listen: (options, accept) =>
       (options.host.endsWith(IN_PROCESS_SUFFIX) ? inProcess : machine).listen(options, accept),
     connect: (url, options) => (url.startsWith('in-process:') ? inProcess : machine).connect(url, options),

@@ -60,9 +60,15 @@ export class MovedNodes {
     const address = ipAddressOf(connection.remote)
     if (earlier?.incarnationId === incarnationId || hostNameOf(url) === null || address === undefined) return
     earlier?.cancel()
+    const byName = this.#reaches(url, nodeId)
     let isNameCurrent = false
     const trySource = async (): Promise<void> => {
-      if (!(await this.#reaches(url, nodeId, address)) || isNameCurrent) return
+      if (!(await this.#reaches(url, nodeId, address))) {
+        // A busy node may have answered neither in time, so its next connection starts another search.
+        if (!(await byName) && this.#searches.get(nodeId) === search) this.#searches.delete(nodeId)
+        return
+      }
+      if (isNameCurrent) return
       search.detour = { url, address, endMs: clock.monotonicMs() + DETOUR_MS }
       logger.info('The name of a node does not lead to it yet; using the address from which it connected', {
         event: 'peer.moved',
@@ -76,7 +82,7 @@ export class MovedNodes {
       detour: null,
     }
     this.#searches.set(nodeId, search)
-    void this.#reaches(url, nodeId).then((isReached) => {
+    void byName.then((isReached) => {
       if (!isReached) return
       isNameCurrent = true
       search.cancel()

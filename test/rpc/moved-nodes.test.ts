@@ -56,11 +56,13 @@ describe('MovedNodes', () => {
     expect(probes.map(({ address }) => address)).toEqual(['name'])
   })
 
-  it('does not use a source that is not the node, such as a proxy', async () => {
-    const { clock, connect, answer } = start()
+  it('does not use a source that is not the node, such as a proxy, and searches again', async () => {
+    const { clock, probes, connect, answer } = start()
     connect()
     clock.advance(250)
     expect([await answer('name', false), await answer(SOURCE, false)]).toEqual([undefined, undefined])
+    connect()
+    expect(probes.map(({ address }) => address)).toEqual(['name', SOURCE, 'name'])
   })
 
   it.each([
