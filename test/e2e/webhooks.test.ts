@@ -161,6 +161,17 @@ describe('a webhook', () => {
     ])
   })
 
+  it('keeps the time of the request, and headers that only resemble credentials', async () => {
+    const { post, stored } = await start()
+    const kept = { 'paypal-auth-algo': 'SHA256withRSA', 'x-event-key': 'repo:push', 'x-author': 'a' }
+    const query = `body=raw&keep=millrace-received-at,${Object.keys(kept)}&bodySHA256=${sign('')}`
+    const beforeMs = Date.now()
+    expect(await post(query, '1', { ...kept, 'millrace-received-at': '1' })).toMatchObject({ status: 200 })
+    const [{ headers }] = await stored()
+    expect(headers).toMatchObject(kept)
+    expect(Number(headers['millrace-received-at'])).toBeGreaterThan(beforeMs - 1000)
+  })
+
   it('is refused whole for bad input, and never stores a credential', async () => {
     const { post, stored } = await start()
     const secrets = [
@@ -170,6 +181,12 @@ describe('a webhook', () => {
       'x-api-key',
       'x-gitlab-token',
       'x-hook-secret',
+      'cf-webhook-auth',
+      'aeg-sas-key',
+      'x-functions-key',
+      'ocp-apim-subscription-key',
+      'x-auth-key',
+      'authentication',
     ]
     for (const [status, cause, query, body, headers] of [
       ...secrets.flatMap((name) =>
@@ -190,7 +207,9 @@ describe('a webhook', () => {
       [400, 'has no ID', 'idField=id.length', '{"id":[]}'],
       [400, 'has no ID', 'idField=id', '{"id":1}\n{}', NDJSON],
       [400, 'line feed', 'idField=id', '{"id":"a\\n1"}'],
-      [400, 'more than 256', 'idField=id', `{"id":"${'x'.repeat(257)}"}`],
+      [400, 'more than 250', 'idField=id', `{"id":"${'x'.repeat(251)}"}`],
+      [400, 'only the gateway', 'header=millrace-received-at:1', '1'],
+      [400, 'own headers', 'idHeader=millrace-received-at', '1'],
       [400, 'not valid JSON', 'body=raw&idField=id', '<xml/>', { 'content-type': 'text/xml' }],
       [400, 'line 2', '', '1\n{', NDJSON],
       [400, 'gzip', 'body=raw', 'plain', GZIP],

@@ -27,7 +27,8 @@ export interface Intake {
 export function intakeOf(request: HttpRequest): Intake {
   const { headers } = request
   const query = parseQuery(
-    request.query ?? '',
+    // Twilio appends this to the URL. A worker can compute it from the body.
+    (request.query ?? '').replace(/&bodySHA256=[\da-f]{64}$/, ''),
     ['key', 'partition', 'notBefore', 'body'],
     ['header', 'keep', 'idHeader', 'idField'],
   )

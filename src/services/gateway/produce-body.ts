@@ -11,7 +11,7 @@ import { badRequest, GatewayError } from './gateway-error.ts'
 import type { BodyFormat, Intake } from './intake.ts'
 import { findText, JSON_KEY_HEADER } from './record-event.ts'
 import { parseTime } from './request-input.ts'
-import { idOf, keptHeadersOf } from './webhook.ts'
+import { idOf, keptHeadersOf, RECEIVED_HEADER } from './webhook.ts'
 
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200
@@ -45,13 +45,14 @@ export function parseRecords(
   intake: Intake,
   body: Body,
   partitionText: string | undefined,
+  nowMs: number,
 ): PostedRecord[] {
   const { format, query, webhook, event } = intake
   const requestId = requestIdOf(request, intake)
   const key = query.has('key') ? toBytes(query.get('key')!) : (event?.key ?? null)
   const kept = [
     ...(event?.headers ?? []),
-    ...keptHeadersOf(webhook, request).filter(
+    ...keptHeadersOf(webhook, request, nowMs).filter(
       (own) => event?.headers.some((each) => each.key === own.key) !== true,
     ),
   ]
@@ -70,6 +71,8 @@ export function parseRecords(
     if (!isObject(entry) || Object.keys(entry).some((name) => !FIELDS.includes(name)))
       throw invalid(`${at} must be an object with only ${FIELDS.join(', ')}`)
     const headers = [...commonHeaders, ...parseHeaders(entry['headers'] ?? {}, at)]
+    if (headers.some((header) => header.key === RECEIVED_HEADER && !kept.includes(header)))
+      throw badRequest(`only the gateway sets ${RECEIVED_HEADER}. Ask for it with keep=${RECEIVED_HEADER}`)
     if (format === 'json' && typeof entry['key'] === 'string') headers.push(JSON_KEY_HEADER)
     const notBefore = entry['notBefore'] ?? query.get('notBefore')
     if (notBefore !== null)

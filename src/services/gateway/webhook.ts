@@ -6,7 +6,6 @@
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpRequest } from '../../env/index.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
-import { ID_BYTES_MAX } from '../../records/record-ids.ts'
 import { isList, isObject } from '../../schemas/core/exact-json.ts'
 import { isNumber } from '../../schemas/core/exact-number.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
@@ -14,9 +13,13 @@ import { badRequest } from './gateway-error.ts'
 import { headerBytes } from './request-input.ts'
 
 const HEADER_NAME = /^[\w.-]+$/
-/** Signatures are not among them, nor is Twilio's `I-Twilio-Idempotency-Token`. */
+/** No sender sets it: `keep` stores the time of the request under this name, because a redrive gives a job a new timestamp. */
+export const RECEIVED_HEADER = 'millrace-received-at'
+/** Signatures are not among them, nor are `I-Twilio-Idempotency-Token` and `PayPal-Auth-Algo`. */
 const CREDENTIAL =
-  /authorization|cookie|passw|secret|credential|session|(?<!idempotency.)token|api.?key|access.?key|jwt|assertion|x-amzn-oidc/
+  /authorization|cookie|passw|secret|credential|session|(?<!idempotency.)token|(api|access|sas|functions|subscription|private).?key|\bauth(entication)?\b(?!.(algo|version))|jwt|assertion|x-amzn-oidc/
+/** As for `Idempotency-Key`, this leaves space for a record's index. */
+const ID_BYTES_MAX = 250
 /** Between the parts of an ID. No part has one, so different parts make different IDs. */
 const LINE_FEED = 0x0a
 
@@ -34,10 +37,11 @@ export function parseWebhook(query: URLSearchParams): Webhook {
   return { keptHeaders: headerNames(query, 'keep'), idHeaders: headerNames(query, 'idHeader'), idFields }
 }
 
-export function keptHeadersOf({ keptHeaders }: Webhook, { headers }: HttpRequest): RecordHeader[] {
-  return keptHeaders.flatMap((key) =>
-    headers.has(key) ? { key, value: headerBytes(headers.get(key)!) } : [],
-  )
+export function keptHeadersOf({ keptHeaders }: Webhook, { headers }: HttpRequest, nowMs: number): RecordHeader[] {
+  return keptHeaders.flatMap((key) => {
+    const text = key === RECEIVED_HEADER ? String(Math.floor(nowMs)) : headers.get(key)
+    return text === undefined ? [] : { key, value: headerBytes(text) }
+  })
 }
 
 /** @param fields - Parsed JSON, or a form's fields. @throws {GatewayError} */
@@ -67,7 +71,7 @@ function headerNames(query: URLSearchParams, parameter: string): string[] {
     throw badRequest(`${parameter} must be header names, separated by commas`)
   if (names.some((name) => CREDENTIAL.test(name)))
     throw badRequest(`${parameter} names a header with a credential or a cookie, which is never stored`)
-  if (names.some((name) => name.startsWith('millrace-')))
+  if (names.some((name) => name.startsWith('millrace-') && (name !== RECEIVED_HEADER || parameter !== 'keep')))
     throw badRequest(`${parameter} names one of Millrace's own headers. Set it with header=NAME:VALUE`)
   return [...new Set(names)]
 }
