@@ -1,11 +1,11 @@
 /** `millrace queue configure`, `pause` and `resume`: they change the settings of a queue. */
 import { Command, Option } from 'commander'
-import type { QueueSettings, QueueSettingsChange } from '../../src/index.ts'
+import type { Client, QueueSettings, QueueSettingsChange } from '../../src/index.ts'
 import { parseCount, parseDuration, parseWhole } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
-import { CommandError } from '../errors.ts'
+import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -86,6 +86,16 @@ export function configureCommand(context: Context): Command {
   })
 }
 
+/** Describing a queue needs more rights than changing it, so that is done only for the message about a missing one. */
+async function withQueue(client: Client, groupId: string, change: Promise<void>): Promise<void> {
+  try {
+    await change
+  } catch (error) {
+    if (codeOf(error) === 'GROUP_ID_NOT_FOUND') await getQueue(client, groupId)
+    throw error
+  }
+}
+
 export function pauseCommand(context: Context): Command {
   const command = new Command('pause')
     .summary('stop delivering the jobs of a queue')
@@ -95,8 +105,7 @@ export function pauseCommand(context: Context): Command {
     .argument('<group>', 'queue name')
   return addConnectOptions(command).action((groupId: string, options: ConnectOptions) =>
     withClient(context, options, async (client) => {
-      await getQueue(client, groupId)
-      await client.admin().pauseQueue(groupId)
+      await withQueue(client, groupId, client.admin().pauseQueue(groupId))
       await context.out.line(`Paused queue ${printable(groupId)}`)
     }),
   )
@@ -109,8 +118,7 @@ export function resumeCommand(context: Context): Command {
     .argument('<group>', 'queue name')
   return addConnectOptions(command).action((groupId: string, options: ConnectOptions) =>
     withClient(context, options, async (client) => {
-      await getQueue(client, groupId)
-      await client.admin().resumeQueue(groupId)
+      await withQueue(client, groupId, client.admin().resumeQueue(groupId))
       await context.out.line(`Resumed queue ${printable(groupId)}`)
     }),
   )

@@ -18,8 +18,9 @@ export class Fingerprints {
 
   of(text: string): number {
     const [highPoint, lowPoint] = this.#points
-    let high = 0
-    let low = 0
+    // From 0, leading NUL characters would change nothing.
+    let high = 1
+    let low = 1
     for (let index = 0; index < text.length; index++) {
       const code = text.charCodeAt(index)
       high = (high + code) * highPoint
