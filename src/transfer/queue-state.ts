@@ -2,7 +2,7 @@
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
-import { CANCELLED_STATE, moveBounds, moveSpans } from '../protocol/messages/queue-delivery.ts'
+import { CANCELLED_STATE, moveBounds, moveMarks, moveSpans, unpackMarks } from '../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
 
 /** The position, of any type of group, in a log that ends at `endOffset`. */
@@ -88,11 +88,12 @@ function move<P extends Position>(position: P, newOffsetOf: (offset: number) => 
     ranges[0]?.startOffset ?? nextOffset,
     spans[0]?.startOffset ?? nextOffset,
   )
-  return { ...position, offset, delivery: { ...delivery, nextOffset, ranges, spans } }
+  return { ...position, offset, delivery: { ...delivery, nextOffset, ranges, spans, marks: moveMarks(delivery.marks, newOffsetOf) } }
 }
 
 /** Neighbouring ranges in one state count as one, because a broker merges them. */
-function textOf({ nextOffset, deadLetteredCount, ranges, spans }: QueueDelivery): string {
+function textOf(delivery: QueueDelivery): string {
+  const { nextOffset, deadLetteredCount, ranges, spans } = unpackMarks(delivery)
   const runs: [state: string, startOffset: number, endOffset: number][] = []
   for (const { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect } of ranges) {
     const [last, text] = [runs.at(-1), [state, deliveryCount, dueMs, isSuspect].join()]

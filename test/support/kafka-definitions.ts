@@ -138,6 +138,7 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetteredCount':
     'Records dead-lettered so far',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.deadLetterError': 'Why dead-lettering fails',
+  'DescribeShareGroupOffsetsRequest.groups.acceptsPackedMarks': 'Lets that state pack its cancelled jobs',
   'DescribeShareGroupOffsetsRequest.groups.includeDelivery': 'Asks for the delivery state',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.delivery': 'The delivery state, for a copy',
   'DescribeShareGroupOffsetsResponse.groups.topics.partitions.droppedCount':

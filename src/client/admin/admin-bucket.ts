@@ -170,6 +170,7 @@ export async function restoreFromBucket(
     call,
     (timeoutMs) => ({
       url: options.url ?? '',
+      acceptsPackedMarks: true,
       topics: options.topics ?? null,
       prefix: options.prefix ?? '',
       replicationFactor: options.replicationFactor ?? -1,

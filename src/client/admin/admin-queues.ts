@@ -1,6 +1,7 @@
 /** Administration of queues, which are share groups (KIP-932): counts, settings and start offsets. Control plane. */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
+import { unpackMarks } from '../../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures } from '../client-error.ts'
@@ -213,24 +214,31 @@ export async function writeQueuePositions<P extends QueuePosition>(
   positions: readonly P[],
   options: AdminOptions,
 ): Promise<P[]> {
-  const chunks: P[][] = []
-  let leftCount = 0
-  for (const position of positions) {
-    const { ranges = [], spans = [] } = position.delivery ?? {}
-    const count = RANGES_PER_PARTITION + ranges.length + spans.length
-    if (count > leftCount) {
-      chunks.push([])
-      leftCount = RANGES_PER_REQUEST
-    }
-    chunks.at(-1)!.push(position)
-    leftCount -= count
-  }
   const partial: P[] = []
-  for (const chunk of chunks) {
+  for (const chunk of chunksOf(positions)) {
     const storesDelivery = await alterPositions(requests, groupId, chunk, options, true)
     partial.push(...chunk.filter(({ delivery }) => !storesDelivery || delivery === undefined))
   }
   return partial
+}
+
+/** Marks are sent unpacked, because an earlier release would ignore packed ones. Only one chunk is unpacked at a time. */
+function* chunksOf<P extends QueuePosition>(positions: readonly P[]): Iterable<P[]> {
+  let chunk: P[] = []
+  let leftCount = RANGES_PER_REQUEST
+  for (const packed of positions) {
+    const position = packed.delivery ? { ...packed, delivery: unpackMarks(packed.delivery) } : packed
+    const { ranges = [], spans = [] } = position.delivery ?? {}
+    const count = RANGES_PER_PARTITION + ranges.length + spans.length
+    if (count > leftCount && chunk.length > 0) {
+      yield chunk
+      chunk = []
+      leftCount = RANGES_PER_REQUEST
+    }
+    chunk.push(position)
+    leftCount -= count
+  }
+  if (chunk.length > 0) yield chunk
 }
 
 export async function alterQueueOffsets(

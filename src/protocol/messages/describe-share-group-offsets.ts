@@ -17,6 +17,7 @@ export const DescribeShareGroupOffsetsRequest = message(
         groupId: string(),
         topics: array(struct({ topicName: string(), partitions: array(int32()) }), { nullable: '0+' }), // null: all
         includeDelivery: bool({ tag: OWN_TAG_FIRST, ignorable: true }), // ours
+        acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours
       }),
     ),
   },

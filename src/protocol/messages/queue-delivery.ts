@@ -1,5 +1,6 @@
 /** The delivery state of a share partition as one cluster hands it to another. See docs/development/share-design.md. */
-import { array, bool, int16, int64, int8, struct } from '../schema/fields.ts'
+import { OffsetRuns } from '../../bytes/offset-runs.ts'
+import { array, bool, bytes, int16, int64, int8, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 
 /** Delayed records that are tracked together; see src/services/groups/state/delivery/delay-spans.ts. */
@@ -28,6 +29,7 @@ export const deliveryShape = {
     }),
   ),
   spans: array(delaySpan),
+  marks: bytes({ tag: 0 }), // packed `OffsetRuns` instead of cancelled ranges; only in a response, to a client that asks for it
 }
 
 export type QueueDelivery = Readonly<Infer<{ readonly shape: typeof deliveryShape }>>
@@ -38,13 +40,30 @@ export const CANCELLED_STATE = 7
 const COPIED_STATES: readonly number[] = [0, 2, 3, 4, CANCELLED_STATE]
 const DELIVERY_COUNT_MAX = 32_000
 
+export const NO_MARKS = new Uint8Array()
+
+/** The same state, with its packed marks as cancelled ranges. */
+export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
+  if (delivery.marks.length === 0) return delivery
+  const cancelled = OffsetRuns.unpack(delivery.marks)
+    .within({ startOffset: 0, endOffset: Infinity })
+    .map((run) => ({ ...run, state: CANCELLED_STATE, deliveryCount: 0, dueMs: 0, isSuspect: false, isMoved: false }))
+  const ranges = delivery.ranges.concat(cancelled).sort((a, b) => a.startOffset - b.startOffset)
+  return { ...delivery, ranges, marks: NO_MARKS }
+}
+
+/** `moveBounds` for packed marks. */
+export function moveMarks(marks: Uint8Array, move: (offset: number) => number): Uint8Array {
+  if (marks.length === 0) return marks
+  const moved = new OffsetRuns()
+  const runs = OffsetRuns.unpack(marks).within({ startOffset: 0, endOffset: Infinity })
+  for (const run of moveBounds(runs, move)) moved.set(run, true)
+  return moved.pack()
+}
+
 /** @returns Why no share partition can have this state, or null. */
-export function findDeliveryProblem({
-  nextOffset,
-  deadLetteredCount,
-  ranges,
-  spans,
-}: QueueDelivery): string | null {
+export function findDeliveryProblem(delivery: QueueDelivery): string | null {
+  const { nextOffset, deadLetteredCount, ranges, spans } = unpackMarks(delivery)
   const isCount = (value: number): boolean => Number.isSafeInteger(value) && value >= 0
   const isAscending = (list: typeof ranges | typeof spans): boolean =>
     list.every(

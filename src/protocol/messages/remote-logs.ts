@@ -121,6 +121,7 @@ export const RestoreFromBucketRequest = message('RestoreFromBucketRequest', V0, 
   allowsPartial: bool({ tag: OWN_TAG_FIRST + 3 }),
   copiesSuperUsers: bool({ tag: OWN_TAG_FIRST + 4 }),
   withSchemas: bool({ tag: OWN_TAG_FIRST + 5 }), // in a dry run, which then does not wait to see that the owner has stopped
+  acceptsPackedMarks: bool({ tag: OWN_TAG_FIRST + 6 }),
 })
 export const RestoreFromBucketResponse = message('RestoreFromBucketResponse', V0, {
   ...outcome,

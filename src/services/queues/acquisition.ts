@@ -194,26 +194,30 @@ export function admitBatch(
   indexed: () => IndexedBatch,
   nowMs: number,
 ): void {
+  if (span.startOffset > window.nextOffset) return
   const { order } = window
   const { honorsNotBefore } = config
   const isFull = (): boolean => window.freeWaitingCount === 0
-  if (span.endOffset <= window.nextOffset || span.startOffset > window.nextOffset || isFull()) return
-  // Otherwise a span would claim the records that have the header, and they would be delivered twice.
-  if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
-  if (honorsNotBefore || order !== null) {
-    const batch = indexed()
-    for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
-      if (isFull()) return
-      const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
-      if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
-      if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
-      if (order === null) continue
-      window.admit(record.offset + 1)
-      if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)
+  while (window.nextOffset < span.endOffset && !isFull()) {
+    const endOffset = window.admissionEnd(span.endOffset)
+    // Otherwise a span would claim the records that have the header, and they would be delivered twice.
+    if (!honorsNotBefore) window.spans.endAt(window.nextOffset)
+    if (honorsNotBefore || order !== null) {
+      const batch = indexed()
+      for (let index = batch.indexOf(window.nextOffset); index < batch.count; index++) {
+        if (isFull()) return
+        const record = { offset: batch.offsetAt(index), dueMs: batch.dueAt(index) }
+        if (record.offset >= endOffset) break
+        if (order !== null) window.skip({ startOffset: window.nextOffset, endOffset: record.offset })
+        if (honorsNotBefore && record.dueMs > 0) window.offer(record, nowMs)
+        if (order === null) continue
+        window.admit(record.offset + 1)
+        if (order.unkeyedOffset === record.offset) order.learn(record.offset, batch.recordAt(index).key)
+      }
     }
+    if (order === null) window.admit(endOffset)
+    else window.skip({ startOffset: window.nextOffset, endOffset })
   }
-  if (order === null) window.admit(span.endOffset)
-  else window.skip({ startOffset: window.nextOffset, endOffset: span.endOffset })
 }
 
 function chunkOf(stored: Uint8Array, locked: readonly OffsetSpan[], indexed: () => IndexedBatch): Uint8Array {

@@ -89,7 +89,7 @@ export async function handleDescribeShareGroupOffsets(
       async (shard) => {
         const states = await shard.shareStates.describe(query)
         const topics = await Promise.all(
-          states.map((topic) => describeTopic(services, topic, query.includeDelivery)),
+          states.map((topic) => describeTopic(services, topic, query)),
         )
         return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
       },
@@ -145,7 +145,7 @@ async function withShard<Result>(
 async function describeTopic(
   { shares }: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
-  includeDelivery: boolean,
+  { includeDelivery, acceptsPackedMarks }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
@@ -160,7 +160,7 @@ async function describeTopic(
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-      ...(includeDelivery ? { delivery: state.toDelivery() } : {}),
+      ...(includeDelivery ? { delivery: state.toDelivery(acceptsPackedMarks) } : {}),
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.delayedCount,
       ...state.counts,

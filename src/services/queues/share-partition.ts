@@ -36,7 +36,7 @@ import { DeliveryGate } from './delivery-gate.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 import { JobChanges } from './job-changes.ts'
 import { readAhead } from './read-ahead.ts'
-import { OffsetRuns } from '../groups/state/delivery/offset-runs.ts'
+import { OffsetRuns } from '../../bytes/offset-runs.ts'
 import { listJobs } from './job-list.ts'
 import type { JobPage, JobQuery } from './job-list.ts'
 

@@ -21,6 +21,7 @@ export async function readSavedPositions(
   offsetsTopic: readonly PartitionCopy[],
   topicIds: ReadonlyMap<string, string>,
   image: ClusterImage,
+  mayPack: boolean,
 ): Promise<SavedPositions> {
   const shareGroups = new Map<string, ShareGroup>()
   const positions = new Map<string, Position>()
@@ -58,7 +59,7 @@ export async function readSavedPositions(
                 topic: topic.name,
                 partition,
                 offset: state.startOffset,
-                delivery: state.toDelivery(),
+                delivery: state.toDelivery(mayPack),
               },
         ),
       ),

@@ -12,7 +12,7 @@ import { BackupWriter } from './backup-writer.ts'
 import { checkSameTopics, choosePoint, findNewlyCompacted, snapshotCluster } from './cluster-snapshot.ts'
 import type { ClusterSnapshot } from './cluster-snapshot.ts'
 import { CutLease, CutLost } from './cut-lease.ts'
-import { BASE_FORMAT_VERSION, FORMAT, FORMAT_VERSION, needsFormat4, recordFileName } from './manifest.ts'
+import { BASE_FORMAT_VERSION, FORMAT, needsFormat4, needsFormat5, recordFileName } from './manifest.ts'
 import type { Manifest, SavedPartition, SavedTopic } from './manifest.ts'
 import { saveSections } from './section-steps.ts'
 import type { SavedSection, SectionOptions } from './section-steps.ts'
@@ -85,7 +85,7 @@ async function backUpOnce(
       needsFormat4({ topics, groups: snapshot.groups }) &&
       (await readFeatureLevel(client, call)) >= VersionLevel.COPIED_DEFAULTS
     const version = Math.max(
-      isFormat4 ? FORMAT_VERSION : BASE_FORMAT_VERSION,
+      needsFormat5(snapshot) ? 5 : isFormat4 ? 4 : BASE_FORMAT_VERSION,
       ...sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0),
     )
     await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })

@@ -5,12 +5,9 @@ import type { BackupDirectory } from './backup-directory.ts'
 import { decodeBatches } from './batch-codec.ts'
 import type { SavedChunk } from './batch-codec.ts'
 import { checksumLine, checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
-import { damagedBackup, parseManifest, recordFileName } from './manifest.ts'
+import { damagedBackup, MANIFEST_BYTES_MAX, parseManifest, recordFileName } from './manifest.ts'
 import type { Manifest, SavedTopic } from './manifest.ts'
 import { decodeRecords, MalformedRecords } from './record-codec.ts'
-
-/** Enough for a million partitions and group positions. */
-const TEXT_BYTES_MAX = 2 ** 28
 
 export class BackupReader {
   readonly directory: BackupDirectory
@@ -88,8 +85,8 @@ async function* decodeFormat1(stream: AsyncIterable<Buffer>): AsyncGenerator<Sav
 }
 
 async function readSmallFile(directory: BackupDirectory, name: string): Promise<Buffer> {
-  if ((await sizeOf(directory, name)) > TEXT_BYTES_MAX)
-    throw damagedBackup(directory.path, `${name} is larger than ${TEXT_BYTES_MAX} bytes`)
+  if ((await sizeOf(directory, name)) > MANIFEST_BYTES_MAX)
+    throw damagedBackup(directory.path, `${name} is larger than ${MANIFEST_BYTES_MAX} bytes`)
   const chunks: Buffer[] = []
   for await (const chunk of directory.read(name)) chunks.push(chunk)
   return Buffer.concat(chunks)

@@ -6,6 +6,7 @@ import { TransferError } from '../transfer-error.ts'
 import { observed } from './backup-directory.ts'
 import type { BackupDirectory, Chunks } from './backup-directory.ts'
 import { checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
+import { formatManifest, MANIFEST_BYTES_MAX } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
 
 export interface WrittenFile {
@@ -38,7 +39,13 @@ export class BackupWriter {
   }
 
   async finish(manifest: Manifest): Promise<void> {
-    const text = Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`)
+    const text = Buffer.from(formatManifest(manifest))
+    if (text.length > MANIFEST_BYTES_MAX)
+      throw new TransferError(
+        'failed',
+        `Cannot write the backup: its manifest would exceed ${MANIFEST_BYTES_MAX} bytes, which a restore refuses`,
+        'Back up fewer topics at a time',
+      )
     const { sha256 } = await this.#write(MANIFEST_FILE, [text])
     await this.#directory.sync()
     await this.#write(CHECKSUMS_FILE, [Buffer.from(checksumList(sha256, manifest))])

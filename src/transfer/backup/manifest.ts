@@ -13,7 +13,9 @@ import { TransferError } from '../transfer-error.ts'
 
 export const FORMAT = 'millrace-backup'
 /** Raise it for any change that an older restore must not ignore. Unknown fields are ignored. */
-export const FORMAT_VERSION = 4
+export const FORMAT_VERSION = 5
+/** Enough for a million partitions and group positions. */
+export const MANIFEST_BYTES_MAX = 2 ** 28
 /** What a backup is written as unless its contents need more, so that release 0.2.0 can restore it. */
 export const BASE_FORMAT_VERSION = 2
 
@@ -90,6 +92,25 @@ export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'grou
       offsets.some(({ offset, delivery }) => (delivery?.nextOffset ?? offset) > offset),
     )
   )
+}
+
+/** Whether a restore of release 0.4.0 would run cancelled jobs, or moved ones too early. Only a cluster at level 6 has such state. */
+export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
+  return groups.some(({ offsets }) =>
+    offsets.some(
+      ({ delivery }) => delivery !== undefined && (delivery.marks.length > 0 || delivery.ranges.some(({ isMoved }) => isMoved)),
+    ),
+  )
+}
+
+export function formatManifest(manifest: Manifest): string {
+  // `this` has the value from before its `toJSON`.
+  function replace(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
+    const bytes = this[key]
+    if (!(bytes instanceof Uint8Array)) return value
+    return bytes.length === 0 ? undefined : Buffer.from(bytes).toString('base64')
+  }
+  return `${JSON.stringify(manifest, replace, 2)}\n`
 }
 
 export function recordFileName(topicIndex: number, partition: number): string {

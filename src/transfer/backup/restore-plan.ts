@@ -34,6 +34,7 @@ import type { Manifest, SavedGroup, SavedTopic } from './manifest.ts'
 import { encodeRecords } from './record-codec.ts'
 import type { SavedRecord } from './record-codec.ts'
 import { loadingConfigs, withoutTiering, withOverrides } from './restored-configs.ts'
+import { markStaleReference } from './stale-references.ts'
 import { readTargetDefaults } from './target-defaults.ts'
 import { isSendableTimestamp } from './verification.ts'
 import type { VerifiedBackup, VerifiedTopic } from './verification.ts'
@@ -388,7 +389,9 @@ async function endsLikeBackup(
     if (found.length > 1) return false
   }
   if (expected === undefined || expected.offset < startOffset) return found.length === 0
-  return found.length === 1 && comparable(found[0]!).equals(comparable(expected))
+  // Release 0.4.0 restored dead letters without the mark.
+  const marked = { ...expected, headers: markStaleReference(expected, reader.manifest.topics) }
+  return found.length === 1 && [expected, marked].some((record) => comparable(found[0]!).equals(comparable(record)))
 }
 
 function comparable(record: SavedRecord): Buffer {

@@ -10,6 +10,8 @@ import { requestsOf } from '../cluster-queries.ts'
 import { count, InvalidField, list, object } from './fields.ts'
 import type { StateKind } from './state-kind.ts'
 
+const MARKS_LENGTH_MAX = 2 ** 20
+
 export interface GroupPositions {
   readonly groupId: string
   /** The position of a share group is its start offset: the first unfinished record. */
@@ -51,7 +53,7 @@ export function writeGroup(client: Client, group: GroupPositions, options: Admin
 
 /** @throws {InvalidField} */
 export function parseDelivery(value: unknown, at: string): QueueDelivery {
-  const { ranges, spans } = object(value, at)
+  const { ranges, spans, marks = '' } = object(value, at)
   const delivery = {
     ...numbers(value, at, ['nextOffset', 'deadLetteredCount']),
     ranges: list(ranges, `${at}.ranges`, (item, path) => ({
@@ -62,10 +64,19 @@ export function parseDelivery(value: unknown, at: string): QueueDelivery {
     spans: list(spans, `${at}.spans`, (item, path) =>
       numbers(item, path, ['startOffset', 'endOffset', 'recordCount', 'dueMs', 'cutMs', 'cutOffset']),
     ),
+    marks: parseMarks(marks, `${at}.marks`),
   }
   const problem = findDeliveryProblem(delivery)
   if (problem !== null) throw new InvalidField(`${at}, but ${problem}`, 'a delivery state')
   return delivery
+}
+
+/** Base64 of the packed form. It can be longer than a string of the protocol. */
+function parseMarks(value: unknown, at: string): Uint8Array {
+  const isText = typeof value === 'string' && value.length <= MARKS_LENGTH_MAX
+  const bytes = Buffer.from(isText ? value : '', 'base64')
+  if (bytes.toString('base64') !== value) throw new InvalidField(at, 'at most 1 MiB of base64')
+  return new Uint8Array(bytes)
 }
 
 function numbers<const Name extends string>(

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { findQueueNotes } from '../../../src/health/queue-findings.ts'
 import { text } from '../../../src/index.ts'
+import { CANCELLED_STATE } from '../../../src/protocol/messages/queue-delivery.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { DAY_MS, QueueWorld } from '../support/queue-world.ts'
 import { configure, produce, RawMember, startShareCluster, ACCEPT } from '../support/raw-share.ts'
@@ -35,6 +36,10 @@ describe('cancelling', () => {
       expect(await world.run(world.admin.cancelJob('q', jobAt(11_999)))).toBe(false)
       expect(await world.describe()).toMatchObject({ depth: 2399, cancelled: 9600 })
       await world.moveByBackup()
+      const { version, groups } = world.backup.manifest
+      const { marks, ranges } = groups.find(({ groupId }) => groupId === 'q').offsets[0].delivery
+      expect([version, marks.length > 0]).toEqual([5, true])
+      expect(ranges.filter(({ state }) => state === CANCELLED_STATE)).toEqual([])
       await world.leap(DAY_MS + 20_000)
       expect(sorted(await world.work(8000, { concurrency: 200 }))).toEqual(
         range(2400)
@@ -44,6 +49,20 @@ describe('cancelling', () => {
       expect(await world.describe()).toMatchObject({ depth: 0, partitions: [{ startOffset: 11_999 }] })
     },
   )
+
+  it('Q9: leaves a state that can be stored if it splits one batch into 40,000 parts', async () => {
+    const world = await QueueWorld.start()
+    await world.send(range(80_000).map(() => ''))
+    await world.run(world.admin.cancelJobs('q', range(40_000).map((at) => jobAt(2 * at + 1))))
+    const { ran, queue } = world.worker({ concurrency: 500 })
+    while (ran.length < 40_000 && (await world.describe()).depth > 0) {
+      const count = ran.length
+      await world.pass(3000)
+      expect(ran.length).toBeGreaterThan(count)
+    }
+    await world.run(queue.close())
+    expect([ran.length, (await world.describe()).depth]).toEqual([40_000, 0])
+  })
 
   it.each(['commit', 'abort'])(
     'Q9: reaches jobs in and behind an open transaction that will %s',

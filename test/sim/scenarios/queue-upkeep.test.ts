@@ -41,6 +41,7 @@ describe('a redrive', () => {
       const world = await failWithoutCopy({ isLegacy })
       await world.run(world.admin.deleteRecords([{ topic: 'q', partition: 0, before: 5 }]))
       await world.moveByBackup()
+      await world.restore({ resume: true })
       await expect(world.run(world.admin.redriveDeadLetters('q'))).rejects.toThrow('may be another job')
       expect(await world.describe()).toMatchObject({ depth: 0, deadLetters: 1 })
     },
@@ -83,6 +84,11 @@ describe('createQueue', () => {
       const [{ configs }] = await world.run(web.describeConfigs([{ type: 'topic', name }], { keys }))
       expect(configs[0].value).toBe('7')
     }
+  })
+
+  it('adds no dead-letter topic to a queue that was created without one', async () => {
+    const world = await QueueWorld.start({ queue: { deadLetterTopic: null } })
+    expect(await world.run(world.admin.createQueue('q'))).toMatchObject({ deadLetterTopic: '' })
   })
 
   it('tiers the dead letters of a tiered queue, also if it is tiered later', async () => {

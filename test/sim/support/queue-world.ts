@@ -88,8 +88,13 @@ export class QueueWorld {
     await this.run(backUp(REPORTER, this.client, directory, { groups: true }, NEVER))
     const reader = await this.run(BackupReader.open(directory))
     this.#use(this.mirrors.west)
+    this.backup = reader
+    await this.restore(options)
+  }
+
+  restore(options = {}) {
     const all = { groups: true, security: false, compression: 'none', ...options }
-    await this.run(restore(REPORTER, this.client, reader, reader.manifest.topics, all, NEVER))
+    return this.run(restore(REPORTER, this.client, this.backup, this.backup.manifest.topics, all, NEVER))
   }
 
   #use(cluster) {

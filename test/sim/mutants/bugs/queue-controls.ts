@@ -17,6 +17,16 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     catcher: scenario('queue-upkeep', 'J4: repeats no'),
   },
   {
+    id: 'marks-split-without-bound',
+    file: 'src/services/groups/state/delivery/delivery-window.ts',
+    find: 'Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)',
+    replace: 'Infinity',
+    what: 'the cancelled jobs of one batch make more ranges than can be stored',
+    breaks: ['Q9'],
+    scenarios: [],
+    catcher: scenario('queue-controls', 'Q9: leaves a state that can be stored'),
+  },
+  {
     id: 'redrive-trusts-offset',
     file: 'src/client/admin/admin-dead-letters.ts',
     find: 'checksum !== checksumOf(original)',

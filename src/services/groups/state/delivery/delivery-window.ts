@@ -14,6 +14,7 @@
  * - A record whose delivery is lost, by lock expiry or the end of a session, is a suspect before its last delivery.
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
+import type { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import type { Clock } from '../../../../env/index.ts'
 import type { ShareConfig } from '../../../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../../protocol/messages/share-acknowledge.ts'
@@ -40,7 +41,6 @@ import type { DelayedRecord } from './due-times.ts'
 import { NO_COUNTS } from './job-counts.ts'
 import type { JobCounts } from './job-counts.ts'
 import { KeyOrder } from './key-order.ts'
-import type { OffsetRuns } from './offset-runs.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
@@ -49,6 +49,8 @@ const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED }
  * It bounds a snapshot.
  */
 export const WAITING_RECORDS_MAX = 10_000
+/** Cancelled records split the available ones into ranges. With this many, none is admitted that would add more. */
+const SPLIT_RANGES_MAX = 5000
 /** With this many ranges, a backoff ends at a multiple of one of its `BACKOFF_STEPS`, so that neighbours merge. */
 const EXACT_BACKOFFS_MAX = 1000
 const BACKOFF_STEPS = 16
@@ -180,7 +182,14 @@ export class DeliveryWindow {
   get freeWaitingCount(): number {
     // With order, a new record must not overtake those that are already due.
     if (this.spans.isFull || (this.#order !== null && this.#hasOverdue)) return 0
-    return Math.max(0, this.#freeCount())
+    return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
+  }
+
+  /** How far records may be admitted towards `endOffset` in one step. */
+  admissionEnd(endOffset: number): number {
+    const freeCount = this.#freeSplitCount()
+    if (freeCount === Infinity) return endOffset
+    return this.#ranges.marks.within({ startOffset: this.#nextOffset, endOffset })[freeCount]?.startOffset ?? endOffset
   }
 
   /**
@@ -590,6 +599,12 @@ export class DeliveryWindow {
 
   #freeCount(): number {
     return Math.min(WAITING_RECORDS_MAX - this.#waitingCount(), this.#order?.freeCount ?? Infinity)
+  }
+
+  /** Order has its own bound, and its available records may all be blocked. */
+  #freeSplitCount(): number {
+    if (this.#order !== null || this.#ranges.marks.endOffset <= this.#nextOffset) return Infinity
+    return Math.max(0, SPLIT_RANGES_MAX - this.#ranges.availableRangeCount)
   }
 
   #delayStepMs(): number {

@@ -7,8 +7,9 @@
  *
  * Data plane: a change costs a binary search and one splice.
  */
-import { CANCELLED_STATE } from '../../../../protocol/messages/queue-delivery.ts'
-import { OffsetRuns } from './offset-runs.ts'
+import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
+import type { OffsetSpan } from '../../../../bytes/offset-runs.ts'
+import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
 
 /** The numbers are stored. */
 export const RecordState = {
@@ -40,12 +41,7 @@ export const PACKED_MARKS_MAX = { bytes: 262_144, runCount: 200_000 }
 /** The memory of one range or delay span, in bytes. */
 export const RANGE_BYTES = 128
 
-export const NO_MARKS = new Uint8Array()
-
-export interface OffsetSpan {
-  readonly startOffset: number
-  readonly endOffset: number
-}
+export type { OffsetSpan }
 
 export interface RecordRange extends OffsetSpan {
   readonly state: number
@@ -127,6 +123,7 @@ export class RecordRanges {
   #suspectCount = 0
   #mergedBackoffCount = 0
   #reasonsLength = 0
+  #availableRangeCount = 0
 
   /** @param marks - Handed over. */
   constructor(marks = new OffsetRuns()) {
@@ -173,6 +170,10 @@ export class RecordRanges {
     return this.#mergedBackoffCount
   }
 
+  get availableRangeCount(): number {
+    return this.#availableRangeCount
+  }
+
   count(state: number): number {
     return this.#counts[state] ?? 0
   }
@@ -184,6 +185,7 @@ export class RecordRanges {
     copy.#suspectCount = this.#suspectCount
     copy.#mergedBackoffCount = this.#mergedBackoffCount
     copy.#reasonsLength = this.#reasonsLength
+    copy.#availableRangeCount = this.#availableRangeCount
     return copy
   }
 
@@ -267,6 +269,7 @@ export class RecordRanges {
 
   #tally(range: RecordRange, count: number): void {
     this.#counts[kindOf(range)]! += count
+    if (range.state === RecordState.AVAILABLE) this.#availableRangeCount += Math.sign(count)
     if (range.isSuspect) this.#suspectCount += count
     if (isBackoff(range)) this.#mergedBackoffCount += count - Math.sign(count)
     this.#reasonsLength += Math.sign(count) * range.reason.length

@@ -5,13 +5,13 @@
  * The slot is part of the record key, which makes compaction safe. Updates since the last snapshot have distinct keys, so all
  * survive. Older ones may survive too, but they precede that snapshot in the log, and it replaces their effect.
  */
+import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
-import { moveBounds, moveSpans } from '../../../../protocol/messages/queue-delivery.ts'
+import { moveBounds, moveSpans, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
-import { OffsetRuns } from '../delivery/offset-runs.ts'
-import { NO_MARKS, RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
+import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
 import { NO_COUNTS } from '../delivery/job-counts.ts'
 import type { JobCounts } from '../delivery/job-counts.ts'
 import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
@@ -136,12 +136,15 @@ export class StoredState {
     return copy
   }
 
-  /** For another cluster. A locked record is available there, and its interrupted delivery does not count. */
-  toDelivery(): QueueDelivery {
+  /**
+   * For another cluster. A locked record is available there, and its interrupted delivery does not count.
+   *
+   * @param mayPack - Whether the receiver reads packed marks.
+   */
+  toDelivery(mayPack: boolean): QueueDelivery {
     const { nextOffset, deadLetteredCount } = this.#head
-    const ranges = this.#ranges
-      .withMarks()
-      .map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
+    const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
+    const ranges = stored.map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
         const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }
         return state === RecordState.ACQUIRED
           ? { ...range, state: RecordState.AVAILABLE, deliveryCount: deliveryCount - 1 }
@@ -151,7 +154,7 @@ export class StoredState {
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
     )
-    return { nextOffset, deadLetteredCount, ranges, spans }
+    return { nextOffset, deadLetteredCount, ranges, spans, marks }
   }
 
   /** The record that takes the state of another cluster and fences the owner. @param mayPack - As for `update`. */

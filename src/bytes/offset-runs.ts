@@ -6,7 +6,11 @@
  * significant first: three bits of the number, and the highest bit set if a digit follows. The first digit is the high half of a byte.
  * An odd number of digits is padded with 8, which completes no number. The record that holds the bytes has the checksum.
  */
-import type { OffsetSpan } from './record-ranges.ts'
+
+export interface OffsetSpan {
+  readonly startOffset: number
+  readonly endOffset: number
+}
 
 const RUN_BYTES = 16
 const BASE = 8
