@@ -1,4 +1,5 @@
 /** A measured broker process. It is stopped at the end of the run, if not before. */
+import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { BrokerChild } from '../src/env/node/launch/broker-child.ts'
 import type { Settings } from '../src/env/node/launch/cluster-settings.ts'
@@ -21,6 +22,11 @@ export type BrokerContext = Pick<WorkloadContext, 'onClose' | 'profileDirectory'
 
 /** The built command, seen from `dist/bench/`. */
 export const MAIN = fileURLToPath(new URL('../cli/main.js', import.meta.url))
+/** A file of the built checkout that `BASELINE` names, if it is set. */
+export function findBaseline(file: 'dist/cli/main.js' | 'dist/lib/index.js'): string | undefined {
+  const checkout = process.env['BASELINE']
+  return checkout === undefined ? undefined : resolve(checkout, file)
+}
 /** A broker is killed if a clean stop takes longer. Writing a profile and closing logs take a while. */
 const STOP_MS_MAX = 20_000
 

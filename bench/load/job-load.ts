@@ -1,15 +1,22 @@
 /** The load generator for jobs: adds them in bulk and runs them with an empty handler, on Millrace or with BullMQ. */
 import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Client, json, NOT_BEFORE_HEADER } from '../../src/index.ts'
+import { pathToFileURL } from 'node:url'
+import * as own from '../../src/index.ts'
 import { timed } from '../usage.ts'
 
 export const JOB_CONCURRENCY = 8
 const BULK_JOBS = 1000
 const TEXT = 'x'.repeat(64)
 
+interface MillraceTarget {
+  readonly bootstrap: string
+  /** The client of another build. */
+  readonly library?: string | undefined
+}
+
 export type JobTarget =
-  { readonly bootstrap: string } | { readonly redisPort: number; readonly bullmq: string }
+  MillraceTarget | { readonly redisPort: number; readonly bullmq: string }
 
 export interface JobWork {
   readonly count: number
@@ -63,7 +70,7 @@ export async function jobLoad(
       const name = `jobs-${queueCount++}`
       queue =
         'bootstrap' in target
-          ? await openMillrace(target.bootstrap, name, oneKeyMs)
+          ? await openMillrace(target, name, oneKeyMs)
           : openBullmq(target, name)
       let random = 1
       const startMs = Date.now()
@@ -107,7 +114,8 @@ export async function jobLoad(
   }
 }
 
-async function openMillrace(bootstrap: string, name: string, oneKeyMs?: number): Promise<JobQueue> {
+async function openMillrace({ bootstrap, library }: MillraceTarget, name: string, oneKeyMs?: number): Promise<JobQueue> {
+  const { Client, json, NOT_BEFORE_HEADER } = library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
   const client = new Client({ bootstrap })
   await client.admin().createQueue(name, { partitions: 1, orderByKey: oneKeyMs !== undefined })
   const key = oneKeyMs === undefined ? null : 'account'

@@ -1,8 +1,8 @@
 /** The CPU time per record of our client, beside other Kafka clients for Node. `BASELINE` names a built checkout to add. */
 import { existsSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
-import { BrokerProcess } from '../broker-process.ts'
+import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { PARTITION_COUNT, VALUE_BYTES, type NodeClient } from '../load/node-client-load.ts'
 import { startLoad } from '../load/start-load.ts'
 import { NO_CONDITIONS, type Case, type Workload } from '../workload.ts'
@@ -12,12 +12,12 @@ const BACKLOG = 'backlog'
 
 /** `npm run compat` installs `@platformatic/kafka`. A client that is not installed is left out. */
 function findClients(isToy: boolean): [string, NodeClient][] {
-  const baseline = process.env['BASELINE']
+  const baseline = findBaseline('dist/lib/index.js')
   const own: [string, NodeClient][] = [
     ['Millrace', { kind: 'millrace', path: join(ROOT, 'dist/lib/index.js') }],
   ]
   if (baseline !== undefined)
-    own.push(['baseline', { kind: 'millrace', path: resolve(baseline, 'dist/lib/index.js') }])
+    own.push(['baseline', { kind: 'millrace', path: baseline }])
   const others: [string, NodeClient][] = [
     ['kafkajs', { kind: 'kafkajs', path: join(ROOT, 'node_modules/kafkajs/index.js') }],
     [

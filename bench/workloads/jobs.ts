@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
-import { BrokerProcess } from '../broker-process.ts'
+import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { JOB_CONCURRENCY } from '../load/job-load.ts'
 import type { JobResult, JobTarget, JobWork } from '../load/job-load.ts'
 import { startLoad } from '../load/start-load.ts'
@@ -35,10 +35,11 @@ export const jobs: Workload = {
   open: async (context) => {
     const hasBullmq = existsSync(BULLMQ) && findCommand('redis-server') !== null
     return (context.isToy ? TOY : FULL).flatMap((work) =>
-      (hasBullmq && work.oneKeyMs === undefined && work.count <= BULLMQ_JOBS_MAX
-        ? ['Millrace', 'BullMQ']
-        : ['Millrace']
-      ).map((system) => ({
+      [
+        'Millrace',
+        ...(findBaseline('dist/cli/main.js') === undefined ? [] : ['baseline']),
+        ...(hasBullmq && work.oneKeyMs === undefined && work.count <= BULLMQ_JOBS_MAX ? ['BullMQ'] : []),
+      ].map((system) => ({
         name: `${work.count} ${kindOf(work)}, ${system}`,
         conditions: {
           ...NO_CONDITIONS,
@@ -67,11 +68,13 @@ async function startServer(
     const redisPort = (await freePorts(1))[0]!
     return [startRedis(context, directory, redisPort), { redisPort, bullmq: BULLMQ }]
   }
+  const isBaseline = system === 'baseline'
   const broker = await BrokerProcess.start(context, {
     directory,
+    main: isBaseline ? findBaseline('dist/cli/main.js') : undefined,
     settings: { 'log.durability': context.durability },
   })
-  return [broker, { bootstrap: broker.bootstrap }]
+  return [broker, { bootstrap: broker.bootstrap, library: isBaseline ? findBaseline('dist/lib/index.js') : undefined }]
 }
 
 async function measure(context: WorkloadContext, system: string, work: JobWork): Promise<Measurement> {

@@ -4,7 +4,7 @@ import { get } from 'node:http'
 import type { ClientRequest } from 'node:http'
 import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
-import { BrokerProcess } from '../broker-process.ts'
+import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { findCpuMs } from '../process-stats.ts'
 import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
 
@@ -21,14 +21,16 @@ export const resumingPages: Workload = {
   name: 'resuming-pages',
   summary: 'CPU of event streams that resume, or open their history, all at once',
   warmsItself: true,
-  open: async (context) => [
-    pagesCase(context, 'resume', 200, 20),
-    pagesCase(context, 'open their history', 40, 100),
-  ],
+  open: async (context) => [...new Set([undefined, findBaseline('dist/cli/main.js')])].flatMap((main) => [
+    pagesCase(context, main, 'resume', 200, 20),
+    pagesCase(context, main, 'open their history', 40, 100),
+  ]),
 }
 
+/** @param main - Of another build. */
 function pagesCase(
   context: WorkloadContext,
+  main: string | undefined,
   kind: 'resume' | 'open their history',
   fullPageCount: number,
   fullSendCount: number,
@@ -37,12 +39,13 @@ function pagesCase(
     context.isToy ? count / TOY_DIVISOR : count,
   ) as [number, number]
   return {
-    name: `${pageCount} pages ${kind}`,
+    name: `${pageCount} pages ${kind}${main === undefined ? '' : ', baseline'}`,
     conditions: { ...NO_CONDITIONS, recordBytes: RECORD_BYTES, durability: context.durability },
     async run() {
       const directory = await mkdtemp(join(context.directory, 'pages-'))
       const broker = await BrokerProcess.start(context, {
         directory,
+        main,
         settings: { 'http.gateway.enable': 'true' },
       })
       const client = new Client({ bootstrap: broker.bootstrap })
