@@ -15,8 +15,7 @@ interface MillraceTarget {
   readonly library?: string | undefined
 }
 
-export type JobTarget =
-  MillraceTarget | { readonly redisPort: number; readonly bullmq: string }
+export type JobTarget = MillraceTarget | { readonly redisPort: number; readonly bullmq: string }
 
 export interface JobWork {
   readonly count: number
@@ -68,10 +67,7 @@ export async function jobLoad(
   return {
     async add({ count, delays, oneKeyMs }) {
       const name = `jobs-${queueCount++}`
-      queue =
-        'bootstrap' in target
-          ? await openMillrace(target, name, oneKeyMs)
-          : openBullmq(target, name)
+      queue = 'bootstrap' in target ? await openMillrace(target, name, oneKeyMs) : openBullmq(target, name)
       let random = 1
       const startMs = Date.now()
       const jobOf = (id: number): Job => {
@@ -114,8 +110,13 @@ export async function jobLoad(
   }
 }
 
-async function openMillrace({ bootstrap, library }: MillraceTarget, name: string, oneKeyMs?: number): Promise<JobQueue> {
-  const { Client, json, NOT_BEFORE_HEADER } = library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
+async function openMillrace(
+  { bootstrap, library }: MillraceTarget,
+  name: string,
+  oneKeyMs?: number,
+): Promise<JobQueue> {
+  const { Client, json, NOT_BEFORE_HEADER } =
+    library === undefined ? own : ((await import(pathToFileURL(library).href)) as typeof own)
   const client = new Client({ bootstrap })
   await client.admin().createQueue(name, { partitions: 1, orderByKey: oneKeyMs !== undefined })
   const key = oneKeyMs === undefined ? null : 'account'

@@ -16,8 +16,7 @@ function findClients(isToy: boolean): [string, NodeClient][] {
   const own: [string, NodeClient][] = [
     ['Millrace', { kind: 'millrace', path: join(ROOT, 'dist/lib/index.js') }],
   ]
-  if (baseline !== undefined)
-    own.push(['baseline', { kind: 'millrace', path: baseline }])
+  if (baseline !== undefined) own.push(['baseline', { kind: 'millrace', path: baseline }])
   const others: [string, NodeClient][] = [
     ['kafkajs', { kind: 'kafkajs', path: join(ROOT, 'node_modules/kafkajs/index.js') }],
     [

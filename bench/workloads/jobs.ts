@@ -74,7 +74,10 @@ async function startServer(
     main: isBaseline ? findBaseline('dist/cli/main.js') : undefined,
     settings: { 'log.durability': context.durability },
   })
-  return [broker, { bootstrap: broker.bootstrap, library: isBaseline ? findBaseline('dist/lib/index.js') : undefined }]
+  return [
+    broker,
+    { bootstrap: broker.bootstrap, library: isBaseline ? findBaseline('dist/lib/index.js') : undefined },
+  ]
 }
 
 async function measure(context: WorkloadContext, system: string, work: JobWork): Promise<Measurement> {

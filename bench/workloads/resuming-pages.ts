@@ -21,10 +21,11 @@ export const resumingPages: Workload = {
   name: 'resuming-pages',
   summary: 'CPU of event streams that resume, or open their history, all at once',
   warmsItself: true,
-  open: async (context) => [...new Set([undefined, findBaseline('dist/cli/main.js')])].flatMap((main) => [
-    pagesCase(context, main, 'resume', 200, 20),
-    pagesCase(context, main, 'open their history', 40, 100),
-  ]),
+  open: async (context) =>
+    [...new Set([undefined, findBaseline('dist/cli/main.js')])].flatMap((main) => [
+      pagesCase(context, main, 'resume', 200, 20),
+      pagesCase(context, main, 'open their history', 40, 100),
+    ]),
 }
 
 /** @param main - Of another build. */

@@ -2,7 +2,13 @@
 import { groupBy } from '../base/group-by.ts'
 import { decodeHandled, progressOf, redriveGroupOf } from '../client/admin/dead-letter-ranges.ts'
 import type { Position } from '../client/backup/read-group-positions.ts'
-import { CANCELLED_STATE, moveBounds, moveMarks, moveSpans, unpackMarks } from '../protocol/messages/queue-delivery.ts'
+import {
+  CANCELLED_STATE,
+  moveBounds,
+  moveMarks,
+  moveSpans,
+  unpackMarks,
+} from '../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../protocol/messages/queue-delivery.ts'
 
 /** The position, of any type of group, in a log that ends at `endOffset`. */
@@ -88,7 +94,17 @@ function move<P extends Position>(position: P, newOffsetOf: (offset: number) => 
     ranges[0]?.startOffset ?? nextOffset,
     spans[0]?.startOffset ?? nextOffset,
   )
-  return { ...position, offset, delivery: { ...delivery, nextOffset, ranges, spans, marks: moveMarks(delivery.marks, newOffsetOf) } }
+  return {
+    ...position,
+    offset,
+    delivery: {
+      ...delivery,
+      nextOffset,
+      ranges,
+      spans,
+      ...(delivery.marks && { marks: moveMarks(delivery.marks, newOffsetOf) }),
+    },
+  }
 }
 
 /** Neighbouring ranges in one state count as one, because a broker merges them. */

@@ -92,7 +92,9 @@ export async function createQueue(
   for (const [name, count] of Object.entries({ partitions, replicationFactor }))
     if (count !== undefined) wholeNumber(name, count, 1)
   // Without a stored value, the next call would add its default dead-letter topic.
-  const given = groupConfigsOf(settings.deadLetterTopic === null ? { ...settings, deadLetterTopic: '' } : settings)
+  const given = groupConfigsOf(
+    settings.deadLetterTopic === null ? { ...settings, deadLetterTopic: '' } : settings,
+  )
   const givenToTopic = { ...topicConfigs }
   if (deduplicationWindowMs !== undefined)
     givenToTopic[WINDOW] = wholeNumber('deduplicationWindowMs', deduplicationWindowMs, 0)

@@ -158,7 +158,12 @@ async function readShareGroups(
   listed: readonly GroupListing[],
   sent: RequestOptions,
 ): Promise<Result[]> {
-  const groups = listed.map(({ groupId }) => ({ groupId, topics: null, includeDelivery: true, acceptsPackedMarks: true }))
+  const groups = listed.map(({ groupId }) => ({
+    groupId,
+    topics: null,
+    includeDelivery: true,
+    acceptsPackedMarks: true,
+  }))
   const response = await ready.request('DescribeShareGroupOffsets', { groups }, sent)
   return resultsOf(listed, response.groups, ({ topics }, listing) => {
     const offsets: Position[] = []

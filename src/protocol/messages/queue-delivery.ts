@@ -32,7 +32,8 @@ export const deliveryShape = {
   marks: bytes({ tag: 0 }), // packed `OffsetRuns` instead of cancelled ranges; only in a response, to a client that asks for it
 }
 
-export type QueueDelivery = Readonly<Infer<{ readonly shape: typeof deliveryShape }>>
+type DecodedDelivery = Infer<{ readonly shape: typeof deliveryShape }>
+export type QueueDelivery = Readonly<Omit<DecodedDelivery, 'marks'> & Partial<Pick<DecodedDelivery, 'marks'>>>
 
 /** The state of cancelled records that the leader has yet to pass. They may lie beyond `nextOffset`. Needs `millrace.version` 5. */
 export const CANCELLED_STATE = 7
@@ -44,10 +45,18 @@ export const NO_MARKS = new Uint8Array()
 
 /** The same state, with its packed marks as cancelled ranges. */
 export function unpackMarks(delivery: QueueDelivery): QueueDelivery {
-  if (delivery.marks.length === 0) return delivery
-  const cancelled = OffsetRuns.unpack(delivery.marks)
+  const { marks = NO_MARKS } = delivery
+  if (marks.length === 0) return delivery
+  const cancelled = OffsetRuns.unpack(marks)
     .within({ startOffset: 0, endOffset: Infinity })
-    .map((run) => ({ ...run, state: CANCELLED_STATE, deliveryCount: 0, dueMs: 0, isSuspect: false, isMoved: false }))
+    .map((run) => ({
+      ...run,
+      state: CANCELLED_STATE,
+      deliveryCount: 0,
+      dueMs: 0,
+      isSuspect: false,
+      isMoved: false,
+    }))
   const ranges = delivery.ranges.concat(cancelled).sort((a, b) => a.startOffset - b.startOffset)
   return { ...delivery, ranges, marks: NO_MARKS }
 }

@@ -99,7 +99,13 @@ export class HttpProducer {
     const bytes = Math.max(sent.length, content.length) * BODY_COPIES
     limits.requests.add(user, bytes)
     try {
-      const records = parseRecords(request, intake, { sent, content }, partition, this.#links.services.clock.wallTimeMs())
+      const records = parseRecords(
+        request,
+        intake,
+        { sent, content },
+        partition,
+        this.#links.services.clock.wallTimeMs(),
+      )
       const writes = this.#place(records, await this.#getTopic(name))
       await this.#write(
         name,

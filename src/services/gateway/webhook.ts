@@ -37,7 +37,11 @@ export function parseWebhook(query: URLSearchParams): Webhook {
   return { keptHeaders: headerNames(query, 'keep'), idHeaders: headerNames(query, 'idHeader'), idFields }
 }
 
-export function keptHeadersOf({ keptHeaders }: Webhook, { headers }: HttpRequest, nowMs: number): RecordHeader[] {
+export function keptHeadersOf(
+  { keptHeaders }: Webhook,
+  { headers }: HttpRequest,
+  nowMs: number,
+): RecordHeader[] {
   return keptHeaders.flatMap((key) => {
     const text = key === RECEIVED_HEADER ? String(Math.floor(nowMs)) : headers.get(key)
     return text === undefined ? [] : { key, value: headerBytes(text) }
@@ -71,7 +75,9 @@ function headerNames(query: URLSearchParams, parameter: string): string[] {
     throw badRequest(`${parameter} must be header names, separated by commas`)
   if (names.some((name) => CREDENTIAL.test(name)))
     throw badRequest(`${parameter} names a header with a credential or a cookie, which is never stored`)
-  if (names.some((name) => name.startsWith('millrace-') && (name !== RECEIVED_HEADER || parameter !== 'keep')))
+  if (
+    names.some((name) => name.startsWith('millrace-') && (name !== RECEIVED_HEADER || parameter !== 'keep'))
+  )
     throw badRequest(`${parameter} names one of Millrace's own headers. Set it with header=NAME:VALUE`)
   return [...new Set(names)]
 }

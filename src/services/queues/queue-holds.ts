@@ -45,7 +45,14 @@ export class QueueHolds implements HoldSource {
       return null
     // With `includeDelivery`, a position that may lie in a truncated part of the log is an error.
     const request = {
-      groups: [{ groupId, topics: [{ topicName: topic, partitions: [index] }], includeDelivery: true, acceptsPackedMarks: true }],
+      groups: [
+        {
+          groupId,
+          topics: [{ topicName: topic, partitions: [index] }],
+          includeDelivery: true,
+          acceptsPackedMarks: true,
+        },
+      ],
     }
     const startMs = clock.monotonicMs()
     const outcome = await calls.toNode(brokerId, DESCRIBE_QUEUE, request, { timeoutMs: TIMEOUT_MS })

@@ -88,9 +88,7 @@ export async function handleDescribeShareGroupOffsets(
       query.groupId,
       async (shard) => {
         const states = await shard.shareStates.describe(query)
-        const topics = await Promise.all(
-          states.map((topic) => describeTopic(services, topic, query)),
-        )
+        const topics = await Promise.all(states.map((topic) => describeTopic(services, topic, query)))
         return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
       },
       (failure) => shareGroupFailures.describeOffsets(query.groupId, failure),

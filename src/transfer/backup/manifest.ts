@@ -98,7 +98,9 @@ export function needsFormat4({ topics, groups }: Pick<Manifest, 'topics' | 'grou
 export function needsFormat5({ groups }: Pick<Manifest, 'groups'>): boolean {
   return groups.some(({ offsets }) =>
     offsets.some(
-      ({ delivery }) => delivery !== undefined && (delivery.marks.length > 0 || delivery.ranges.some(({ isMoved }) => isMoved)),
+      ({ delivery }) =>
+        delivery !== undefined &&
+        ((delivery.marks?.length ?? 0) > 0 || delivery.ranges.some(({ isMoved }) => isMoved)),
     ),
   )
 }

@@ -391,7 +391,10 @@ async function endsLikeBackup(
   if (expected === undefined || expected.offset < startOffset) return found.length === 0
   // Release 0.4.0 restored dead letters without the mark.
   const marked = { ...expected, headers: markStaleReference(expected, reader.manifest.topics) }
-  return found.length === 1 && [expected, marked].some((record) => comparable(found[0]!).equals(comparable(record)))
+  return (
+    found.length === 1 &&
+    [expected, marked].some((record) => comparable(found[0]!).equals(comparable(record)))
+  )
 }
 
 function comparable(record: SavedRecord): Buffer {

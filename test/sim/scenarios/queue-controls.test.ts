@@ -53,7 +53,12 @@ describe('cancelling', () => {
   it('Q9: leaves a state that can be stored if it splits one batch into 40,000 parts', async () => {
     const world = await QueueWorld.start()
     await world.send(range(80_000).map(() => ''))
-    await world.run(world.admin.cancelJobs('q', range(40_000).map((at) => jobAt(2 * at + 1))))
+    await world.run(
+      world.admin.cancelJobs(
+        'q',
+        range(40_000).map((at) => jobAt(2 * at + 1)),
+      ),
+    )
     const { ran, queue } = world.worker({ concurrency: 500 })
     while (ran.length < 40_000 && (await world.describe()).depth > 0) {
       const count = ran.length

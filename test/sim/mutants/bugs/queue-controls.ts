@@ -69,8 +69,8 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
   {
     id: 'copy-lacks-marks',
     file: 'src/services/groups/state/share/stored-state.ts',
-    find: 'const ranges = this.#ranges.withMarks()',
-    replace: 'const ranges = this.#ranges.all',
+    find: 'const { ranges: stored, marks } = this.#ranges.toStored(mayPack)',
+    replace: 'const [stored, marks] = [this.#ranges.all, NO_MARKS]',
     what: 'a copy of a queue lacks its cancellations',
     breaks: ['Q9'],
     scenarios: [],

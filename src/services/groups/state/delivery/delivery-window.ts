@@ -189,7 +189,10 @@ export class DeliveryWindow {
   admissionEnd(endOffset: number): number {
     const freeCount = this.#freeSplitCount()
     if (freeCount === Infinity) return endOffset
-    return this.#ranges.marks.within({ startOffset: this.#nextOffset, endOffset })[freeCount]?.startOffset ?? endOffset
+    return (
+      this.#ranges.marks.within({ startOffset: this.#nextOffset, endOffset })[freeCount]?.startOffset ??
+      endOffset
+    )
   }
 
   /**

@@ -173,7 +173,8 @@ export class ShareStates {
         const state = group.stateOf(topic.id, partitionIndex)
         if (request.keepsPositions && state.head.nextOffset !== NO_OFFSET) return result('NONE')
         const hasDelivery = allowsDelivery && delivery.nextOffset !== NO_OFFSET
-        if (delivery.marks.length > 0) return result('INVALID_REQUEST', 'Cannot store the delivery state: its marks are packed')
+        if (delivery.marks.length > 0)
+          return result('INVALID_REQUEST', 'Cannot store the delivery state: its marks are packed')
         const problem = hasDelivery
           ? (findDeliveryProblem(delivery) ?? findLevelProblem(this.#context.image(), delivery))
           : null

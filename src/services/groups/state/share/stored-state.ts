@@ -144,12 +144,14 @@ export class StoredState {
   toDelivery(mayPack: boolean): QueueDelivery {
     const { nextOffset, deadLetteredCount } = this.#head
     const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
-    const ranges = stored.map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
+    const ranges = stored.map(
+      ({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
         const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }
         return state === RecordState.ACQUIRED
           ? { ...range, state: RecordState.AVAILABLE, deliveryCount: deliveryCount - 1 }
           : range
-      })
+      },
+    )
     const spans = moveSpans(
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
