@@ -141,7 +141,7 @@ export class StoredState {
    *
    * @param mayPack - Whether the receiver reads packed marks.
    */
-  toDelivery(mayPack: boolean): QueueDelivery {
+  toDelivery(mayPack: boolean): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
     const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
     const ranges = stored.map(
