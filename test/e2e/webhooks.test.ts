@@ -161,6 +161,13 @@ describe('a webhook', () => {
     ])
   })
 
+  it('takes an ID after a byte order mark, and a structured CloudEvent that is not JSON', async () => {
+    const { post, stored } = await start()
+    await post('body=raw&idField=id', '\uFEFF{"id":"a"}')
+    await post('', 'avro', { 'content-type': 'application/cloudevents+avro' })
+    expect(await stored()).toMatchObject([{ headers: { [ID]: 'a' } }, { value: 'avro' }])
+  })
+
   it('keeps the time of the request, and headers that only resemble credentials', async () => {
     const { post, stored } = await start()
     const kept = { 'paypal-auth-algo': 'SHA256withRSA', 'x-event-key': 'repo:push', 'x-author': 'a' }
@@ -206,6 +213,9 @@ describe('a webhook', () => {
       [400, 'has no ID', 'idField=constructor.name', '{}'],
       [400, 'has no ID', 'idField=id.length', '{"id":[]}'],
       [400, 'has no ID', 'idField=id', '{"id":1}\n{}', NDJSON],
+      [400, 'UTF-8', 'idField=id', '{"id":"\\ud800"}'],
+      [400, 'UTF-8', 'body=raw&idField=id', 'id=%F6', FORM],
+      [400, 'multipart', 'body=raw&idField=id', 'x', { 'content-type': 'multipart/form-data' }],
       [400, 'line feed', 'idField=id', '{"id":"a\\n1"}'],
       [400, 'more than 250', 'idField=id', `{"id":"${'x'.repeat(251)}"}`],
       [400, 'only the gateway', 'header=millrace-received-at:1', '1'],

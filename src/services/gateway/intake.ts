@@ -37,7 +37,8 @@ export function intakeOf(request: HttpRequest): Intake {
   const isEnvelope = type.startsWith('application/vnd.kafka')
   const event = isEnvelope ? null : findCloudEvent(request)
   if ((query.get('body') ?? 'raw') !== 'raw') throw badRequest('body must be raw, or absent')
-  const format = query.has('body') || event?.isBinary === true ? 'raw' : formatOf(type)
+  const isOpaqueEvent = event !== null && (event.isBinary || !type.endsWith('+json'))
+  const format = query.has('body') || isOpaqueEvent ? 'raw' : formatOf(type)
   const hasIdField = webhook.idFields.length > 0
   if (hasIdField && isEnvelope && format !== 'raw')
     throw badRequest("idField does not apply to the REST Proxy's formats. Use idHeader")

@@ -131,7 +131,8 @@ function valuesOf(
     // A CloudEvent without data has no value.
     const bytes = event?.isBinary === true && content.length === 0 ? null : keepsEncoding ? sent : content
     if (!needsFields) return [{ bytes }]
-    const text = textOf(content)
+    if (type.startsWith('multipart/')) throw badRequest('idField cannot read a multipart body. Use idHeader')
+    const text = textOf(content).replace(/^\uFEFF/, '')
     // Some senders label JSON as a form. No form starts with a brace, which it would encode.
     const isForm = type === 'application/x-www-form-urlencoded' && !text.startsWith('{')
     return [{ bytes, fields: isForm ? Object.fromEntries(new URLSearchParams(text)) : parseText(text, true) }]

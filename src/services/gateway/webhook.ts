@@ -54,10 +54,10 @@ export function idOf(
   { headers }: HttpRequest,
   fields: unknown,
 ): Uint8Array {
-  const parts = [
-    ...idHeaders.map((name) => headerBytes(headers.get(name) ?? '')),
-    ...idFields.map((path) => toBytes(findField(fields, path))),
-  ]
+  const texts = idFields.map((path) => findField(fields, path))
+  // Different invalid bytes would give the same text, and so a false duplicate.
+  if (texts.some((text) => /[\uFFFD\p{Surrogate}]/u.test(text))) throw badRequest('its ID is not valid UTF-8')
+  const parts = [...idHeaders.map((name) => headerBytes(headers.get(name) ?? '')), ...texts.map(toBytes)]
   const missing = parts.findIndex(({ length }) => length === 0)
   if (missing >= 0)
     throw badRequest(
