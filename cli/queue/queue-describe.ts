@@ -17,7 +17,7 @@ import {
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
 import { SETTING_COLUMNS } from './queue-configure.ts'
-import { COUNT_COLUMNS, getQueue, warnOfDeadLetterErrors } from './queue-view.ts'
+import { COUNT_COLUMNS, getQueue, warnOfDeadLetterErrors, stateOf } from './queue-view.ts'
 
 const PARTITION_COLUMNS: readonly Column<QueuePartition>[] = [
   { name: 'topic', title: 'TOPIC', value: ({ topic }) => topic },
@@ -82,8 +82,8 @@ async function warnOfLosses({ err }: Context, queues: readonly QueueDescription[
 }
 
 async function showTable({ out }: Context, queue: QueueDescription): Promise<void> {
-  const { groupId, state, members, deadLetters, partitions, settings } = queue
-  const facts = [state, counted(members.length, 'worker')]
+  const { groupId, members, deadLetters, partitions, settings } = queue
+  const facts = [stateOf(queue), counted(members.length, 'worker')]
   if (deadLetters !== null) facts.push(counted(deadLetters, 'dead letter'))
   await out.line(`${out.style('bold', printable(groupId))}  ${out.style('dim', facts.join(', '))}`)
   await out.line()

@@ -15,9 +15,13 @@ export const COUNT_COLUMNS: readonly Column<QueueCounts>[] = [
   { name: 'delayed', title: 'DELAYED', value: ({ delayed }) => delayed },
 ]
 
+export function stateOf({ state, settings }: QueueDescription): string {
+  return settings.paused === true ? 'Paused' : state
+}
+
 export const QUEUE_COLUMNS: readonly Column<QueueDescription>[] = [
   { name: 'groupId', title: 'QUEUE', value: ({ groupId }) => groupId, style: () => 'bold' },
-  { name: 'state', title: 'STATE', value: ({ state }) => state },
+  { name: 'state', title: 'STATE', value: stateOf },
   { name: 'workers', title: 'WORKERS', value: ({ members }) => members.length },
   ...COUNT_COLUMNS,
   {

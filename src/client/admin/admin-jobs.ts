@@ -167,7 +167,13 @@ async function cancelSelection(call: Call, names: JobSelection['states'], tally:
     partition,
     at: 'latest' as const,
   }))
-  if (states === 0 || partitions.length === 0) return
+  if (partitions.length === 0)
+    throw brokerError(
+      call.attempted,
+      errorCode('UNKNOWN_TOPIC_OR_PARTITION'),
+      'it has read no partition yet, or none that this user may describe',
+    )
+  if (states === 0) return
   for (const { topic, partition, offset: endOffset } of await listOffsets(
     call.requests,
     partitions,
