@@ -115,6 +115,7 @@ export const TakePermitsRequest = message(
     ...sharePartition,
     count: int32(), // the records that it could deliver
     unusedCount: int32(), // of its previous permits
+    cycleMs: int32(), // how long it needs from one turn until it can have the next
   },
 )
 

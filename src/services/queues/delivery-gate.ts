@@ -6,6 +6,7 @@
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock, Random } from '../../env/index.ts'
 import type { ShareConfig } from '../../metadata/config-share.ts'
+import type { PermitRequest } from './rate-schedule.ts'
 
 /** How long permits can be spent, in ms: time for a worker to fetch, but too little to save up a burst. */
 const PERMIT_MS = 500
@@ -19,7 +20,7 @@ export interface GatePorts {
   readonly random: Random
   readonly config: () => ShareConfig
   /** Never rejects. */
-  readonly ask: (count: number, unusedCount: number) => Promise<{ count: number; waitMs: number }>
+  readonly ask: (request: Omit<PermitRequest, 'ownerId'>) => Promise<{ count: number; waitMs: number }>
   /** The gate may have opened. */
   readonly wake: () => void
 }
@@ -30,6 +31,9 @@ export class DeliveryGate {
   #permitCount = 0
   /** Monotonic: when the turn begins, or the next request may be sent. */
   #opensAtMs = -Infinity
+  /** How long the last request for permits took. Null unless it got fewer than it wanted. */
+  #askedForMs: number | null = null
+  #lastCycleMs = 0
 
   constructor(ports: GatePorts) {
     this.#ports = ports
@@ -54,7 +58,10 @@ export class DeliveryGate {
     const { clock, random, ask } = this.#ports
     if (!this.isOpen() || wantedCount === 0) return 0
     if (this.#permitCount === 0 || clock.monotonicMs() >= this.#opensAtMs + PERMIT_MS) {
-      const { count, waitMs } = await ask(wantedCount, this.#permitCount)
+      const startMs = clock.monotonicMs()
+      const cycleMs = this.#measureCycle(startMs)
+      const { count, waitMs } = await ask({ count: wantedCount, unusedCount: this.#permitCount, cycleMs })
+      this.#askedForMs = count > 0 && count < wantedCount ? clock.monotonicMs() - startMs : null
       this.#permitCount = count
       this.#opensAtMs =
         clock.monotonicMs() + (count > 0 ? waitMs : RETRY_MS.min + random.below(RETRY_MS.spread))
@@ -62,6 +69,14 @@ export class DeliveryGate {
       if (!this.isOpen()) this.#alarm.set(this.#opensAtMs)
     }
     return this.isOpen() ? Math.min(wantedCount, this.#permitCount) : 0
+  }
+
+  /** The time that passes between two turns while the limit holds jobs back. The shorter of two, so that one pause causes no burst. */
+  #measureCycle(nowMs: number): number {
+    const before = this.#lastCycleMs
+    this.#lastCycleMs =
+      this.#askedForMs === null ? 0 : Math.min(PERMIT_MS, nowMs - this.#opensAtMs + this.#askedForMs)
+    return Math.ceil(Math.min(before, this.#lastCycleMs))
   }
 
   spend(count: number): void {

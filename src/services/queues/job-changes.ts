@@ -79,6 +79,10 @@ export class JobChanges {
     const isInSpan = findSpan(window.ranges.all, offset) === null
     if (isInSpan && findSpan(window.spans.all, offset) !== span)
       return notYet('another job was moved at the same time')
+    if (isInSpan && !window.spans.canSplit) {
+      window.joinSpans()
+      if (window.spans.canSplit as boolean) return notYet('another job was moved at the same time')
+    }
     const waiting = earlier.filter((each) => isWaitingIn(span!, each) && !window.isCancelled(each.offset))
     if (window.moveJob(offset, dueMs, waiting.length)) return DONE
     return failure(
@@ -119,6 +123,7 @@ export class JobChanges {
     const isCrowded = (): boolean => window.ranges.count(RecordState.AVAILABLE) >= WAITING_RECORDS_MAX
     await readAhead(this.#source, nowMs, () => offset < window.nextOffset || isCrowded())
     if (offset < window.nextOffset) return DONE
+    if (window.awaitsOverdue) return notYet('due jobs of the ordered queue must start first')
     if (!isCrowded() && window.freeWaitingCount > 0) return notYet('the jobs before it are still being read')
     return failure(
       'POLICY_VIOLATION',

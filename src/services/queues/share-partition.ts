@@ -155,7 +155,7 @@ export class SharePartition {
       clock,
       random,
       config,
-      ask: (count, unusedCount) => ports.links.takePermits({ ...sender, count, unusedCount }),
+      ask: (request) => ports.links.takePermits({ ...sender, ...request }),
       wake: () => this.#wake(),
     })
     this.#alarm = new Alarm(clock, () => this.#tick())

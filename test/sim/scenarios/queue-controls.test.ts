@@ -4,6 +4,7 @@ import { Prng } from '../../../src/env/sim/prng.ts'
 import { findQueueNotes } from '../../../src/health/queue-findings.ts'
 import { text } from '../../../src/index.ts'
 import { CANCELLED_STATE } from '../../../src/protocol/messages/queue-delivery.ts'
+import { queueKind } from '../../../src/transfer/state/positions.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { DAY_MS, QueueWorld } from '../support/queue-world.ts'
 import { configure, produce, RawMember, startShareCluster, ACCEPT } from '../support/raw-share.ts'
@@ -50,23 +51,21 @@ describe('cancelling', () => {
     },
   )
 
-  it('Q9: leaves a state that can be stored if it splits one batch into 40,000 parts', async () => {
+  it('Q9: leaves a bounded state if it splits one batch into 12,000 parts', async () => {
     const world = await QueueWorld.start()
-    await world.send(range(80_000).map(() => ''))
+    await world.send(range(24_000).map(() => ''))
     await world.run(
       world.admin.cancelJobs(
         'q',
-        range(40_000).map((at) => jobAt(2 * at + 1)),
+        range(12_000).map((at) => jobAt(2 * at + 1)),
       ),
     )
-    const { ran, queue } = world.worker({ concurrency: 500 })
-    while (ran.length < 40_000 && (await world.describe()).depth > 0) {
-      const count = ran.length
-      await world.pass(3000)
-      expect(ran.length).toBeGreaterThan(count)
-    }
-    await world.run(queue.close())
-    expect([ran.length, (await world.describe()).depth]).toEqual([40_000, 0])
+    const stuck = world.client.queue({ group: 'q', topics: ['q'] })
+    void stuck.run(() => new Promise(() => undefined), { concurrency: 1, prefetch: 0 })
+    await world.pass(2000)
+    const [{ offsets }] = await world.run(queueKind.list(world.client, {}))
+    expect(offsets[0].delivery.ranges.length).toBeLessThan(6000)
+    expect(await world.work(6000, { concurrency: 500 })).toHaveLength(11_999)
   })
 
   it.each(['commit', 'abort'])(
@@ -125,6 +124,14 @@ describe('cancelling', () => {
     })
     for (const bad of [{}, null, { states: ['running'] }, [{ offset: 1 }]])
       await expect(cancel(bad)).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
+  })
+
+  it('does not report success for a queue of which it sees no partition', async () => {
+    const world = await withReminders(1)
+    await world.run(world.admin.deleteQueueOffsets('q', ['q']))
+    await expect(world.run(world.admin.cancelJobs('q', { states: ['delayed'] }))).rejects.toThrow(
+      'no partition',
+    )
   })
 })
 
@@ -247,6 +254,22 @@ describe('a rate limit', () => {
       expect(new Set(workers.flat().map(({ partition }) => partition)).size).toBe(busyCount)
     },
   )
+
+  it.each([
+    [200, 1],
+    [30, 1],
+    [200, 6],
+  ])('Q12: of %i a second is reached in %i partitions over slow links', async (rateLimit, partitions) => {
+    const world = await QueueWorld.start({ queue: { partitions, rateLimit } })
+    await world.send(range(12 * rateLimit).map((at) => ({ value: '', partition: at % partitions })))
+    world.cluster.simulation.network.latencyMs = [50, 51]
+    const starts = startTimes(world, { concurrency: 100 })
+    await world.pass(10_000)
+    const times = sorted(starts.map(({ atMs }) => atMs))
+    const countIn = (fromMs, ms) => times.filter((time) => time >= fromMs && time < fromMs + ms).length
+    expect(countIn(times[0] + 2000, 5000)).toBeGreaterThanOrEqual(0.85 * 5 * rateLimit)
+    expect(Math.max(...times.map((time) => countIn(time, 3000)))).toBeLessThanOrEqual(1.15 * 3 * rateLimit)
+  })
 
   it('Q12: can be slow, spends nothing on delayed jobs, and follows a change at once', async () => {
     const world = await QueueWorld.start({

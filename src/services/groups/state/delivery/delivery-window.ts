@@ -178,10 +178,14 @@ export class DeliveryWindow {
     return Math.max(0, this.#ports.config().recordLocksMax - this.#ranges.count(ACQUIRED))
   }
 
+  /** With order, a new record must not overtake those that are already due. */
+  get awaitsOverdue(): boolean {
+    return this.#order !== null && this.#hasOverdue
+  }
+
   /** How many more records may wait. */
   get freeWaitingCount(): number {
-    // With order, a new record must not overtake those that are already due.
-    if (this.spans.isFull || (this.#order !== null && this.#hasOverdue)) return 0
+    if (this.spans.isFull || this.awaitsOverdue) return 0
     return this.#freeSplitCount() === 0 ? 0 : Math.max(0, this.#freeCount())
   }
 

@@ -30,7 +30,7 @@ export const RecordState = {
 /** What `count` and `findFirst` call an available record that is a suspect. Their `AVAILABLE` excludes it. */
 export const SUSPECT = 6
 
-/** Characters of failure reasons in one stored record. With the largest state, it stays below 1 MiB. */
+/** Characters of failure reasons in one stored record. It keeps the largest state far below the topic's limit. */
 const STORED_REASONS_LENGTH_MAX = 65_536
 
 /** Marked records below `millrace.version` 6, where each run is stored as a range. With more, the marks are stored packed. */
