@@ -88,9 +88,7 @@ export async function handleDescribeShareGroupOffsets(
       query.groupId,
       async (shard) => {
         const states = await shard.shareStates.describe(query)
-        const topics = await Promise.all(
-          states.map((topic) => describeTopic(services, topic, query.includeDelivery)),
-        )
+        const topics = await Promise.all(states.map((topic) => describeTopic(services, topic, query)))
         return { groupId: query.groupId, topics, errorCode: errorCode('NONE') }
       },
       (failure) => shareGroupFailures.describeOffsets(query.groupId, failure),
@@ -145,7 +143,7 @@ async function withShard<Result>(
 async function describeTopic(
   { shares }: QueueServices,
   { topicName, topicId, states: stored }: TopicStates,
-  includeDelivery: boolean,
+  { includeDelivery, acceptsPackedMarks }: RequestOf<'DescribeShareGroupOffsets'>['groups'][number],
 ): Promise<GroupOffsets['topics'][number]> {
   const checked = await Promise.all(stored.map((state) => shares.links.withoutLostOffsets(state)))
   const states = stored.map((state, index) => checked[index] ?? state)
@@ -160,7 +158,7 @@ async function describeTopic(
       startOffset: state.startOffset,
       leaderEpoch: state.head.leaderEpoch,
       errorCode: errorCode(includeDelivery && checked[index] === null ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
-      ...(includeDelivery ? { delivery: state.toDelivery() } : {}),
+      ...(includeDelivery ? { delivery: state.toDelivery(acceptsPackedMarks) } : {}),
       acquiredCount: state.ranges.count(RecordState.ACQUIRED),
       delayedCount: state.delayedCount,
       ...state.counts,
