@@ -93,6 +93,11 @@ export const COMMANDS: readonly CommandEntry[] = [
     load: async (context) => (await import('./security/quota.ts')).quotaCommand(context),
   },
   {
+    name: 'apply',
+    summary: 'declare topics, queues, users, ACLs and quotas in a file',
+    load: async (context) => (await import('./apply/apply.ts')).applyCommand(context),
+  },
+  {
     name: 'produce',
     summary: 'write records from stdin or files to a topic',
     load: async (context) => (await import('./records/produce.ts')).produceCommand(context),

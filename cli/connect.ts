@@ -115,7 +115,7 @@ async function selectProfile(context: Context, options: ConnectOptions): Promise
 export async function withClient<T>(
   context: Context,
   options: ConnectOptions,
-  work: (client: Client, notices: Notices) => Promise<T>,
+  work: (client: Client, notices: Notices, username: string | null) => Promise<T>,
   says: 'notices' | 'nothing' = 'notices',
 ): Promise<T> {
   const { Client, silentLogger } = await import('../src/index.ts')
@@ -129,7 +129,8 @@ export async function withClient<T>(
     connectTimeoutMs: Math.max(connectTimeoutMs, CONNECT_ATTEMPT_MS_MIN),
   })
   try {
-    return await work(client, notices)
+    const { sasl } = connection
+    return await work(client, notices, sasl !== undefined && 'username' in sasl ? sasl.username : null)
   } finally {
     await client.close()
   }

@@ -140,7 +140,10 @@ function append(text: string, previous: readonly string[] = []): readonly string
   return [...previous, text]
 }
 
-function parseOperations(text: string, previous: readonly AclOperation[] = []): readonly AclOperation[] {
+export function parseOperations(
+  text: string,
+  previous: readonly AclOperation[] = [],
+): readonly AclOperation[] {
   const letters = (name: string): string => name.replace(/[-_ ]/g, '').toUpperCase()
   const operations = text.split(',').map((word) => {
     const operation = OPERATIONS.find((known) => letters(known) === letters(word))

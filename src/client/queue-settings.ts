@@ -62,14 +62,18 @@ const CONFIGS: Readonly<
   deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
 }
 
-const NAMES = Object.keys(CONFIGS) as (keyof QueueSettings)[]
+export const SETTING_NAMES = Object.keys(CONFIGS) as (keyof QueueSettings)[]
 const RESETS = { beginning: 'earliest', end: 'latest' } as const
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. The broker checks the ranges. */
 export function groupConfigsOf(change: QueueSettingsChange): Record<string, string | null> {
-  checkOptions('the settings of a queue', change, Object.fromEntries(NAMES.map((name) => [name, true])))
+  checkOptions(
+    'the settings of a queue',
+    change,
+    Object.fromEntries(SETTING_NAMES.map((name) => [name, true])),
+  )
   const configs: Record<string, string | null> = {}
-  for (const name of NAMES) {
+  for (const name of SETTING_NAMES) {
     const value = change[name]
     if (value !== undefined) configs[CONFIGS[name][0]] = value === null ? null : configValue(name, value)
   }
@@ -80,7 +84,7 @@ export function groupConfigsOf(change: QueueSettingsChange): Record<string, stri
 export function settingsOf(
   configs: readonly { name: string; value: string | null }[],
 ): Partial<QueueSettings> {
-  const entries = NAMES.flatMap((name): [string, unknown][] => {
+  const entries = SETTING_NAMES.flatMap((name): [string, unknown][] => {
     const [key, type] = CONFIGS[name]
     const text = configs.find((config) => config.name === key)?.value ?? null
     if (text === null) return []

@@ -293,7 +293,7 @@ export const LAYERS: readonly Layer[] = [
   {
     level: 12,
     folders: ['transfer'],
-    purpose: 'copies a cluster: the kinds of state, backups and restores',
+    purpose: 'copies a cluster: the kinds of state, backups, restores and declared state',
     mayImport: ['client', 'health', 'metadata', 'security', 'schemas', 'records', 'protocol', ...BASE],
   },
   {
@@ -367,6 +367,7 @@ export const PACKAGE_DOORS: Readonly<Record<string, readonly string[]>> = {
   '@peculiar/x509': ['src/env/node/'],
   'properties-file': ['src/broker/config/', 'cli/server/', 'cli/command-config.ts'],
   'string-width': ['cli/terminal/'],
+  yaml: ['cli/apply/source-file.ts'],
   re2js: ['src/services/groups/state/subscription-pattern.ts'],
   pako: ['src/records/compression/'],
   zstddec: ['src/records/compression/'],

@@ -30,6 +30,8 @@ const TOPIC_NAME = /^[\w.-]{0,249}$/
 const WINDOW = 'deduplication.window.ms'
 const RETAINING_GROUPS = 'retention.share.groups'
 const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
+/** What `createQueue` sets on a queue's topic. */
+export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
 const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 const TIERED = 'remote.storage.enable'
 /** What a dead-letter topic takes from a tiered topic, so that it is in the bucket too. */
@@ -66,12 +68,56 @@ interface Call {
   readonly topic: string
 }
 
-export async function createQueue(
+/** A call that the cluster has validated. */
+interface Prepared {
+  readonly call: Call
+  readonly isNew: boolean
+  readonly deadLetterTopic: string
+  readonly givenToTopic: NonNullable<NewQueue['topicConfigs']>
+  /** The group's configs. */
+  readonly own: Record<string, string | null>
+  readonly defaults: Record<string, string | null>
+  readonly given: Record<string, string | null>
+}
+
+export interface QueuePreview extends Pick<CreatedQueue, 'isNew' | 'deadLetterTopic'> {
+  readonly changes: readonly { readonly setting: string; readonly from: string | null; readonly to: string }[]
+}
+
+export function queueTopicConfigs(groupIds: readonly string[]): Record<string, string | number> {
+  return { ...TOPIC_DEFAULTS, 'cleanup.policy': 'delete', [RETAINING_GROUPS]: groupIds.join() }
+}
+
+/** Which settings `createQueue` would change. It changes nothing. */
+export async function previewQueue(
+  requests: AdminRequests,
+  groupId: string,
+  queue: NewQueue,
+): Promise<QueuePreview> {
+  const { isNew, deadLetterTopic, own, defaults, given } = await prepare(requests, groupId, queue, {})
+  const before = new Map(
+    Object.entries(settingsFrom(own)).map(([setting, value]) => [setting, String(value)]),
+  )
+  const changes = Object.entries(settingsFrom({ ...defaults, ...own, ...given }))
+    .map(([setting, value]) => ({ setting, from: before.get(setting) ?? null, to: String(value) }))
+    .filter(({ from, to }) => from !== to)
+  return { isNew, deadLetterTopic, changes }
+}
+
+function settingsFrom(configs: Readonly<Record<string, string | null>>): Partial<QueueSettings> {
+  return settingsOf(Object.entries(configs).map(([name, value]) => ({ name, value })))
+}
+
+function ownDeadLetterTopic(groupId: string): string {
+  return `${groupId}-dead-letters`
+}
+
+async function prepare(
   requests: AdminRequests,
   groupId: string,
   queue: NewQueue,
   options: AdminOptions,
-): Promise<CreatedQueue> {
+): Promise<Prepared> {
   checkList('Cannot create a queue', [groupId], 'emails')
   checkOptions('the options of createQueue', options, ADMIN_OPTIONS)
   const attempted = `Cannot create queue '${groupId}'`
@@ -103,11 +149,8 @@ export async function createQueue(
   const isNew = !(await exists(call).catch(explain))
   const group = { type: 'group', name: groupId } as const
   const own = await ownConfigs(call, group).catch(explain)
-  const ownDeadLetterTopic = `${groupId}-dead-letters`
-  const defaults = groupConfigsOf({ ...DEFAULTS, deadLetterTopic: ownDeadLetterTopic })
-  const settingsWith = (stored: typeof own): Partial<QueueSettings> =>
-    settingsOf(Object.entries({ ...defaults, ...stored, ...given }).map(([name, value]) => ({ name, value })))
-  const { deadLetterTopic = '' } = settingsWith(own)
+  const defaults = groupConfigsOf({ ...DEFAULTS, deadLetterTopic: ownDeadLetterTopic(groupId) })
+  const { deadLetterTopic = '' } = settingsFrom({ ...defaults, ...own, ...given })
   const misnamed = [topic, deadLetterTopic].find((name) => typeof name !== 'string' || !TOPIC_NAME.test(name))
   if (misnamed !== undefined)
     throw invalid(
@@ -116,14 +159,22 @@ export async function createQueue(
   if (deadLetterTopic === topic) throw invalid('its dead-letter topic is its own topic')
   const dryRun = { ...call, options: { ...options, validateOnly: true } }
   await change(dryRun, group, own, defaults, given).catch(explain)
+  return { call, isNew, deadLetterTopic, givenToTopic, own, defaults, given }
+}
 
+export async function createQueue(
+  requests: AdminRequests,
+  groupId: string,
+  queue: NewQueue,
+  options: AdminOptions,
+): Promise<CreatedQueue> {
+  const prepared = await prepare(requests, groupId, queue, options)
+  const { call, isNew, deadLetterTopic, givenToTopic, own, defaults, given } = prepared
+  const { topic } = call
+  const { partitions, replicationFactor } = queue
+  const group = { type: 'group', name: groupId } as const
   const creation = { ...options, ifNotExists: true }
-  const configs = {
-    ...TOPIC_DEFAULTS,
-    'cleanup.policy': 'delete',
-    [RETAINING_GROUPS]: groupId,
-    ...givenToTopic,
-  }
+  const configs = { ...queueTopicConfigs([groupId]), ...givenToTopic }
   const created = await createTopics(
     requests,
     [{ name: topic, partitions, replicationFactor, configs }],
@@ -145,12 +196,12 @@ export async function createQueue(
       ],
       creation,
     )
-    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic && TIERED in tiering)
+    if (isMade.length === 0 && deadLetterTopic === ownDeadLetterTopic(groupId) && TIERED in tiering)
       await onceKnown(call, () => tierDeadLetters(call, deadLetterTopic, tiering))
   }
   const hasChanged = await change(call, group, own, defaults, given)
   // Another call may have given a setting for which this one had only a default.
-  const final = settingsWith(hasChanged ? await ownConfigs(call, group) : own)
+  const final = settingsFrom({ ...defaults, ...(hasChanged ? await ownConfigs(call, group) : own), ...given })
   await onceKnown(call, () => storePositions(call, final.from))
   return { groupId, topic, deadLetterTopic: final.deadLetterTopic ?? '', isNew }
 }

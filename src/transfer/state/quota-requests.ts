@@ -17,6 +17,8 @@ const LATER_RATES = {
   connectionCreationRate: 'connection_creation_rate',
 } as const
 
+export const LIMIT_FIELDS = entriesOf({ ...RATES, ...LATER_RATES }).map(([field]) => field)
+
 /** As a backup has it. A null name is the default entity, and a null or missing limit is not set. */
 export type Quota = Readonly<
   Partial<
@@ -89,6 +91,13 @@ export function limitsOf(quota: Quota): string {
     typeof quota[field] === 'number' ? `${field}=${quota[field]}` : [],
   )
   return [...entriesOf(RATES).map(([field]) => quota[field]), ...later].join()
+}
+
+/** Such as `producerByteRate=1024`. */
+export function describeLimits(quota: Quota): string {
+  return LIMIT_FIELDS.flatMap((field) =>
+    typeof quota[field] === 'number' ? `${field}=${quota[field]}` : [],
+  ).join(', ')
 }
 
 export function withoutLaterRates(quota: Quota): Quota {

@@ -54,6 +54,10 @@ export const quotaKind: FollowedKind<Quota, readonly Quota[]> = {
   },
 }
 
+export function isMirrorExemption(quota: Quota): boolean {
+  return limitsOf(quota) === limitsOf(UNLIMITED)
+}
+
 function removesLimit(from: Quota, to: Quota | null): boolean {
   const fields = Object.keys(from) as (keyof Quota)[]
   return (
@@ -74,7 +78,7 @@ async function run(round: Round, reconcile: Reconcile): Promise<MirrorFinding[]>
   ])
   const { storable, cut } = await fitTo(round.target, originals, { signal })
   // A mirror's exemption belongs to its own cluster.
-  const isFollowed = (quota: Quota): boolean => limitsOf(quota) !== limitsOf(UNLIMITED)
+  const isFollowed = (quota: Quota): boolean => !isMirrorExemption(quota)
   const items = itemsOf(quotaKind, round, storable.filter(isFollowed), copies.filter(isFollowed))
   const findings = await reconcile<Quota>({
     ...items,

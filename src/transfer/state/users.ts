@@ -9,7 +9,10 @@ import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { StoredCredential } from '../../client/backup/backup-client.ts'
 import { brokerError } from '../../client/client-error.ts'
 import type { Client } from '../../client/client.ts'
+import { cryptographyOf } from '../../env/crypto.ts'
 import type { MirrorFinding } from '../../health/mirror-status.ts'
+import { toBytes } from '../../security/sasl/mechanism.ts'
+import { deriveKeys, SCRAM, SCRAM_VARIANTS } from '../../security/sasl/scram.ts'
 import type { ScramMechanism } from '../../security/sasl/scram.ts'
 import { readAuthorizer, requestsOf } from '../cluster-queries.ts'
 import { counted, keptNote, someNames } from '../reporter.ts'
@@ -128,7 +131,8 @@ async function followUsers(
   return [...byId(findings, ({ message }) => message).values()]
 }
 
-async function readProtectedNames(
+/** The names to which the cluster's settings give rights or a login. */
+export async function readProtectedNames(
   client: Client,
   options: AdminOptions,
   { copySuperUsers }: CopyOptions,
@@ -147,6 +151,22 @@ async function readProtectedNames(
     configuredUsers ??
       (await readAuthorizer(client, options)).superUsers.map((name) => name.replace(/^User:/, '')),
   )
+}
+
+/** Whether a user's credentials accept this password with every mechanism. */
+export async function hasPassword(
+  client: Client,
+  credentials: readonly SavedCredential[],
+  password: string,
+): Promise<boolean> {
+  const cryptography = cryptographyOf(requestsOf(client).cluster.ports)
+  for (const { mechanism, salt, iterations, storedKey } of credentials) {
+    const { hash } = SCRAM[mechanism]
+    const salted = await cryptography.pbkdf2(hash, toBytes(password), Buffer.from(salt, 'base64'), iterations)
+    const keys = await deriveKeys(cryptography, hash, salted)
+    if (!Buffer.from(storedKey, 'base64').equals(keys.storedKey)) return false
+  }
+  return credentials.length === SCRAM_VARIANTS.length
 }
 
 function subjectOf({ name }: SavedCredential): string {

@@ -1,0 +1,31 @@
+/** `millrace apply`: brings a cluster to the topics, queues, users, ACLs and quotas that a file declares. */
+import { Command } from 'commander'
+import { addConnectOptions } from '../connect.ts'
+import type { OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { addOutputOption } from '../terminal/output.ts'
+
+export interface ApplyFlags extends OutputOptions {
+  readonly file: string
+  readonly dryRun?: boolean
+  readonly prune?: boolean
+  readonly shortenRetention?: boolean
+}
+
+export function applyCommand(context: Context): Command {
+  const command = new Command('apply')
+    .description(
+      'Create or change the topics, queues, users, ACLs and quotas that a YAML or JSON file declares, and list the changes. ' +
+        'The whole file is checked first. Topics and queues are never deleted.',
+    )
+    .requiredOption('-f, --file <path>', 'the file, or - for stdin')
+    .option('--dry-run', 'list the changes, and make none')
+    .option(
+      '--prune',
+      'remove the users, ACLs, quotas and topic configs that the file leaves out of its lists',
+    )
+    .option('--shorten-retention', 'allow changes that let a topic delete records sooner')
+  return addConnectOptions(addOutputOption(command)).action(async (flags: ApplyFlags) =>
+    (await import('./apply-file.ts')).applyFile(context, flags),
+  )
+}

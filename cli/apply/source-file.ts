@@ -1,0 +1,104 @@
+/** Reads a YAML or JSON file, and finds the line of each of its values. */
+import { readFile } from 'node:fs/promises'
+import { buffer } from 'node:stream/consumers'
+import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from 'yaml'
+import type { Document } from 'yaml'
+import type { Path } from '../../src/transfer/apply/declaration.ts'
+import type { Context } from '../context.ts'
+import { decodeText } from '../decode-text.ts'
+import { CommandError, describeError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import type { ExitCode } from '../exit-codes.ts'
+
+const BYTES_MAX = 16 * 1_048_576
+/** Against a file whose aliases expand exponentially. */
+const ALIASES_MAX = 100_000
+
+export class SourceFile {
+  /** Whole numbers are bigints, so that no digit is lost. */
+  readonly content: unknown
+  readonly #name: string
+  readonly #lines = new LineCounter()
+  readonly #document: Document
+
+  /** @param path - `-` for stdin. */
+  static async read({ input }: Context, path: string): Promise<SourceFile> {
+    const name = path === '-' ? 'stdin' : path
+    const bytes = await (path === '-' ? buffer(input) : readFile(path)).catch((error: unknown) => {
+      throw new CommandError(
+        describeError(error).exitCode,
+        `Cannot read ${name}: ${(error as Error).message}`,
+      )
+    })
+    if (bytes.length > BYTES_MAX)
+      throw new CommandError(EXIT.usage, `Cannot read ${name}: it has more than 16 MiB`)
+    let text: string
+    try {
+      text = decodeText(bytes)
+    } catch {
+      throw new CommandError(EXIT.usage, `Cannot read ${name}: it is not valid UTF-16`, 'Save it as UTF-8')
+    }
+    return new SourceFile(
+      name,
+      text
+        .replace(/^\uFEFF+/, '')
+        .replace(/\r+\n?/g, (end) => (end.endsWith('\n') ? '\n' : '\n'.repeat(end.length))),
+    )
+  }
+
+  private constructor(name: string, text: string) {
+    this.#name = name
+    // The library's own messages would quote the line, which may hold a password.
+    const options = {
+      lineCounter: this.#lines,
+      prettyErrors: false,
+      intAsBigInt: true,
+      merge: true,
+      logLevel: 'error',
+    } as const
+    this.#document = parseDocument(text, options)
+    const [problem] = [...this.#document.errors, ...this.#document.warnings]
+    if (problem !== undefined) {
+      const cause = problem.code === 'MULTIPLE_DOCS' ? 'a second document starts here' : problem.message
+      throw this.#error(problem.pos[0], cause)
+    }
+    try {
+      this.content = this.#document.toJS({ maxAliasCount: ALIASES_MAX })
+    } catch (error) {
+      const { message } = error as Error
+      const alias = /Unresolved alias.*: (.+)$/.exec(message)?.[1]
+      throw this.#error(alias === undefined ? 0 : Math.max(0, text.indexOf(`*${alias}`)), message)
+    }
+  }
+
+  /** Names the line of the value at `path`, or of the nearest value that contains it. */
+  errorAt(path: Path, cause: string, advice: string | null = null, exitCode?: ExitCode): CommandError {
+    let node: unknown = this.#document.contents
+    let offset = 0
+    for (const step of path) {
+      if (isAlias(node)) node = node.resolve(this.#document)
+      const pair = isMap(node)
+        ? node.items.find(({ key }) => isScalar(key) && String(key.value) === step)
+        : undefined
+      node = isSeq(node) ? node.items[Number(step)] : pair?.value
+      const start = pair?.key ?? node
+      if (!isNode(start)) break
+      offset = start.range?.[0] ?? offset
+    }
+    return this.#error(offset, cause, advice, exitCode)
+  }
+
+  #error(
+    offset: number,
+    cause: string,
+    advice: string | null = null,
+    exitCode: ExitCode = EXIT.usage,
+  ): CommandError {
+    const line = Math.max(1, this.#lines.linePos(offset).line)
+    return new CommandError(
+      exitCode,
+      `Cannot apply ${this.#name}, line ${line}: ${cause}`,
+      advice ?? 'Nothing was changed',
+    )
+  }
+}

@@ -1,0 +1,272 @@
+/** `millrace apply` against a broker with TLS, SASL and ACLs. */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { parse } from 'yaml'
+import { Client, silentLogger } from '../../src/index.ts'
+import { startBroker } from '../../src/testing.ts'
+import { KINDS } from '../../src/transfer/state/kinds.ts'
+import { findSamples } from '../support/markdown.ts'
+import { runCommand } from '../support/run-command.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+
+const [{ text: SAMPLE }, { text: DIFFERENCE }] = findSamples(
+  readFileSync(join(import.meta.dirname, '../../docs/operations/apply.md'), 'utf8'),
+)
+let broker, admin, directory
+
+beforeEach(async () => {
+  directory = temporaryDirectory('apply')
+  broker = await startBroker({ secure: true })
+  admin = broker.client({ logger: silentLogger }).admin()
+  writeFileSync(join(directory, 'ca'), broker.security.ca)
+})
+afterEach(() => broker.close())
+
+function apply(
+  content,
+  flags = '',
+  { username = 'admin', password = broker.security.password, ...variables } = {},
+) {
+  writeFileSync(join(directory, 'cluster.yaml'), content)
+  const connection = ['-b', broker.bootstrap, '--tls-ca', join(directory, 'ca'), '--username', username]
+  return runCommand(
+    ['apply', '-f', join(directory, 'cluster.yaml'), ...connection, ...flags.split(' ').filter(Boolean)],
+    '',
+    { XDG_CONFIG_HOME: directory, MILLRACE_PASSWORD: password, SHOP_PASSWORD: 'river', ...variables },
+  )
+}
+
+async function changes(content, flags = '', variables = {}) {
+  const { code, out, err } = await apply(content, `${flags} -o json`, variables)
+  expect(code, err).toBe(0)
+  return JSON.parse(out).map((row) => Object.values(row).join(' '))
+}
+
+/** Applies a file twice. @returns The changes of the first run. */
+async function settle(content, flags = '', variables = {}) {
+  const planned = await changes(content, `${flags} --dry-run`, variables)
+  expect(await changes(content, flags, variables)).toEqual(planned)
+  const before = await state()
+  expect(await changes(content, flags, variables)).toEqual([])
+  expect(await state()).toEqual(before)
+  return planned
+}
+
+async function state() {
+  const client = broker.client({ logger: silentLogger })
+  const topics = await admin.listTopics()
+  const kinds = KINDS.filter(({ name }) => ['users', 'acls', 'quotas', 'group-configs'].includes(name))
+  return [
+    topics,
+    await Promise.all(topics.map(({ name }) => configsOf(name))),
+    await Promise.all(kinds.map((kind) => kind.list(client, {}))),
+  ]
+}
+
+async function configsOf(name) {
+  const [{ configs }] = await admin.describeConfigs([{ type: 'topic', name }])
+  return Object.fromEntries(
+    configs.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]),
+  )
+}
+
+async function logsIn(username, password) {
+  const sasl = { mechanism: 'SCRAM-SHA-512', username, password }
+  const client = new Client({
+    bootstrap: broker.bootstrap,
+    tls: { ca: broker.security.ca },
+    sasl,
+    logger: silentLogger,
+  })
+  return client
+    .connect()
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => client.close())
+}
+
+it("shows and makes the manual's changes, once", async () => {
+  const before = await state()
+  const { out } = await apply(SAMPLE, '--dry-run -o table')
+  expect([out.trim(), await state()]).toEqual([DIFFERENCE.trim(), before])
+  await settle(SAMPLE)
+  expect(await logsIn('shop', 'river')).toBe(true)
+  expect(await configsOf('orders')).toEqual({ 'retention.ms': '1209600000' })
+  expect(await admin.describeQueues(['emails'])).toMatchObject([
+    { settings: { deliveryLimit: 5, deadLetterTopic: 'emails-dead-letters' }, partitions: [{}, {}, {}] },
+  ])
+  expect(await admin.describeQuotas()).toMatchObject([{ user: 'shop', producerByteRate: 10_485_760 }])
+})
+
+it('reads the same from every form of the file', async () => {
+  const expected = await changes(SAMPLE, '--dry-run')
+  const json = JSON.stringify(parse(SAMPLE), null, '\t')
+  for (const content of [
+    ...[SAMPLE, json].flatMap((text) => [
+      `\uFEFF${text}`,
+      ...['\r\n', '\r', '\r\r\n'].map((end) => text.replaceAll('\n', end)),
+      Buffer.from(`\uFEFF${text}`, 'utf16le'),
+      Buffer.from(text, 'utf16le').swap16(),
+    ]),
+    `---\n${SAMPLE.replace('1209600000', '1.2096e+09')}`,
+    `x-wide: &wide { partitions: 6 }\n${SAMPLE.replace('partitions: 6', '<<: *wide')}`,
+  ])
+    expect(await changes(content, '--dry-run')).toEqual(expected)
+})
+
+it('changes what differs, in any spelling, and leaves the rest', async () => {
+  await settle(SAMPLE)
+  await admin.alterConfigs([{ type: 'topic', name: 'orders', set: { 'segment.ms': 1000 } }])
+  await admin.alterQuotas({ user: 'shop' }, { consumerByteRate: 5 })
+  writeFileSync(join(directory, 'secret'), '\uFEFFstone \r\n')
+  const next = SAMPLE.replace('partitions: 6', 'partitions: 8')
+    .replace(
+      '1209600000',
+      '9223372036854775807\n      min.cleanable.dirty.ratio: "0.10"\n      preallocate: "TRUE"',
+    )
+    .replace('deliveryLimit: 5', 'deliveryLimit: 6\n    deadLetterTopic: failed')
+    .replace('passwordEnv: SHOP_PASSWORD', 'passwordFile: secret')
+    .replace('10485760', '7')
+  expect(await settle(next)).toEqual([
+    'change topic orders retention.ms: 1209600000 -> 9223372036854775807',
+    'change topic orders min.cleanable.dirty.ratio: 0.5 -> 0.10',
+    'change topic orders preallocate: false -> TRUE',
+    'change topic orders partitions: 6 -> 8',
+    'change queue emails deliveryLimit: 5 -> 6',
+    'change queue emails deadLetterTopic: emails-dead-letters -> failed',
+    'create topic failed dead letters of queue emails',
+    'change quota user "shop" producerByteRate=10485760, consumerByteRate=5 -> producerByteRate=7, consumerByteRate=5',
+    'change user shop password',
+  ])
+  expect([await logsIn('shop', 'river'), await logsIn('shop', 'stone ')]).toEqual([false, true])
+  expect(await configsOf('orders')).toMatchObject({ 'segment.ms': '1000' })
+})
+
+it('lets queues share a declared topic and a dead-letter topic', async () => {
+  await admin.createTopics([{ name: 't' }])
+  await settle(
+    'topics: [{ name: t }]\nqueues: [{ name: a, topic: t, deadLetterTopic: d }, { name: b, topic: t, deadLetterTopic: d }]',
+  )
+  expect(await configsOf('t')).toMatchObject({ 'retention.share.groups': 'a,b' })
+})
+
+it.each([
+  ['retention.ms: 1000', {}],
+  ['retention.ms: null', { 'retention.ms': -1 }],
+  ['retention.bytes: 1000000', {}],
+  ['cleanup.policy: compact', {}],
+  ['cleanup.policy: [compact, delete]', { 'cleanup.policy': 'compact' }],
+  ['delete.retention.ms: 1', { 'cleanup.policy': 'compact' }],
+  ['retention.share.groups: a', { 'retention.share.groups': 'a,b' }],
+  ['segment.ms: 5000', { 'retention.ms': -1 }, '--prune'],
+])('needs a flag for %s after %j', async (line, configs, flags = '') => {
+  await admin.createTopics([{ name: 't', configs }])
+  const content = `topics:\n  - name: first\n  - name: t\n    configs:\n      ${line}\n`
+  const before = await state()
+  for (const more of ['', '--dry-run'])
+    expect(await apply(content, `${flags} ${more}`)).toMatchObject({
+      code: 2,
+      err: expect.stringMatching(
+        new RegExp(`line ${flags ? 3 : 5}: topic t would delete records sooner[^]*--shorten-retention`),
+      ),
+    })
+  expect(await state()).toEqual(before)
+  expect(await settle(content, `${flags} --shorten-retention`)).not.toEqual([])
+})
+
+describe('--prune', () => {
+  it('removes from the lists that the file has, but no topic, no queue and no super user', async () => {
+    await settle(SAMPLE)
+    const lists = 'topics: [{ name: emails }]\nusers: []\nacls: []\nquotas: []'
+    expect(await settle(lists)).toEqual([])
+    expect(await settle('topics: [{ name: emails }]', '--prune')).toEqual([])
+    expect(await settle(lists, '--prune')).toEqual([
+      'remove quota user "shop" producerByteRate=10485760',
+      'remove user shop password',
+      'remove acl User:shop ALLOW WRITE on TOPIC orders',
+      'remove acl User:shop ALLOW WRITE on TOPIC emails',
+    ])
+    expect(await admin.listTopics()).toHaveLength(3)
+    expect([await logsIn('shop', 'river'), await logsIn('admin', broker.security.password)]).toEqual([
+      false,
+      true,
+    ])
+  })
+
+  it('keeps the user that runs it, and its rights', async () => {
+    await settle(
+      'users: [{ name: shop, passwordEnv: SHOP_PASSWORD }]\nacls: [{ user: shop, cluster: true, operations: all }]',
+    )
+    expect(await settle('users: []\nacls: []', '--prune', { username: 'shop', password: 'river' })).toEqual(
+      [],
+    )
+  })
+})
+
+it('changes nothing for a bad file, and names its line', async () => {
+  await admin.createTopics([{ name: 'old', partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+  const before = await state()
+  for (const [text, line, cause, code = 2] of [
+    ['  - name: a\n   partitions: 1', 4, ''],
+    ['  - name: a\n    partitons: 1', 4, 'did you mean partitions'],
+    ['  - name: a\n    name: b', 4, 'unique'],
+    ['  - name: good', 3, 'declared twice'],
+    ['  - name: 007', 3, 'quotes'],
+    ['  - name: a/b', 3, 'a/b'],
+    ['  - name: a.b\n  - name: a_b', 4, 'dots and underscores'],
+    ['  - name: __consumer_offsets', 3, 'internal'],
+    ['  - name: a\n    partitions: 0', 4, 'whole number'],
+    ['  - name: a\n    replicationFactor: 3', 3, 'eplication factor'],
+    ['  - name: a\n    configs:\n      segment.ms: 1\n      retention.ms: soon', 6, 'retention.ms'],
+    ['  - name: a\n    configs:\n      retention.sm: 1', 5, 'retention.sm'],
+    ['  - name: a\n    configs:\n      retention: { ms: 1 }', 5, 'dots'],
+    ['  - name: old\n    configs:\n      retention.sm: 1', 5, 'retention.sm'],
+    ['  - name: old\n    partitions: 1', 4, 'none can be removed'],
+    ['  - name: old\n    replicationFactor: 2', 4, 'topic reassign'],
+    ['  - *absent', 3, 'alias'],
+    ['---\ntopics: []', 3, 'second document'],
+    ['topic: []', 3, 'did you mean topics'],
+    ['acls:', 3, 'must be a list'],
+    ['queues:\n  - name: old', 4, 'compact'],
+    ['queues:\n  - name: q\n    deliveryLimit: 9999', 5, 'delivery.count.limit'],
+    ['queues:\n  - name: q\n    delays: maybe', 5, 'delays'],
+    ['queues:\n  - name: good\n    partitions: 2', 5, 'declared elsewhere'],
+    ['users:\n  - name: a\n    password: hunter2', 5, 'passwordFile'],
+    ['users:\n  - name: a\n    passwordEnv: UNSET', 5, 'not set'],
+    ['users:\n  - name: a\n    passwordFile: absent', 5, 'Cannot read', 5],
+    ['users:\n  - name: a', 4, 'needs one password'],
+    ['acls:\n  - { user: a, topic: "a*", operations: read }', 4, 'prefixed'],
+    ['acls:\n  - user: a\n    topic: a\n    operations: [raed]', 6, 'raed'],
+    ['acls:\n  - user: a\n    topic: a\n    operations: read\n    deny: yes', 7, 'true or false'],
+    ['acls:\n  - { user: a, operations: read }', 4, 'resource'],
+    ['quotas:\n  - { user: a }', 4, 'a limit'],
+    ['quotas:\n  - { user: a, producerByteRate: -1 }', 4, 'Cannot alter quotas'],
+    ['quotas:\n  - { user: a, producerByteRate: 1 }\n  - { user: a, consumerByteRate: 1 }', 5, 'twice'],
+  ]) {
+    const result = await apply(`topics:\r\n  - name: good\r\n${text}\n`)
+    expect(result, text).toMatchObject({
+      code,
+      out: '',
+      err: expect.stringContaining(`cluster.yaml, line ${line}: `),
+    })
+    expect(result.err).toContain(cause)
+    expect(result.err).not.toContain('hunter2')
+  }
+  expect(await apply('# nothing')).toMatchObject({ code: 2, err: expect.stringContaining('empty') })
+  expect(await state()).toEqual(before)
+})
+
+it('changes nothing if its user lacks a right for the last part', async () => {
+  await settle(`users: [{ name: shop, passwordEnv: SHOP_PASSWORD }]
+acls: [{ user: shop, topic: '*', operations: all }, { user: shop, cluster: true, operations: describe }]`)
+  const before = await state()
+  const content = 'topics: [{ name: t }]\nacls: [{ user: eve, topic: t, operations: read }]'
+  expect(await apply(content, '', { username: 'shop', password: 'river' })).toMatchObject({
+    code: 4,
+    err: expect.stringContaining('line 2: '),
+  })
+  expect(await state()).toEqual(before)
+})
