@@ -34,6 +34,17 @@ import { DeleteRecordsRequest, DeleteRecordsResponse } from './messages/delete-r
 import { DeleteTopicsRequest, DeleteTopicsResponse } from './messages/delete-topics.ts'
 import { DescribeClusterRequest, DescribeClusterResponse } from './messages/describe-cluster.ts'
 import { DescribeConfigsRequest, DescribeConfigsResponse } from './messages/describe-configs.ts'
+import { AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse } from './messages/alter-replica-log-dirs.ts'
+import {
+  CreateDelegationTokenRequest,
+  CreateDelegationTokenResponse,
+  DescribeDelegationTokenRequest,
+  DescribeDelegationTokenResponse,
+  ExpireDelegationTokenRequest,
+  ExpireDelegationTokenResponse,
+  RenewDelegationTokenRequest,
+  RenewDelegationTokenResponse,
+} from './messages/delegation-tokens.ts'
 import { DescribeLogDirsRequest, DescribeLogDirsResponse } from './messages/describe-log-dirs.ts'
 import {
   DescribeTopicPartitionsRequest,
@@ -407,6 +418,38 @@ export const publicApis = {
 
 /** APIs that brokers and our own client use, and that `millrace/protocol` reports as not served. */
 const extensionApis = {
+  // Kafka's APIs that a broker declines.
+  AlterReplicaLogDirs: api(
+    'AlterReplicaLogDirs',
+    34,
+    AlterReplicaLogDirsRequest,
+    AlterReplicaLogDirsResponse,
+  ),
+  CreateDelegationToken: api(
+    'CreateDelegationToken',
+    38,
+    CreateDelegationTokenRequest,
+    CreateDelegationTokenResponse,
+  ),
+  RenewDelegationToken: api(
+    'RenewDelegationToken',
+    39,
+    RenewDelegationTokenRequest,
+    RenewDelegationTokenResponse,
+  ),
+  ExpireDelegationToken: api(
+    'ExpireDelegationToken',
+    40,
+    ExpireDelegationTokenRequest,
+    ExpireDelegationTokenResponse,
+  ),
+  DescribeDelegationToken: api(
+    'DescribeDelegationToken',
+    41,
+    DescribeDelegationTokenRequest,
+    DescribeDelegationTokenResponse,
+  ),
+
   // Keys and leases: 1010 to 1019.
   GetKey: api('GetKey', 1010, GetKeyRequest, GetKeyResponse),
   ListKeys: api('ListKeys', 1011, ListKeysRequest, ListKeysResponse),

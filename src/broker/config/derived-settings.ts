@@ -11,6 +11,8 @@ const DERIVED: readonly (readonly [
   valueOf: (config: BrokerConfig) => string,
 ])[] = [
   ['broker.id', 'int', ({ nodeId }) => String(nodeId)],
+  // The release of Kafka whose protocol the broker follows. Consoles enable features by it.
+  ['inter.broker.protocol.version', 'string', () => '4.3'],
   ['log.dirs', 'list', ({ dataDirectory }) => dataDirectory],
   [
     'process.roles',

@@ -3,6 +3,7 @@ import { createAclsApi, deleteAclsApi, describeAclsApi } from './cluster/acls.ts
 import { apiVersionsApi } from './cluster/api-versions.ts'
 import { authenticationApis } from './cluster/authentication-apis.ts'
 import { controllerApis } from './cluster/controller-apis.ts'
+import { declinedApis } from './cluster/declined-apis.ts'
 import { describePermissionsApi } from './cluster/describe-permissions.ts'
 import { describeClientQuotasApi } from './cluster/describe-client-quotas.ts'
 import { describeClusterApi } from './cluster/describe-cluster.ts'
@@ -28,6 +29,7 @@ export const nodeApis = {
   ...topicApis,
   ...authenticationApis,
   ...controllerApis,
+  ...declinedApis,
   ApiVersions: apiVersionsApi,
   DescribeCluster: describeClusterApi,
   DescribeQuorum: describeQuorumApi,

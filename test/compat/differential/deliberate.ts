@@ -4,7 +4,7 @@
  */
 export const DELIBERATE = {
   'missing-apis': [
-    /^ApiVersions \| valid \| apiKeys\/(3[489]|4[01]|8[3-9]) \| .* -> absent$/,
+    /^ApiVersions \| valid \| apiKeys\/8[3-9] \| .* -> absent$/,
     /^ApiVersions \| valid \| apiKeys\/80\/maxVersion \| 1 -> 0$/,
     /^FindCoordinator \| malformed share key \| .* \| INVALID_REQUEST -> UNSUPPORTED_VERSION$/,
   ],

@@ -13,6 +13,11 @@ import {
 export const EXEMPT_APIS = {
   SaslHandshake: 'The cluster has no SASL, and a login involves only the connected broker',
   SaslAuthenticate: 'As SaslHandshake',
+  AlterReplicaLogDirs: 'The connected broker declines it',
+  CreateDelegationToken: 'As AlterReplicaLogDirs',
+  RenewDelegationToken: 'As AlterReplicaLogDirs',
+  ExpireDelegationToken: 'As AlterReplicaLogDirs',
+  DescribeDelegationToken: 'As AlterReplicaLogDirs',
   Produce: 'Nearly every operation sends it, below the recorded layer',
   AlterConfigs:
     'The client uses IncrementalAlterConfigs; the comparison with Kafka sends it with a broker down',

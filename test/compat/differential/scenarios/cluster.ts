@@ -105,6 +105,16 @@ async function logDirs(s) {
   await describe('unknown partition', [{ ...topic, partitions: [7] }])
   await describe('unknown topic', [{ ...s.unknownTopic, partitions: [0] }])
   await describe('no topics', [])
+  const dirs = [{ path: '/absent', topics: [{ name: topic.name, partitions: [0, 7] }] }]
+  await s.compare('another directory', 'AlterReplicaLogDirs', { dirs }, { node: LEADER })
+}
+
+async function delegationTokens(s) {
+  const owner = { ownerPrincipalType: null, ownerPrincipalName: null }
+  await s.compare('anonymous', 'CreateDelegationToken', { ...owner, maxLifetimeMs: -1 })
+  await s.compare('anonymous', 'RenewDelegationToken', {})
+  await s.compare('anonymous', 'ExpireDelegationToken', {})
+  await s.compare('anonymous', 'DescribeDelegationToken', { owners: null })
 }
 
 async function findCoordinator(s) {
@@ -134,6 +144,11 @@ export const clusterScenarios = [
     changesCluster: true,
   },
   { name: 'cluster: features', apis: ['UpdateFeatures'], run: features },
-  { name: 'cluster: log directories', apis: ['DescribeLogDirs'], run: logDirs },
+  { name: 'cluster: log directories', apis: ['DescribeLogDirs', 'AlterReplicaLogDirs'], run: logDirs },
+  {
+    name: 'cluster: delegation tokens',
+    apis: ['Create', 'Renew', 'Expire', 'Describe'].map((verb) => `${verb}DelegationToken`),
+    run: delegationTokens,
+  },
   { name: 'cluster: coordinators', apis: ['FindCoordinator'], run: findCoordinator },
 ]
