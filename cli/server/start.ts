@@ -21,7 +21,13 @@ import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
 import { Probes, statusOf } from './probe-port.ts'
 import { checkNoProcessOmitted } from './process-directories.ts'
-import { bootstrapOf, describePlace, printClusterPlace, printPlace } from './startup-banner.ts'
+import {
+  bootstrapOf,
+  describePlace,
+  KAFKA_READY_LINE,
+  printClusterPlace,
+  printPlace,
+} from './startup-banner.ts'
 import { BROKERS_MAX, runCluster } from './start-cluster.ts'
 import { PROCESSES_MAX, runProcesses } from './start-processes.ts'
 import { prepareSecureStart, warnIfSecuredBefore, writeClientAccess } from './start-secure.ts'
@@ -189,6 +195,7 @@ async function startSingle(
     const security = secure && (await writeClientAccess(context, secure.security, bootstrapOf([place])))
     if (options.output === 'json') await context.out.line(JSON.stringify({ ...place, security }))
     else await printPlace(context, [place], security)
+    if (options.kafkaEnv === true && !hasParent) await err.line(KAFKA_READY_LINE)
     if (asked.toStop) stop(true)
     const reason = await broker.stopped
     const unsaved = await broker.close().then(
@@ -255,6 +262,7 @@ async function startSeveral(
       await context.out.line(JSON.stringify({ ...summary, brokers: places, security }))
     else if (brokers === undefined) await printPlace(context, places, security)
     else await printClusterPlace(context, places, config.dataDirectory, security)
+    if (options.kafkaEnv === true) await context.err.line(KAFKA_READY_LINE)
   }
   if (brokers === undefined) {
     await runProcesses(context, processes, config, inherited, { onReady: print, probes })

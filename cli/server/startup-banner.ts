@@ -10,6 +10,10 @@ import type { ClientAccess } from './start-secure.ts'
 import { shellWord } from '../terminal/format.ts'
 import { packageVersion } from '../version.ts'
 
+/** Testcontainers and similar tools wait for one of these phrases. */
+export const KAFKA_READY_LINE =
+  "Ready. For tools that wait for Kafka's log: Transitioning from RECOVERY to RUNNING. Kafka Server started"
+
 /** What an acknowledgement of a broker's topics means unless they say otherwise. */
 const DURABILITY_MEANINGS: ReadonlyMap<string, string> = new Map([
   ['disk', 'an acknowledged record is on stable storage'],

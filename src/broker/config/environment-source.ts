@@ -8,6 +8,8 @@ import type { ConfigTable } from '../../metadata/config-table.ts'
 import type { ConfigReport, GivenSetting } from './given-setting.ts'
 import { isKafkaKey } from './kafka-keys.ts'
 import { IMAGE_VARIABLE } from './image-conventions.ts'
+import { readImageValue } from './image-escapes.ts'
+import { baseKey } from './listener-settings.ts'
 
 type Environment = ReadonlyMap<string, string>
 
@@ -51,10 +53,13 @@ export function readKafkaVariables(
       (SERVICE_LINK.test(source) && !isPort)
     )
       continue
-    const name = source === 'KAFKA_KRAFT_CLUSTER_ID' ? 'cluster.id' : keyOf(source)
-    // The images write values into a properties file, where a backslash continues the line.
+    const name = source === 'KAFKA_KRAFT_CLUSTER_ID' ? 'cluster.id' : imageKeyOf(source)
     if (isKnownKey(table, name))
-      settings.push({ name, value: value.replace(/\\\r?\n\s*/g, '').trim(), source })
+      settings.push({
+        name,
+        source,
+        value: isEnabled ? readImageValue({ name, value, source }, report) : value,
+      })
     else if (isEnabled && source === 'KAFKA_CREATE_TOPICS')
       report.warnings.push(`Ignoring ${source}: create the topics with "millrace topic create"`)
     else if (isEnabled) report.warnings.push(`Ignoring ${source}: there is no setting ${name}`)
@@ -75,6 +80,13 @@ function keyOf(variable: string): string {
     .replace(/^(MILLRACE|KAFKA_CFG|KAFKA)_/, '')
     .toLowerCase()
     .replace(/_{1,3}/g, ({ length }) => '._-'.charAt(length - 1))
+}
+
+/** Bitnami's image has no rule for underscores, but restores those of two listener names. */
+function imageKeyOf(variable: string): string {
+  const key = keyOf(variable)
+  const restored = key.replace(/^(listener\.name\.sasl)\.(ssl|plaintext)\./, '$1_$2.')
+  return variable.startsWith('KAFKA_CFG_') && baseKey(restored) !== restored ? restored : key
 }
 
 /** The value must fit too: MILLRACE_NODE_IP=10.0.0.1 is not a misspelled node.id. */

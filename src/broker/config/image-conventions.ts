@@ -5,6 +5,7 @@
 import { parseJaasFile } from '../../base/jaas.ts'
 import { readText } from './given-setting.ts'
 import type { ConfigReport, GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
+import { withoutQuotes } from './image-escapes.ts'
 import { isKafkaDirectory } from './kafka-directory.ts'
 import { baseKey, overrideKey } from './listener-settings.ts'
 import { parseListenerSpecs } from './listener-spec.ts'
@@ -48,10 +49,27 @@ interface Container {
   readonly report: ConfigReport
 }
 
-export function imageSettings(container: Container): GivenSetting[] {
+export function imageSettings(given: Container): GivenSetting[] {
+  const container = { ...given, environment: unquoted(given) }
   return [listeners, dataVolume, keystores, clientCertificates, users].flatMap((convention) => [
     ...convention(container),
   ])
+}
+
+/** Removes the quotes that an env file puts around values. A password keeps them, unless the user names have them too. */
+function unquoted({ environment, report }: Container): Map<string, string> {
+  const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value
+  const variables = new Map(environment)
+  for (const [source, value] of environment) {
+    if (!IMAGE_VARIABLE.test(source) || !isQuoted(value)) continue
+    const isPassword =
+      source === 'KAFKA_CERTIFICATE_PASSWORD' ||
+      (source === 'KAFKA_CLIENT_PASSWORDS' && !isQuoted(environment.get('KAFKA_CLIENT_USERS')))
+    if (isPassword)
+      report.advise(`The value of ${source} includes its quotes. Remove them if that is not intended`)
+    else variables.set(source, withoutQuotes(value))
+  }
+  return variables
 }
 
 /** They are not read unasked: earlier releases ignore them, and one could change the identity or retention of a broker with data. */

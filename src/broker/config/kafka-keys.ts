@@ -157,7 +157,6 @@ export const INERT_KEYS: ReadonlySet<string> = new Set([
   'num.replica.alter.log.dirs.threads',
   'offsets.load.buffer.size',
   'offsets.topic.compression.codec',
-  'producer.id.expiration.check.interval.ms',
   'producer.purgatory.purge.interval.requests',
   'queued.max.requests',
   'replica.high.watermark.checkpoint.interval.ms',

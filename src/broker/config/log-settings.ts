@@ -17,6 +17,7 @@ type Upkeep =
   | 'isInternalTopic'
   | 'tailCacheBytes'
   | 'retentionCheckMs'
+  | 'producerExpiryCheckMs'
   | 'checkpointMs'
   | 'cleanerIntervalMs'
   | 'cleanerMapBytes'
@@ -69,6 +70,7 @@ export function toUpkeep(broker: BrokerConfig): Pick<LogManagerOptions, Upkeep> 
     isInternalTopic,
     tailCacheBytes,
     retentionCheckMs,
+    producerExpiryCheckMs: Math.max(100, broker.producerExpiryCheckMs),
     checkpointMs,
     cleanerIntervalMs,
     cleanerMapBytes,

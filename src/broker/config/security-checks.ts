@@ -7,6 +7,8 @@ import { usesSasl, usesTls } from './listener-spec.ts'
 import type { ListenerSpec } from './listener-spec.ts'
 import { tlsSettingsOf } from './tls-settings.ts'
 
+const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer']
+
 /** Whether the node encrypts, authenticates or authorizes. */
 export function isSecured({ listeners, given }: Pick<BrokerConfig, 'listeners' | 'given'>): boolean {
   return (
@@ -39,8 +41,8 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
   }
   const inUse = peerListener === undefined ? listeners : [...listeners, peerListener]
   for (const key of listenerOverrides.keys()) {
-    if (!inUse.some(({ name }) => key.startsWith(overrideKey(name, ''))))
-      report.warnings.push(`Ignoring ${key}: there is no listener with that name`)
+    const problem = findOverrideProblem(key, inUse)
+    if (problem !== null) report.advise(`Ignoring ${key}: ${problem}`)
   }
   const keys = [...given.keys(), ...listenerOverrides.keys()].map(baseKey)
   if (keys.some((key) => key.startsWith('ssl.')) && !inUse.some(usesTls))
@@ -54,6 +56,21 @@ export function checkSecurity(config: BrokerConfig, report: ConfigReport): void 
     report.warnings.push(
       'Traffic between nodes is not encrypted: controller.quorum.voters refers to a listener without TLS',
     )
+}
+
+/** Why no listener reads a `listener.name.…` key, or null if one does. */
+function findOverrideProblem(key: string, listeners: readonly Pick<ListenerSpec, 'name'>[]): string | null {
+  const base = baseKey(key)
+  const suffixes = [base, ...(base.startsWith('ssl.') ? [] : MECHANISMS.map((name) => `${name}.${base}`))]
+  const readKeys = listeners.flatMap(({ name }) => suffixes.map((suffix) => overrideKey(name, suffix)))
+  if (readKeys.includes(key)) return null
+  const dotted = (text: string): string => text.replace(/[_-]/g, '.')
+  const meant = readKeys.find((each) => dotted(each) === dotted(key))
+  if (meant !== undefined)
+    return `write ${meant}. In the name of a variable, two underscores stand for an underscore, and three for a dash`
+  return listeners.some(({ name }) => key.startsWith(overrideKey(name, '')))
+    ? 'there is no listener or SASL mechanism with that name'
+    : 'there is no listener with that name'
 }
 
 export function findTlsProblem(config: BrokerConfig, spec: ListenerSpec): string | null {

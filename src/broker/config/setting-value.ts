@@ -61,7 +61,11 @@ export function intendedDirectory(
 }
 
 function unescaped({ value, javaValue = value }: GivenSetting): string {
-  return value.replace(UNAMBIGUOUS_ESCAPE, '').includes('\\') ? value : javaValue
+  return hasOnlyPlainEscapes(value) ? javaValue : value
+}
+
+export function hasOnlyPlainEscapes(text: string): boolean {
+  return !text.replace(UNAMBIGUOUS_ESCAPE, '').includes('\\')
 }
 
 function undecorated(text: string, { value, javaValue }: GivenSetting): string {

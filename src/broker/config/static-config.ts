@@ -299,6 +299,13 @@ export const staticConfigShape = {
     update: 'read-only',
     documentation: 'Interval between retention checks.',
   }),
+  producerExpiryCheckMs: longConfig({
+    name: 'producer.id.expiration.check.interval.ms',
+    min: 1,
+    fallback: String(10 * MINUTE_MS),
+    update: 'read-only',
+    documentation: 'Interval between checks for idle producers. Values below 100 act as 100.',
+  }),
   checkpointMs: longConfig({
     name: 'log.flush.offset.checkpoint.interval.ms',
     min: 100,

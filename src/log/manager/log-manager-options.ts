@@ -43,6 +43,7 @@ export interface LogManagerOptions {
   /** The memory limit of the tail cache, for all logs together. */
   readonly tailCacheBytes?: number
   readonly retentionCheckMs?: number
+  readonly producerExpiryCheckMs?: number
   readonly checkpointMs?: number
   /** The interval between checks for a log to compact. */
   readonly cleanerIntervalMs?: number
@@ -56,6 +57,7 @@ export const DEFAULTS = {
   journal: { isAllowed: (): boolean => false, bytesMax: 0, activeLogsMin: Infinity },
   tailCacheBytes: 128 * 2 ** 20,
   retentionCheckMs: 300_000,
+  producerExpiryCheckMs: 600_000,
   checkpointMs: 60_000,
   cleanerIntervalMs: 15_000,
   // Holds a million keys. A pass allocates only as much as it needs.

@@ -24,7 +24,6 @@ import type { ProducerBudget } from '../state/producer-budget.ts'
 import { type CleanupGuard, type RetentionConsent, UNRESTRICTED } from '../cleanup/cleanup-guard.ts'
 
 const TIMESTAMP_AUDIT_MS = 60_000
-const PRODUCER_EXPIRY_MS = 600_000
 /** Records acknowledged after the directory is removed are lost, so a removal must be detected quickly. */
 const DIRECTORY_CHECK_MS = 1_000
 const SPACE_CHECK_MS = 1_000
@@ -92,7 +91,7 @@ export class LogMaintenance {
 
   /** Starts the periodic tasks. Call it once. */
   start(): void {
-    const { retentionCheckMs, checkpointMs } = this.#options
+    const { retentionCheckMs, producerExpiryCheckMs, checkpointMs } = this.#options
     this.#periodic.every(retentionCheckMs ?? DEFAULTS.retentionCheckMs, () => this.applyRetention())
     this.#periodic.every(checkpointMs ?? DEFAULTS.checkpointMs, () => this.#checkpointDueLogs())
     this.#restartCleanerWait = this.#periodic.everyAdjustable(
@@ -108,7 +107,7 @@ export class LogMaintenance {
       this.#host.producerBudget.trim(this.#host.logs().map((log) => log.producers()))
     })
     this.#periodic.every(TIMESTAMP_AUDIT_MS, () => this.#auditTimestamps())
-    this.#periodic.every(PRODUCER_EXPIRY_MS, async () => {
+    this.#periodic.every(producerExpiryCheckMs ?? DEFAULTS.producerExpiryCheckMs, async () => {
       for (const log of this.#host.logs()) log.expireProducers()
     })
   }

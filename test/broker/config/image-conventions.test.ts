@@ -174,6 +174,72 @@ describe('the conventions of images', () => {
   })
 })
 
+describe("the images' variables", () => {
+  const LISTENERS = 'SASL_PLAINTEXT://:1,SASL://:2,SASL_HOST://:3'
+  const withListeners = (variables) =>
+    load({
+      KAFKA_LISTENERS: LISTENERS,
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP:
+        'SASL_PLAINTEXT:SASL_PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_HOST:SASL_PLAINTEXT',
+      KAFKA_SASL_ENABLED_MECHANISMS: 'PLAIN',
+      ...variables,
+    })
+  const warningsAbout = ({ warnings }, word) => warnings.filter((text) => text.includes(word))
+
+  it.each([
+    ['KAFKA_CFG_LISTENER_NAME_SASL_PLAINTEXT_SSL_CLIENT_AUTH', 'sasl_plaintext', null],
+    ['KAFKA_CFG_LISTENER_NAME_SASL__PLAINTEXT_SSL_CLIENT_AUTH', 'sasl_plaintext', null],
+    ['KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH', 'sasl', null],
+    [
+      'KAFKA_LISTENER_NAME_SASL_PLAINTEXT_SSL_CLIENT_AUTH',
+      'sasl.plaintext',
+      'write listener.name.sasl_plaintext.ssl',
+    ],
+    ['KAFKA_CFG_LISTENER_NAME_SASL_HOST_SSL_CLIENT_AUTH', 'sasl.host', 'write listener.name.sasl_host.ssl'],
+    ['KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH', 'sasl_ssl', 'no listener'],
+    ['KAFKA_LISTENER_NAME_SASL_OTHER_SSL_CLIENT_AUTH', 'sasl.other', 'no listener'],
+  ])('read %s for the listener %s', (variable, listener, warning) => {
+    const config = withListeners({ [variable]: 'required' })
+    expect([...config.listenerOverrides]).toEqual([[`listener.name.${listener}.ssl.client.auth`, 'required']])
+    expect(warningsAbout(config, 'listener.name.')).toEqual(warning ? [expect.stringContaining(warning)] : [])
+  })
+
+  const { raw } = String
+  const RULES = 'ssl.principal.mapping.rules'
+  const jaas = (options) => `a.PlainLoginModule required ${options};`
+  it.each([
+    [RULES, raw`RULE:^CN=(\\w+),.*$/$1/`, raw`RULE:^CN=(\w+),.*$/$1/`],
+    [RULES, raw`"RULE:^CN\=([\\w-]+)\\.example\\.com$/$1/"`, raw`RULE:^CN=([\w-]+)\.example\.com$/$1/`],
+    [RULES, raw`RULE:^CN=(\w+),.*$/$1/`],
+    [RULES, raw`RULE:^CN=(.*)\\, (.*)$/$1/`],
+    [RULES, raw`RULE:^CN=((?:\\.|[^,])+)$/$1/`],
+    ['sasl.jaas.config', jaas(raw`user_a\="p"`), jaas('user_a="p"')],
+    ['sasl.jaas.config', `"${jaas(raw`user_a=\"p\"`)}"`, jaas('user_a="p"')],
+    ['sasl.jaas.config', `"${jaas('user_a="p"')}"`, jaas('user_a="p"')],
+    ['sasl.jaas.config', jaas(raw`user_a="p\\w"`)],
+    ['ssl.keystore.password', raw`p\\w`],
+    ['ssl.truststore.certificates', raw`a\nb`, 'a\nb'],
+    ['super.users', raw`User\:CN=Doe\\, J`, raw`User:CN=Doe\, J`],
+    ['super.users', raw`User:CN=Doe\, J`],
+  ])('read %s=%s', (key, written, resolved = written) => {
+    const variable = `KAFKA_${key.toUpperCase().replaceAll('.', '_')}`
+    const config = load({ [variable]: written })
+    expect(config.given.get(key)).toBe(resolved)
+    expect(warningsAbout(config, `backslashes of ${variable}`)).toHaveLength(Number(resolved === written))
+    expect(config.warnings.join()).not.toContain(written)
+  })
+
+  it.each([
+    ['"ada,bob"', '"river,stone"', { ada: 'river', bob: 'stone' }, 0],
+    ["'ada'", 'river', { ada: 'river' }, 0],
+    ['ada', '"river"', { ada: '"river"' }, 1],
+  ])('read the users %s with the passwords %s', (users, passwords, expected, warningCount) => {
+    const config = withListeners({ KAFKA_CLIENT_USERS: users, KAFKA_CLIENT_PASSWORDS: passwords })
+    expect(Object.fromEntries(config.saslBootstrapUsers)).toEqual(expected)
+    expect(warningsAbout(config, 'quotes')).toHaveLength(warningCount)
+  })
+})
+
 describe('a server.properties', () => {
   it('of a single broker with ZooKeeper keeps its address and its authorizer', () => {
     const config = loadFile(

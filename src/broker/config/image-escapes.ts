@@ -1,0 +1,60 @@
+/**
+ * Kafka's images copy a variable into a properties file, where Java resolves its backslashes. Earlier releases of Millrace took them
+ * literally, so a value that can work as written keeps that meaning, with a warning.
+ */
+import { Properties } from 'properties-file/parser'
+import type { ConfigReport, GivenSetting } from './given-setting.ts'
+import { baseKey } from './listener-settings.ts'
+import { parseMappingRules } from './principal-mapping.ts'
+import { hasOnlyPlainEscapes } from './setting-value.ts'
+
+/** Other nodes, or stored data, depend on the text that earlier releases read. */
+const LITERAL_KEY = /^(log\.dirs?|broker\.rack|cluster\.secret.*)$/
+const PASSWORD_KEY = /(password|secret|secrets|bootstrap\.users|access\.key)$/
+const PEM_KEY = /^ssl\.(keystore\.key|keystore\.certificate\.chain|truststore\.certificates)$/
+const JAAS_STRING = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g
+/** What follows `\\` in a pattern for a backslash of a certificate's subject, which escapes one of these characters. */
+const ESCAPED_IN_SUBJECT = /^([,+"\\<>;=# \]]|\.[|)])/
+
+/** The value of a `KAFKA_*` variable. */
+export function readImageValue({ name, value, source }: GivenSetting, report: ConfigReport): string {
+  const key = baseKey(name)
+  const joined = value.replace(/\\\r?\n\s*/g, '').trim()
+  // No JAAS entry starts with a quote.
+  const literal = key === 'sasl.jaas.config' ? withoutQuotes(joined) : joined
+  if (!literal.includes('\\') || LITERAL_KEY.test(key)) return literal
+  const resolved = resolveEscapes(literal)
+  if (resolved !== null && needsResolving(key, literal, resolved)) return resolved
+  const own = source.replace(/^KAFKA_(CFG_)?/, 'MILLRACE_')
+  report.warnings.push(
+    `Keeping the backslashes of ${source}, which Kafka's images would read as escapes. Set ${own} instead, to the exact value`,
+  )
+  return literal
+}
+
+/** `docker run --env-file` passes on the quotes around a value. */
+export function withoutQuotes(text: string): string {
+  return /^(["'])([^]*)\1$/.exec(text.trim())?.[2] ?? text
+}
+
+/** Whether the value can only be meant for Java. */
+function needsResolving(key: string, literal: string, resolved: string): boolean {
+  if (PEM_KEY.test(key)) return true
+  if (key === 'sasl.jaas.config') return literal.replace(JAAS_STRING, '').includes('\\')
+  if (key !== 'ssl.principal.mapping.rules') return !PASSWORD_KEY.test(key) && hasOnlyPlainEscapes(literal)
+  if (parseMappingRules(withoutQuotes(resolved)) === undefined) return false
+  if (parseMappingRules(withoutQuotes(literal)) === undefined) return true
+  return [...literal.matchAll(/\\[^]?/g)].every(({ 0: escape, index }) =>
+    escape === '\\\\' ? !ESCAPED_IN_SUBJECT.test(literal.slice(index + 2)) : /[:=]/.test(escape),
+  )
+}
+
+/** Null if Java would reject the text. */
+function resolveEscapes(text: string): string | null {
+  try {
+    const [node] = new Properties(`key=${text.replace(/\r?\n/g, '\\n')}`).nodes
+    return node?.type === 'property' ? node.value.trim() : null
+  } catch {
+    return null
+  }
+}
