@@ -186,8 +186,8 @@ describe('--prune', () => {
     expect(await settle(lists, '--prune')).toEqual([
       'remove quota user "shop" producerByteRate=10485760',
       'remove user shop password',
-      'remove acl User:shop ALLOW WRITE on TOPIC orders',
       'remove acl User:shop ALLOW WRITE on TOPIC emails',
+      'remove acl User:shop ALLOW WRITE on TOPIC orders',
     ])
     expect(await admin.listTopics()).toHaveLength(3)
     expect([await logsIn('shop', 'river'), await logsIn('admin', broker.security.password)]).toEqual([

@@ -108,9 +108,11 @@ export async function planAcls(
     keyOf,
   )
   const missing = [...declared].flatMap(([key, acl]) => (stored.has(key) ? [] : acl))
-  const surplus = [...stored].flatMap(([key, acl]) =>
-    prune && !declared.has(key) && (username === null || acl.principal !== `User:${username}`) ? acl : [],
-  )
+  const surplus = [...stored]
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+    .flatMap(([key, acl]) =>
+      prune && !declared.has(key) && (username === null || acl.principal !== `User:${username}`) ? acl : [],
+    )
   if (missing.length + surplus.length === 0) return []
   const [mayAlter] = await located(
     place,

@@ -42,7 +42,10 @@ it.each([
 ])('with %j, remembers %i producers soon after their expiry', async (settings, count) => {
   const host = await SimBroker.start({ settings: { 'producer.id.expiration.ms': '2000', ...settings } })
   await host.createTopic('t')
-  const { producerId } = await host.call('InitProducerId', 4, { transactionalId: null })
+  const { producerId } = await host.call('InitProducerId', 4, {
+    transactionalId: null,
+    transactionTimeoutMs: 0,
+  })
   const batch = makeBatch({ producerId, producerEpoch: 0, baseSequence: 0 })
   await host.call('Produce', 9, produceRequest({ name: 't' }, batch))
   const producers = async () =>

@@ -85,14 +85,13 @@ function declineCreation(
 ): ResponseInputOf<'CreateDelegationToken'> {
   const { name } = context.principal
   const hasOwner = (ownerPrincipalName ?? '') !== ''
+  const namesRequester = context.apiVersion >= 3
   return {
     errorCode: tokenErrorOf(context),
     principalType: hasOwner ? (ownerPrincipalType ?? '') : 'User',
     principalName: hasOwner ? ownerPrincipalName! : name,
-    ...(context.apiVersion >= 3 && {
-      tokenRequesterPrincipalType: 'User',
-      tokenRequesterPrincipalName: name,
-    }),
+    tokenRequesterPrincipalType: namesRequester ? 'User' : '',
+    tokenRequesterPrincipalName: namesRequester ? name : '',
     issueTimestampMs: NO_TIME,
     expiryTimestampMs: NO_TIME,
     maxTimestampMs: NO_TIME,
