@@ -28,6 +28,13 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true 
     title: /explains wrong arguments/,
     reason: 'The test expects a delivery limit of 1 to be refused, which is now allowed.',
   },
+  {
+    file: 'test/cli/backup/backup.test.ts',
+    title:
+      /a newer format|a path as a name|an escape in a name|an internal topic|a repeated name|a wrong count|an unknown config|a position in no partition|an invalid delivery state|a forged record size/,
+    reason:
+      'The first expects backup format 5 to be refused. It is now restored, and the others find its topic.',
+  },
 ]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
