@@ -220,7 +220,10 @@ it.each([2, 3])(
 
 it('R23: the reachable candidate takes over although an unreachable one reports first', async () => {
   const { cluster, ids, drop } = await start('two unreachable')
-  for (const id of ids.slice(1)) cluster.kill(cluster.host(id), 'crash')
+  // Only the last to leave the ISR stays eligible.
+  cluster.kill(cluster.host(ids[1]), 'crash')
+  await cluster.run(() => cluster.partition('t').isr.length === 2, 3 * SESSION_MS)
+  cluster.kill(cluster.host(ids[2]), 'crash')
   await cluster.pass(3 * SESSION_MS)
   cluster.simulation.network.delay(`b${ids[2]}`, cluster.controller.name, [20, 21])
   drop(ids, ids.slice(0, 2))
