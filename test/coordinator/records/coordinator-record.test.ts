@@ -108,6 +108,14 @@ describe.each(kinds)('%s', (kind) => {
   })
 })
 
+test('a ShareState without the fields of level 6 has the bytes of level 5', () => {
+  const golden = JSON.parse(readFileSync(join(GOLDEN, 'ShareState.level-5.json'), 'utf8'))
+  for (const value of [golden.value, golden.nullsValue]) {
+    const record = decodeCoordinatorRecord(Buffer.from(golden.key, 'hex'), Buffer.from(value, 'hex'))
+    expect(hex(encodeCoordinatorRecord(record).value)).toBe(value)
+  }
+})
+
 describe('decodeCoordinatorRecord()', () => {
   test('returns null for an unknown kind, whatever follows', () => {
     for (const number of [0, 9, 15, 17, 255, 256 * 127])

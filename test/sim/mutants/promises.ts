@@ -14,12 +14,12 @@ export const INVARIANTS: readonly string[] = [
   ...numbered('O', 1, 8),
   ...numbered('MR', 1, 11),
   'W1',
-  ...numbered('J', 1, 3), // docs/development/jobs-design.md
+  ...numbered('J', 1, 7), // docs/development/jobs-design.md
   ...numbered('HG', 1, 3),
   ...numbered('A', 1, 6),
   ...numbered('B', 1, 8),
   ...numbered('CP', 1, 3),
-  ...numbered('Q', 1, 9), // docs/development/share-design.md
+  ...numbered('Q', 1, 12), // docs/development/share-design.md
   ...['S1', 'S2', 'S3', 'S4', 'S6', 'S7', 'S8', 'S9', 'S10', 'S11'],
 ]
 

@@ -12,9 +12,9 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     find: 'groupId.endsWith(REDRIVE_GROUP_SUFFIX)',
     replace: 'false',
     what: 'the progress of redrives expires like other offsets',
-    breaks: ['J4'],
+    breaks: ['J4', 'J7'],
     scenarios: [],
-    catcher: scenario('queue-upkeep', 'J4: repeats no'),
+    catcher: scenario('queue-year', 'J7: runs every job'),
   },
   {
     id: 'marks-split-without-bound',
@@ -34,7 +34,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a distant worker gets a fraction of the rate limit',
     breaks: ['Q12'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q12: of 200 a second'),
+    catcher: scenario('queue-controls', 'a second is reached in'),
   },
   {
     id: 'redrive-trusts-offset',
