@@ -21,6 +21,7 @@ import {
   KEY_ALIASES,
   TOPOLOGY_KEYS,
   UNLIMITED_VALUES,
+  ONCE_INERT_KEYS,
 } from './kafka-keys.ts'
 import { resolveTopology } from './kafka-topology.ts'
 import type { Topology } from './kafka-topology.ts'
@@ -209,7 +210,8 @@ function merge(
           literalDataDirectory = name === key && value !== setting.value ? setting.value : null
       } catch (error) {
         if (!(error instanceof ConfigError)) throw error
-        report.add(new ConfigError(error.code, key, `${error.message} (from ${source})`))
+        if (ONCE_INERT_KEYS.has(key)) report.warnings.push(`${error.message}. Ignoring it (from ${source})`)
+        else report.add(new ConfigError(error.code, key, `${error.message} (from ${source})`))
       }
     }
   }

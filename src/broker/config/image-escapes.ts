@@ -13,8 +13,13 @@ const LITERAL_KEY = /^(log\.dirs?|broker\.rack|cluster\.secret.*)$/
 const PASSWORD_KEY = /(password|secret|secrets|bootstrap\.users|access\.key)$/
 const PEM_KEY = /^ssl\.(keystore\.key|keystore\.certificate\.chain|truststore\.certificates)$/
 const JAAS_STRING = /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g
-/** What follows `\\` in a pattern for a backslash of a certificate's subject, which escapes one of these characters. */
-const ESCAPED_IN_SUBJECT = /^([,+"\\<>;=# \]]|\.[|)])/
+const RULE_PATTERN = /RULE\\?:((?:\\.|[^\\/])*)\//g
+/** `\\w` or `\\.com` in a pattern. As written, they need a lone backslash before those characters, which no subject has. */
+const JAVA_IN_PATTERN = /(?<!\\)\\\\([wWdDsS]|\.\w)/
+/** What no principal has: an escaped separator after its type or an attribute's, a Unicode escape, or `\\,` within a value. */
+const JAVA_IN_PRINCIPAL = /User\\:|(?<!\\)[:,+]\w+\\=|(?<!\\)\\u[\da-f]{4}|(?<!\\)\\\\,(?![\w.]+=)/i
+/** In other values, such as paths and listeners. */
+const JAVA_IN_TEXT = /(?<!\\)\\[:=]/
 
 /** The value of a `KAFKA_*` variable. */
 export function readImageValue({ name, value, source }: GivenSetting, report: ConfigReport): string {
@@ -25,7 +30,7 @@ export function readImageValue({ name, value, source }: GivenSetting, report: Co
   if (!literal.includes('\\') || LITERAL_KEY.test(key)) return literal
   const resolved = resolveEscapes(literal)
   if (resolved !== null && needsResolving(key, literal, resolved)) return resolved
-  const own = source.replace(/^KAFKA_(CFG_)?/, 'MILLRACE_')
+  const own = `MILLRACE_${name.replace(/[._-]/g, (mark) => '_'.repeat('._-'.indexOf(mark) + 1)).toUpperCase()}`
   report.warnings.push(
     `Keeping the backslashes of ${source}, which Kafka's images would read as escapes. Set ${own} instead, to the exact value`,
   )
@@ -41,12 +46,14 @@ export function withoutQuotes(text: string): string {
 function needsResolving(key: string, literal: string, resolved: string): boolean {
   if (PEM_KEY.test(key)) return true
   if (key === 'sasl.jaas.config') return literal.replace(JAAS_STRING, '').includes('\\')
-  if (key !== 'ssl.principal.mapping.rules') return !PASSWORD_KEY.test(key) && hasOnlyPlainEscapes(literal)
+  if (key !== 'ssl.principal.mapping.rules') {
+    const sign = key === 'super.users' ? JAVA_IN_PRINCIPAL : JAVA_IN_TEXT
+    return !PASSWORD_KEY.test(key) && hasOnlyPlainEscapes(literal) && sign.test(literal)
+  }
   if (parseMappingRules(withoutQuotes(resolved)) === undefined) return false
   if (parseMappingRules(withoutQuotes(literal)) === undefined) return true
-  return [...literal.matchAll(/\\[^]?/g)].every(({ 0: escape, index }) =>
-    escape === '\\\\' ? !ESCAPED_IN_SUBJECT.test(literal.slice(index + 2)) : /[:=]/.test(escape),
-  )
+  const patterns = Array.from(literal.matchAll(RULE_PATTERN), ([, pattern]) => pattern!)
+  return hasOnlyPlainEscapes(literal) && patterns.some((pattern) => JAVA_IN_PATTERN.test(pattern))
 }
 
 /** Null if Java would reject the text. */

@@ -202,3 +202,6 @@ export function findUnsupported(name: string, value: string): string | null {
     ? null
     : unsupported.cause
 }
+
+/** Earlier releases started with any value of these, so an invalid one causes only a warning. */
+export const ONCE_INERT_KEYS: ReadonlySet<string> = new Set(['producer.id.expiration.check.interval.ms'])

@@ -301,7 +301,7 @@ export const staticConfigShape = {
   }),
   producerExpiryCheckMs: longConfig({
     name: 'producer.id.expiration.check.interval.ms',
-    min: 0,
+    min: 1,
     fallback: String(10 * MINUTE_MS),
     update: 'read-only',
     documentation: 'Interval between checks for idle producers. Values below 100 act as 100.',

@@ -213,6 +213,13 @@ describe("the images' variables", () => {
     [RULES, raw`RULE:^CN=(\w+),.*$/$1/`],
     [RULES, raw`RULE:^CN=(.*)\\, (.*)$/$1/`],
     [RULES, raw`RULE:^CN=((?:\\.|[^,])+)$/$1/`],
+    [RULES, raw`RULE:^CN=(.*)$/CORP\\svc$1/`],
+    [RULES, raw`RULE:^CN=CORP\\\\smith(.*)$/$1/`],
+    [RULES, raw`RULE:^CN=CORP\\{2}(.*)$/$1/`],
+    [RULES, raw`RULE:^CN=(.*)\\.(.*)$/$1/`],
+    ['super.users', raw`User:CN=YWRtaW4\=,O=x;User:CN=Team \#1;User:CN=CORP\\admin`],
+    ['super.users', raw`User:CN\=a,O\=x`, 'User:CN=a,O=x'],
+    ['ssl.keystore.location', raw`\\srv\\k.p12`],
     ['sasl.jaas.config', jaas(raw`user_a\="p"`), jaas('user_a="p"')],
     ['sasl.jaas.config', `"${jaas(raw`user_a=\"p\"`)}"`, jaas('user_a="p"')],
     ['sasl.jaas.config', `"${jaas('user_a="p"')}"`, jaas('user_a="p"')],
@@ -227,6 +234,19 @@ describe("the images' variables", () => {
     expect(config.given.get(key)).toBe(resolved)
     expect(warningsAbout(config, `backslashes of ${variable}`)).toHaveLength(Number(resolved === written))
     expect(config.warnings.join()).not.toContain(written)
+  })
+
+  it('name the variable that keeps backslashes in a setting of a listener', () => {
+    const variable = 'KAFKA_CFG_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG'
+    expect(warningsAbout(withListeners({ [variable]: jaas(raw`user_a="p\\w"`) }), 'backslashes')).toEqual([
+      expect.stringContaining('MILLRACE_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG'),
+    ])
+  })
+
+  it.each(['', '-1', '1.5'])('start with the interval "%s" for the expiry of producers', (value) => {
+    const config = load({ KAFKA_PRODUCER_ID_EXPIRATION_CHECK_INTERVAL_MS: value })
+    expect(config.producerExpiryCheckMs).toBe(600_000)
+    expect(warningsAbout(config, 'producer.id.expiration.check')).toHaveLength(1)
   })
 
   it.each([
