@@ -177,6 +177,14 @@ it.each([
   expect(await settle(content, `${flags} --shorten-retention`)).not.toEqual([])
 })
 
+it('keeps dead letters in a topic that the file declares, and takes null as the default of a queue', async () => {
+  const file = (window) =>
+    `topics: [{ name: q-dead-letters, partitions: 3 }]\nqueues: [{ name: q, topicConfigs: { deduplication.window.ms: ${window} } }]`
+  await settle(file(600_000))
+  expect(await settle(file(null), '--prune')).toEqual([expect.stringContaining('600000 -> 300000')])
+  expect(await configsOf('q-dead-letters')).toMatchObject({ 'retention.ms': '-1' })
+})
+
 describe('--prune', () => {
   it('removes from the lists that the file has, but no topic, no queue and no super user', async () => {
     await settle(SAMPLE)

@@ -32,10 +32,10 @@ const RETAINING_GROUPS = 'retention.share.groups'
 const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 /** What `createQueue` sets on a queue's topic. */
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
-const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
+export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
 const TIERED = 'remote.storage.enable'
 /** What a dead-letter topic takes from a tiered topic, so that it is in the bucket too. */
-const TIERING_CONFIGS = [TIERED, 'local.retention.ms', 'local.retention.bytes']
+export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
 /** The codes of IncrementalAlterConfigs. */
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100 } as const
@@ -108,7 +108,7 @@ function settingsFrom(configs: Readonly<Record<string, string | null>>): Partial
   return settingsOf(Object.entries(configs).map(([name, value]) => ({ name, value })))
 }
 
-function ownDeadLetterTopic(groupId: string): string {
+export function ownDeadLetterTopic(groupId: string): string {
   return `${groupId}-dead-letters`
 }
 

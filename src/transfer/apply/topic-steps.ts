@@ -1,7 +1,14 @@
 /** Compares declared topics and queues with a cluster, and has the cluster validate each change. Never deletes one. */
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
-import { previewQueue, QUEUE_TOPIC_CONFIGS, queueTopicConfigs } from '../../client/admin/create-queue.ts'
+import {
+  DEAD_LETTER_CONFIGS,
+  ownDeadLetterTopic,
+  previewQueue,
+  QUEUE_TOPIC_CONFIGS,
+  queueTopicConfigs,
+  TIERING_CONFIGS,
+} from '../../client/admin/create-queue.ts'
 import type { Client } from '../../client/client.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../../client/queue-settings.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
@@ -24,6 +31,15 @@ export const QUEUE_SETTING_NAMES: readonly string[] = SETTING_NAMES
 const REQUESTS_AT_ONCE = 8
 const RETAINING_GROUPS = 'retention.share.groups'
 
+/** What a topic is to the declared queues. */
+interface Role {
+  /** Those whose jobs it holds. */
+  readonly queues: readonly string[]
+  readonly holdsDeadLetters: boolean
+  /** What `createQueue` would set on it. */
+  readonly defaults: Readonly<Record<string, string | number>>
+}
+
 interface TopicPlan {
   readonly declared: DeclaredTopic
   readonly steps: readonly Step[]
@@ -42,11 +58,12 @@ export async function planTopicsAndQueues(
   checkNames(topics)
   const existing = new Map((await client.admin().listTopics()).map((topic) => [topic.name, topic]))
   const plans = await mapConcurrently(topics, REQUESTS_AT_ONCE, (topic) => {
-    const ownQueues = queues.filter((queue) => queue.topic === topic.name).map(({ name }) => name)
+    const role = roleOf(topic.name, queues)
+    const declared = withDefaultsForNull(topic, role)
     const found = existing.get(topic.name)
     return found === undefined
-      ? planCreation(client, topic, ownQueues)
-      : planChanges(client, topic, found, ownQueues, options)
+      ? planCreation(client, declared, role)
+      : planChanges(client, declared, found, role, options)
   })
   // Topics that are valid one by one can exceed the cluster's limits together.
   const creations = plans.flatMap(({ creation }) => creation ?? [])
@@ -63,6 +80,28 @@ export async function planTopicsAndQueues(
   return [...plans.flatMap(({ steps }) => steps), ...queueSteps.flat()]
 }
 
+function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
+  const queues = declared.filter((queue) => queue.topic === topic).map(({ name }) => name)
+  const holdsDeadLetters = declared.some(
+    ({ name, settings: { deadLetterTopic = ownDeadLetterTopic(name) } }) => deadLetterTopic === topic,
+  )
+  const defaults = {
+    ...(holdsDeadLetters ? DEAD_LETTER_CONFIGS : {}),
+    ...(queues.length > 0 ? queueTopicConfigs(queues) : {}),
+  }
+  return { queues, holdsDeadLetters, defaults }
+}
+
+/** For a queue's topics, the default that null restores is that of `createQueue`. */
+function withDefaultsForNull(topic: DeclaredTopic, { defaults }: Role): DeclaredTopic {
+  const configs = Array.from(topic.configs, ([key, config]) =>
+    config.value === null && Object.hasOwn(defaults, key)
+      ? ([key, { ...config, value: String(defaults[key]) }] as const)
+      : ([key, config] as const),
+  )
+  return { ...topic, configs: new Map(configs) }
+}
+
 function checkNames(topics: readonly DeclaredTopic[]): void {
   const names = new Map<string, string>()
   for (const { name, path } of topics) {
@@ -77,13 +116,13 @@ function checkNames(topics: readonly DeclaredTopic[]): void {
 async function planCreation(
   client: Client,
   declared: DeclaredTopic,
-  queues: readonly string[],
+  { queues, defaults }: Role,
 ): Promise<TopicPlan> {
   const { name, partitions, replicationFactor } = declared
   const given = Array.from(declared.configs).flatMap(([key, { value }]) =>
     value === null ? [] : [[key, value] as const],
   )
-  const configs = { ...(queues.length > 0 ? queueTopicConfigs(queues) : {}), ...Object.fromEntries(given) }
+  const configs = { ...defaults, ...Object.fromEntries(given) }
   const creation = { name, partitions, replicationFactor, configs }
   const admin = client.admin()
   const [valid] = await located(
@@ -107,7 +146,7 @@ async function planChanges(
   client: Client,
   declared: DeclaredTopic,
   found: TopicListing,
-  queues: readonly string[],
+  { queues, holdsDeadLetters }: Role,
   { prune }: ApplyOptions,
 ): Promise<TopicPlan> {
   const { name } = declared
@@ -120,7 +159,10 @@ async function planChanges(
   const entries = new Map(described!.configs.map((entry) => [entry.name, entry]))
   const adoptedBy = wordsOf(entries.get(RETAINING_GROUPS)?.value ?? '')
   // The configs that `createQueue` sets belong to the queue, also if an application created it.
-  const kept = adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []
+  const kept = [
+    ...(adoptedBy.length + queues.length > 0 ? QUEUE_TOPIC_CONFIGS : []),
+    ...(holdsDeadLetters ? [...Object.keys(DEAD_LETTER_CONFIGS), ...TIERING_CONFIGS] : []),
+  ]
   const undeclared = [...entries.keys()].filter((key) => prune && !kept.includes(key))
   const wanted = new Map([
     ...undeclared.map((key) => [key, { path: declared.path, value: null }] as const),
