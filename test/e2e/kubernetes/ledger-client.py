@@ -55,7 +55,9 @@ def produce():
         if error:
             tell("error", message=f"record {message.key()}: {error}")
             return
-        end_offsets[message.partition()] = message.offset() + 1
+        # librdkafka has no offset for a batch that only the response to a later one has acknowledged.
+        if message.offset() is not None:
+            end_offsets[message.partition()] = message.offset() + 1
         tell("acknowledged", id=message.key().decode(), offset=message.offset(), waitedMs=round(message.latency() * 1000))
 
     count = 0
