@@ -59,7 +59,7 @@ async function explainConfig(
   const sources = await brokerSources(options, context.environment)
   const { explainBrokerConfig, loadBrokerConfig } = await import('../../src/index.ts')
   const all = explainBrokerConfig(sources)
-  for (const warning of loadBrokerConfig(sources).warnings)
+  for (const warning of loadBrokerConfig({ ...sources, warnsOfStart: true }).warnings)
     await context.err.line(`warning: ${printable(warning)}`)
   const named = keys.length === 0 ? all : keys.map((key) => findSetting(all, key))
   const settings = options.given === true ? named.filter((setting) => !isDefault(setting)) : named

@@ -48,6 +48,7 @@ const OPTIONS: Readonly<Record<keyof StartBrokerOptions, true>> = {
   literalLogDir: true,
   localFiles: true,
   isStarting: true,
+  warnsOfStart: true,
   refusesKafkaDirectory: true,
   ephemeral: true,
   files: true,

@@ -67,6 +67,8 @@ export interface ConfigSources {
   readonly localFiles?: LocalFiles
   /** Also fail if several later steps of the start would. @internal */
   readonly isStarting?: boolean
+  /** Warn of each later step of a start that would fail. @internal */
+  readonly warnsOfStart?: boolean
   /** Also fail if the data directory is Apache Kafka's. @internal */
   readonly refusesKafkaDirectory?: boolean
 }
@@ -158,6 +160,9 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
       for (const problem of problems) report.add(new ConfigError('CONFIG_INVALID', '', problem))
   }
   report.throwIfAny()
+  if (sources.localFiles !== undefined && sources.warnsOfStart === true)
+    for (const problem of findStartProblems(config, sources.localFiles).flatMap((lines) => lines.split('\n')))
+      report.warnings.push(`A start would fail. ${problem}`)
   if (
     sources.refusesKafkaDirectory === true &&
     sources.localFiles !== undefined &&

@@ -89,6 +89,10 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
       [{ settings: { 'log.retention.huors': 1 } }, 'log.retention.huors'],
       [{ settings: { 'num.partitions': 'many' }, upgradeCheck: { force: true } }, 'num.partitions'],
       [{ extraEnv: [{ name: 'MILLRACE_NUM_PARTITION', value: '3' }] }, 'MILLRACE_NUM_PARTITION'],
+      [
+        { auth: { enabled: true }, settings: { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER' } },
+        'OAUTHBEARER requires',
+      ],
       [{ existingSecret: 'mistyped' }, 'Secret mistyped is missing'],
       [{ tls: { secretName: 'mistyped' } }, 'with Secret mistyped: it is missing'],
       [{ tls: { certManager: { issuerRef: { name: 'ca' } } } }, 'Add that listener in one upgrade'],

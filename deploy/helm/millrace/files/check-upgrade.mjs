@@ -8,7 +8,7 @@ import dns from 'node:dns'
 import { existsSync, readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createSecureContext } from 'node:tls'
 
@@ -56,10 +56,21 @@ function millrace(args, variables = {}) {
 
 function findInvalidSettings() {
   const { status, err } = millrace(['config', 'explain', '--given', ...process.argv.slice(1)])
-  if (status === EXIT_USAGE) return `Cannot upgrade: the brokers would not start with these settings.\n${err}`
+  const failures = Array.from(err.matchAll(/A start would fail\. (.*)/g), ([, cause]) => cause).filter(
+    isCertain,
+  )
+  if (status === EXIT_USAGE || failures.length > 0)
+    return `Cannot upgrade: the brokers would not start with these settings.\n${failures.join('\n') || err}`
   // A settings file may be on a volume that only the brokers have.
   if (status !== 0) console.log(`The settings were not checked: ${err}`)
   return null
+}
+
+/** This Job lacks some of the brokers' volumes, and the Secrets that the same upgrade creates. */
+function isCertain(failure) {
+  const path = /^Cannot load (.*): it is not a readable file/.exec(failure)?.[1]
+  if (path !== undefined) return isAbsolute(path) && !plan.mountPaths.some((each) => path.startsWith(each))
+  return !failure.includes('cluster.secret') || Boolean(process.env.MILLRACE_CLUSTER_SECRET)
 }
 
 function findSecretProblems() {

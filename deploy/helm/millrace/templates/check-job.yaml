@@ -17,6 +17,9 @@
 {{- $_ := set $plan "existingSecret" (.Values.existingSecret | default "") }}
 {{- $_ := set $plan "tlsSecret" $tlsSecret }}
 {{- $_ := set $plan "tlsDirectory" "/etc/millrace/tls" }}
+{{- $mountPaths := list "/etc/millrace/tls" "/var/lib/millrace" "/run/millrace" }}
+{{- range .Values.extraVolumeMounts }}{{ $mountPaths = append $mountPaths .mountPath }}{{ end }}
+{{- $_ := set $plan "mountPaths" $mountPaths }}
 {{- $_ := set $plan "isIssued" (not (empty (.Values.tls.certManager).issuerRef)) }}
 {{- $_ := set $plan "usesProbePort" (not (empty (include "millrace.probePort" .))) }}
 {{- /* The same upgrade may create what the brokers refer to, so every reference is optional. Other volumes may be exclusive. */}}
