@@ -10,7 +10,7 @@ import type {
   DeclaredUser,
 } from '../../src/transfer/apply/declaration.ts'
 import { LIMIT_FIELDS } from '../../src/transfer/state/quota-requests.ts'
-import { QUEUE_SETTING_NAMES } from '../../src/transfer/apply/topic-steps.ts'
+import { QUEUE_SETTING_NAMES } from '../../src/transfer/apply/queue-steps.ts'
 import type { Context } from '../context.ts'
 import { bindingsOf, parseOperations } from '../security/acl-flags.ts'
 import { readSecretFile } from '../security/secret-input.ts'

@@ -59,7 +59,8 @@ export class SourceFile {
     this.#document = parseDocument(text, options)
     const [problem] = [...this.#document.errors, ...this.#document.warnings]
     if (problem !== undefined) {
-      const cause = problem.code === 'MULTIPLE_DOCS' ? 'a second document starts here' : problem.message
+      const cause =
+        problem.code === 'MULTIPLE_DOCS' ? 'a second document starts here' : withoutText(problem.message)
       throw this.#error(problem.pos[0], cause)
     }
     try {
@@ -67,7 +68,10 @@ export class SourceFile {
     } catch (error) {
       const { message } = error as Error
       const alias = /Unresolved alias.*: (.+)$/.exec(message)?.[1]
-      throw this.#error(alias === undefined ? 0 : Math.max(0, text.indexOf(`*${alias}`)), message)
+      throw this.#error(
+        alias === undefined ? 0 : Math.max(0, text.indexOf(`*${alias}`)),
+        withoutText(message),
+      )
     }
   }
 
@@ -101,4 +105,9 @@ export class SourceFile {
       advice ?? 'Nothing was changed',
     )
   }
+}
+
+/** After a colon, the library quotes the file, which may hold a password by mistake. */
+function withoutText(message: string): string {
+  return message.replace(/: [^]*/, '')
 }

@@ -3,8 +3,11 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { Client, silentLogger } from '../../src/index.ts'
+import { MirrorState, NEW_MIRRORED_PARTITION } from '../../src/protocol/messages/mirrors.ts'
 import { startBroker } from '../../src/testing.ts'
+import { requestsOf } from '../../src/transfer/cluster-queries.ts'
 import { KINDS } from '../../src/transfer/state/kinds.ts'
 import { findSamples } from '../support/markdown.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -131,10 +134,10 @@ it('changes what differs, in any spelling, and leaves the rest', async () => {
     .replace('passwordEnv: SHOP_PASSWORD', 'passwordFile: secret')
     .replace('10485760', '7')
   expect(await settle(next)).toEqual([
+    'change topic orders partitions: 6 -> 8',
     'change topic orders retention.ms: 1209600000 -> 9223372036854775807',
     'change topic orders min.cleanable.dirty.ratio: 0.5 -> 0.10',
     'change topic orders preallocate: false -> TRUE',
-    'change topic orders partitions: 6 -> 8',
     'change queue emails deliveryLimit: 5 -> 6',
     'change queue emails deadLetterTopic: emails-dead-letters -> failed',
     'create topic failed dead letters of queue emails',
@@ -147,9 +150,10 @@ it('changes what differs, in any spelling, and leaves the rest', async () => {
 
 it('lets queues share a declared topic and a dead-letter topic', async () => {
   await admin.createTopics([{ name: 't' }])
-  await settle(
+  const made = await settle(
     'topics: [{ name: t }]\nqueues: [{ name: a, topic: t, deadLetterTopic: d }, { name: b, topic: t, deadLetterTopic: d }]',
   )
+  expect(made.filter((line) => line.startsWith('create topic d '))).toHaveLength(1)
   expect(await configsOf('t')).toMatchObject({ 'retention.share.groups': 'a,b' })
 })
 
@@ -183,6 +187,56 @@ it('keeps dead letters in a topic that the file declares, and takes null as the 
   await settle(file(600_000))
   expect(await settle(file(null), '--prune')).toEqual([expect.stringContaining('600000 -> 300000')])
   expect(await configsOf('q-dead-letters')).toMatchObject({ 'retention.ms': '-1' })
+})
+
+it('adds partitions before the window of IDs begins, and after it ends', async () => {
+  const file = (partitions, window) =>
+    `queues: [{ name: q, partitions: ${partitions}, deduplicationWindowMs: ${window} }]`
+  await settle(file(1, 60_000))
+  expect((await apply(file(2, 60_000))).err).toContain('line 1: Cannot add partitions')
+  await settle(file(2, 0))
+  await settle(file(3, 60_000))
+  expect((await admin.describeQueues(['q']))[0].partitions).toHaveLength(3)
+})
+
+it('changes nothing for a file that would stop halfway, or that the cluster would undo', async () => {
+  const rights = `
+users: [{ name: shop, passwordEnv: SHOP_PASSWORD }]
+acls:
+  - { user: shop, topic: '*', operations: all }
+  - { user: shop, group: '*', operations: [describe, describe-configs, alter-configs] }`
+  await settle(`queues: [{ name: q }]\ntopics: [{ name: copy }]${rights}`)
+  const { topicId } = (await admin.listTopics()).find(({ name }) => name === 'copy')
+  const link = {
+    ...{
+      topicId,
+      state: MirrorState.FOLLOWING,
+      version: -1,
+      generation: -1,
+      enteredMs: 0,
+      term: 0,
+      cutMs: -1,
+    },
+    ...{ mirror: 'm', clusterIds: ['source'], sourceTopicId: topicId, successorTopicId: ZERO_UUID },
+    ...{ isConsistent: false, partitions: [NEW_MIRRORED_PARTITION] },
+  }
+  const linked = await requestsOf(broker.client()).ask('ManageMirrors', '', {}, () => ({ changes: [link] }))
+  expect(linked.errorMessage).toBeNull()
+  const before = await state()
+  for (const [content, message, login] of [
+    ['queues: [{ name: q, topic: other }]', 'queue q has the topic q, not other'],
+    ['topics: [{ name: x_y-dead-letters }]\nqueues: [{ name: x.y }]', 'differ only in dots'],
+    ['queues: [{ name: r }]', 'needs READ on its group', { username: 'shop', password: 'river' }],
+    ['topics: [{ name: copy, partitions: 2 }]', "is a mirror's copy"],
+    ['queues: [{ name: copy }]', "is a mirror's copy"],
+  ])
+    expect((await apply(content, '', login)).err).toContain(message)
+  expect(await state()).toEqual(before)
+})
+
+it.each(['*', '!', '|', '>'])('does not print a password that begins with %s', async (mark) => {
+  const { code, err } = await apply(`users:\n  - name: shop\n    password: ${mark}Hunter2\n`)
+  expect([code, err.includes('line 3'), err.includes('unter2')]).toEqual([2, true, false])
 })
 
 describe('--prune', () => {

@@ -32,7 +32,7 @@ export async function planUsers(
   const place = { path: ['users'] }
   const admin = client.admin()
   // This also checks the right to change users.
-  const configured = await located(place, readProtectedNames(client, {}, {}))
+  const configured = await located(place, readProtectedNames(client, {}, {}, 'Cannot list the users'))
   const stored = groupBy(await located(place, userKind.list(client, {})), ({ name }) => name)
   const steps: Step[] = []
   for (const { name, password, path } of users) {

@@ -4,13 +4,12 @@ import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/adm
 import {
   DEAD_LETTER_CONFIGS,
   ownDeadLetterTopic,
-  previewQueue,
   QUEUE_TOPIC_CONFIGS,
   queueTopicConfigs,
   TIERING_CONFIGS,
 } from '../../client/admin/create-queue.ts'
 import type { Client } from '../../client/client.ts'
-import { groupConfigsOf, SETTING_NAMES } from '../../client/queue-settings.ts'
+import { isCopy } from '../../metadata/mirrored-topics.ts'
 import { TOPIC_CONFIGS } from '../../metadata/topic-config.ts'
 import { isInternalTopic, topicCollisionKey } from '../../metadata/topic-name.ts'
 import { requestsOf } from '../cluster-queries.ts'
@@ -24,12 +23,13 @@ import type {
   Difference,
   Step,
 } from './declaration.ts'
+import { planQueue } from './queue-steps.ts'
+import type { QueueTopicPlan } from './queue-steps.ts'
 import { shortensRetention, wordsOf } from './retention.ts'
-
-export const QUEUE_SETTING_NAMES: readonly string[] = SETTING_NAMES
 
 const REQUESTS_AT_ONCE = 8
 const RETAINING_GROUPS = 'retention.share.groups'
+const WINDOW = 'deduplication.window.ms'
 
 /** What a topic is to the declared queues. */
 interface Role {
@@ -40,13 +40,9 @@ interface Role {
   readonly defaults: Readonly<Record<string, string | number>>
 }
 
-interface TopicPlan {
-  readonly declared: DeclaredTopic
-  readonly steps: readonly Step[]
+interface TopicPlan extends QueueTopicPlan {
   /** Null if the topic exists. */
   readonly creation: NewTopic | null
-  /** The queues that the topic already keeps jobs for. */
-  readonly adoptedBy: readonly string[]
 }
 
 export async function planTopicsAndQueues(
@@ -55,7 +51,7 @@ export async function planTopicsAndQueues(
   options: ApplyOptions,
 ): Promise<Step[]> {
   if (topics.length === 0) return []
-  checkNames(topics)
+  checkNames([...topics, ...queues.map((queue) => ({ ...queue, name: deadLetterTopicOf(queue) }))])
   const existing = new Map((await client.admin().listTopics()).map((topic) => [topic.name, topic]))
   const plans = await mapConcurrently(topics, REQUESTS_AT_ONCE, (topic) => {
     const role = roleOf(topic.name, queues)
@@ -65,6 +61,7 @@ export async function planTopicsAndQueues(
       ? planCreation(client, declared, role)
       : planChanges(client, declared, found, role, options)
   })
+  await checkNoCopyChanges(client, plans, queues)
   // Topics that are valid one by one can exceed the cluster's limits together.
   const creations = plans.flatMap(({ creation }) => creation ?? [])
   if (creations.length > 1)
@@ -75,16 +72,54 @@ export async function planTopicsAndQueues(
     )
   const byName = new Map(plans.map((plan) => [plan.declared.name, plan]))
   const queueSteps = await mapConcurrently(queues, REQUESTS_AT_ONCE, (queue) =>
-    planQueue(client, queue, byName.get(queue.topic)!, (name) => existing.has(name) || byName.has(name)),
+    planQueue(
+      client,
+      queue,
+      byName.get(queue.topic)!,
+      (name) =>
+        existing.has(name) ||
+        byName.has(name) ||
+        queues.slice(0, queues.indexOf(queue)).some((earlier) => deadLetterTopicOf(earlier) === name),
+    ),
   )
   return [...plans.flatMap(({ steps }) => steps), ...queueSteps.flat()]
 }
 
+function deadLetterTopicOf({ name, settings }: DeclaredQueue): string {
+  return settings.deadLetterTopic ?? ownDeadLetterTopic(name)
+}
+
+/** A mirror would undo a change of its copy, and stops at partitions that the source lacks. */
+async function checkNoCopyChanges(
+  client: Client,
+  plans: readonly TopicPlan[],
+  queues: readonly DeclaredQueue[],
+): Promise<void> {
+  const changing = plans.filter(
+    ({ declared, creation, steps, adoptedBy }) =>
+      creation === null &&
+      (steps.length > 0 ||
+        queues.some(({ name, topic }) => topic === declared.name && !adoptedBy.includes(name))),
+  )
+  const requests = requestsOf(client)
+  if (changing.length === 0 || !(await (await requests.cluster.anyLink()).connect()).serves('ManageMirrors'))
+    return
+  // The list is empty for a user without DESCRIBE on the cluster.
+  const { topics } = await requests.ask('ManageMirrors', 'Cannot list the mirrored topics', {}, () => ({
+    changes: [],
+  }))
+  const copies = new Set(topics.filter(isCopy).map(({ name }) => name))
+  const copy = changing.find(({ declared }) => copies.has(declared.name))?.declared
+  if (copy !== undefined)
+    throw new DeclarationError(
+      copy.path,
+      `topic ${copy.name} is a mirror's copy. Change it in the source cluster`,
+    )
+}
+
 function roleOf(topic: string, declared: readonly DeclaredQueue[]): Role {
   const queues = declared.filter((queue) => queue.topic === topic).map(({ name }) => name)
-  const holdsDeadLetters = declared.some(
-    ({ name, settings: { deadLetterTopic = ownDeadLetterTopic(name) } }) => deadLetterTopic === topic,
-  )
+  const holdsDeadLetters = declared.some((queue) => deadLetterTopicOf(queue) === topic)
   const defaults = {
     ...(holdsDeadLetters ? DEAD_LETTER_CONFIGS : {}),
     ...(queues.length > 0 ? queueTopicConfigs(queues) : {}),
@@ -102,12 +137,12 @@ function withDefaultsForNull(topic: DeclaredTopic, { defaults }: Role): Declared
   return { ...topic, configs: new Map(configs) }
 }
 
-function checkNames(topics: readonly DeclaredTopic[]): void {
+function checkNames(topics: readonly Pick<DeclaredTopic, 'name' | 'path'>[]): void {
   const names = new Map<string, string>()
   for (const { name, path } of topics) {
     if (isInternalTopic(name)) throw new DeclarationError(path, `topic ${name} is internal`)
     const other = names.get(topicCollisionKey(name))
-    if (other !== undefined)
+    if (other !== undefined && other !== name)
       throw new DeclarationError(path, `topics ${other} and ${name} differ only in dots and underscores`)
     names.set(topicCollisionKey(name), name)
   }
@@ -195,7 +230,11 @@ async function planChanges(
     changed.length === 0
       ? []
       : [{ differences, run: () => admin.alterConfigs([{ type: 'topic', name, set }]) }]
-  steps.push(...(await planPartitions(client, declared, found)))
+  // Partitions can be added only while the window of IDs is off.
+  const endsWindow = WINDOW in set && Number(set[WINDOW]) === 0
+  const growth = await planPartitions(client, declared, found, endsWindow)
+  if (endsWindow) steps.push(...growth)
+  else steps.unshift(...growth)
   // A declared list is not added to.
   return {
     declared,
@@ -233,7 +272,12 @@ async function checkReplicationFactor(
   )
 }
 
-async function planPartitions(client: Client, declared: DeclaredTopic, found: TopicListing): Promise<Step[]> {
+async function planPartitions(
+  client: Client,
+  declared: DeclaredTopic,
+  found: TopicListing,
+  endsWindow: boolean,
+): Promise<Step[]> {
   const { name, partitions: count = found.partitions } = declared
   const path = [...declared.path, 'partitions']
   if (count === found.partitions) return []
@@ -242,7 +286,13 @@ async function planPartitions(client: Client, declared: DeclaredTopic, found: To
       path,
       `topic ${name} has ${found.partitions} partitions, and none can be removed`,
     )
-  await located({ path }, client.admin().createPartitions([{ name, count }], { validateOnly: true }))
+  const validation = client.admin().createPartitions([{ name, count }], { validateOnly: true })
+  await located(
+    { path },
+    validation.catch((error: unknown) => {
+      if (!endsWindow || !String(error).includes(WINDOW)) throw error
+    }),
+  )
   const detail = describeChange('partitions', found.partitions, count)
   return [
     {
@@ -250,70 +300,4 @@ async function planPartitions(client: Client, declared: DeclaredTopic, found: To
       run: () => client.admin().createPartitions([{ name, count }]),
     },
   ]
-}
-
-async function planQueue(
-  client: Client,
-  declared: DeclaredQueue,
-  topicPlan: TopicPlan,
-  willExist: (topic: string) => boolean,
-): Promise<Step[]> {
-  const { name, topic, settings, path } = declared
-  const { replicationFactor, configs } = topicPlan.declared
-  // The topic's step has set them. They are repeated so that no default of `createQueue` replaces a declared value.
-  const topicConfigs = Object.fromEntries(
-    Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
-  )
-  const queue = { ...settings, topic, replicationFactor, topicConfigs }
-  const { isNew, changes, deadLetterTopic } = await located(
-    declared,
-    previewQueue(requestsOf(client), name, queue),
-    namesOfSettings(declared),
-  )
-  const lacksDeadLetters = deadLetterTopic !== '' && !willExist(deadLetterTopic)
-  if (lacksDeadLetters)
-    await located(
-      { path: [...path, 'deadLetterTopic'] },
-      client
-        .admin()
-        .createTopics([{ name: deadLetterTopic, partitions: 1, replicationFactor }], { validateOnly: true }),
-    )
-  const details = isNew
-    ? [
-        [`topic ${topic}`, ...Object.entries(settings).map(([key, value]) => `${key}=${String(value)}`)].join(
-          ', ',
-        ),
-      ]
-    : [
-        ...changes.map(({ setting, from, to }) => describeChange(setting, from, to)),
-        ...(topicPlan.adoptedBy.includes(name) ? [] : [`topic ${topic} keeps its unfinished jobs`]),
-      ]
-  const differences: Difference[] = details.map((detail) => ({
-    action: isNew ? 'create' : 'change',
-    kind: 'queue',
-    name,
-    detail,
-  }))
-  if (lacksDeadLetters)
-    differences.push({
-      action: 'create',
-      kind: 'topic',
-      name: deadLetterTopic,
-      detail: `dead letters of queue ${name}`,
-    })
-  // New partitions need a position, and the dead letters follow their topic into the bucket.
-  if (differences.length + topicPlan.steps.length === 0) return []
-  return [{ differences, run: () => client.admin().createQueue(name, queue) }]
-}
-
-/** An error names a setting, or the group config that stores it. */
-function* namesOfSettings({
-  settings,
-  path,
-}: DeclaredQueue): Iterable<[string, Pick<DeclaredQueue, 'path'>]> {
-  for (const setting of Object.keys(settings)) {
-    const place = { path: [...path, setting] }
-    yield [setting, place]
-    for (const key of Object.keys(groupConfigsOf({ [setting]: null }))) yield [key, place]
-  }
 }

@@ -136,9 +136,9 @@ export async function readProtectedNames(
   client: Client,
   options: AdminOptions,
   { copySuperUsers }: CopyOptions,
+  attempted = "Cannot list the target's super users",
 ): Promise<Set<string>> {
   if (copySuperUsers === true) return new Set()
-  const attempted = "Cannot list the target's super users"
   const { errorCode, errorMessage, configuredUsers } = await requestsOf(client).ask(
     'ExportCredentials',
     attempted,

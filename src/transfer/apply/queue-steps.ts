@@ -1,0 +1,105 @@
+/** Compares a declared queue with a cluster, and has the cluster validate its change. */
+import { previewQueue } from '../../client/admin/create-queue.ts'
+import type { Client } from '../../client/client.ts'
+import { ClientError } from '../../client/client-error.ts'
+import { groupConfigsOf, SETTING_NAMES } from '../../client/queue-settings.ts'
+import { requestsOf } from '../cluster-queries.ts'
+import { DeclarationError, describeChange, located } from './declaration.ts'
+import type { DeclaredQueue, DeclaredTopic, Difference, Step } from './declaration.ts'
+
+export const QUEUE_SETTING_NAMES: readonly string[] = SETTING_NAMES
+
+/** What is planned for a queue's topic. */
+export interface QueueTopicPlan {
+  readonly declared: DeclaredTopic
+  readonly steps: readonly Step[]
+  /** The queues that the topic already keeps jobs for. */
+  readonly adoptedBy: readonly string[]
+}
+
+export async function planQueue(
+  client: Client,
+  declared: DeclaredQueue,
+  topicPlan: QueueTopicPlan,
+  willExist: (topic: string) => boolean,
+): Promise<Step[]> {
+  const { name, topic, settings, path } = declared
+  const { replicationFactor, configs } = topicPlan.declared
+  // The topic's step has set them. They are repeated so that no default of `createQueue` replaces a declared value.
+  const topicConfigs = Object.fromEntries(
+    Array.from(configs).flatMap(([key, { value }]) => (value === null ? [] : [[key, value]])),
+  )
+  const queue = { ...settings, topic, replicationFactor, topicConfigs }
+  const { isNew, changes, deadLetterTopic } = await located(
+    declared,
+    previewQueue(requestsOf(client), name, queue),
+    namesOfSettings(declared),
+  )
+  await (isNew ? located(declared, checkMayRead(client, name)) : checkTopic(client, declared))
+  const lacksDeadLetters = deadLetterTopic !== '' && !willExist(deadLetterTopic)
+  if (lacksDeadLetters)
+    await located(
+      { path: [...path, 'deadLetterTopic'] },
+      client
+        .admin()
+        .createTopics([{ name: deadLetterTopic, partitions: 1, replicationFactor }], { validateOnly: true }),
+    )
+  const details = isNew
+    ? [
+        [`topic ${topic}`, ...Object.entries(settings).map(([key, value]) => `${key}=${String(value)}`)].join(
+          ', ',
+        ),
+      ]
+    : [
+        ...changes.map(({ setting, from, to }) => describeChange(setting, from, to)),
+        ...(topicPlan.adoptedBy.includes(name) ? [] : [`topic ${topic} keeps its unfinished jobs`]),
+      ]
+  const differences: Difference[] = details.map((detail) => ({
+    action: isNew ? 'create' : 'change',
+    kind: 'queue',
+    name,
+    detail,
+  }))
+  if (lacksDeadLetters)
+    differences.push({
+      action: 'create',
+      kind: 'topic',
+      name: deadLetterTopic,
+      detail: `dead letters of queue ${name}`,
+    })
+  // New partitions need a position, and the dead letters follow their topic into the bucket.
+  if (differences.length + topicPlan.steps.length === 0) return []
+  return [{ differences, run: () => client.admin().createQueue(name, queue) }]
+}
+
+/** Storing a new queue's positions needs a right that no validation asks for. */
+async function checkMayRead(client: Client, name: string): Promise<void> {
+  const [mayRead] = await client
+    .admin()
+    .checkPermissions([{ operation: 'READ', resourceType: 'GROUP', resourceName: name }])
+  if (mayRead !== true)
+    throw new ClientError('GROUP_AUTHORIZATION_FAILED', `creating queue ${name} needs READ on its group`)
+}
+
+/** `createQueue` would give the queue a second topic. */
+async function checkTopic(client: Client, { name, topic, path }: DeclaredQueue): Promise<void> {
+  const [described] = await located({ path }, client.admin().describeQueues([name]))
+  const topics = new Set(described!.partitions.map((partition) => partition.topic))
+  if (topics.size > 0 && !topics.has(topic))
+    throw new DeclarationError(
+      [...path, 'topic'],
+      `queue ${name} has the topic ${[...topics].join(', ')}, not ${topic}. Correct its topic in the file, or delete the queue`,
+    )
+}
+
+/** An error names a setting, or the group config that stores it. */
+function* namesOfSettings({
+  settings,
+  path,
+}: DeclaredQueue): Iterable<[string, Pick<DeclaredQueue, 'path'>]> {
+  for (const setting of Object.keys(settings)) {
+    const place = { path: [...path, setting] }
+    yield [setting, place]
+    for (const key of Object.keys(groupConfigsOf({ [setting]: null }))) yield [key, place]
+  }
+}
