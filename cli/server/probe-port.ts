@@ -4,6 +4,8 @@
  */
 import type { ProbeStatus } from '../../src/env/node/launch/parent-channel.ts'
 import type { Broker } from '../../src/index.ts'
+import { parseWhole } from '../arguments.ts'
+import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { serveStatus } from '../status-server.ts'
@@ -11,6 +13,22 @@ import type { Page, StatusServer } from '../status-server.ts'
 
 /** Longer than any sensible timeout of a probe, so that the prober decides when a broker hangs. */
 const IDLE_MS = 120_000
+
+export function parseProbePort(text: string): number {
+  return parseWhole(text, 1, 65_535)
+}
+
+/** Kubernetes sets the variable to a URL if there is a Service named `millrace-probe`. */
+export function probePortOf({ MILLRACE_PROBE_PORT: text = '' }: Context['environment']): number | undefined {
+  if (text === '' || text.startsWith('tcp://')) return undefined
+  try {
+    return parseProbePort(text)
+  } catch (cause) {
+    throw new CommandError(EXIT.usage, `Cannot use MILLRACE_PROBE_PORT: ${(cause as Error).message}`, null, {
+      cause,
+    })
+  }
+}
 
 export class Probes {
   /** The status of each broker; null for one whose process is down. It stays pending while a process hangs. */

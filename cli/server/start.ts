@@ -19,7 +19,7 @@ import {
 } from '../../src/env/node/launch/parent-channel.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import { JsonTerminal } from './json-terminal.ts'
-import { Probes, statusOf } from './probe-port.ts'
+import { parseProbePort, probePortOf, Probes, statusOf } from './probe-port.ts'
 import { checkNoProcessOmitted } from './process-directories.ts'
 import {
   bootstrapOf,
@@ -70,10 +70,8 @@ export function startCommand(context: Context): Command {
     .addOption(
       new Option(
         '--probe-port <number>',
-        'also serve /healthz, /readyz and /syncz there, without TLS, for all processes',
-      )
-        .argParser((text) => parseWhole(text, 1, 65_535))
-        .env('MILLRACE_PROBE_PORT'),
+        'also serve /healthz, /readyz and /syncz there, without TLS, for all processes (env: MILLRACE_PROBE_PORT)',
+      ).argParser(parseProbePort),
     )
     .option('--secure', 'require TLS, SASL and ACLs; creates a local CA, an admin user and a CLI profile')
     .option('--ephemeral', 'keep everything in memory; nothing is read from or written to disk')
@@ -122,7 +120,10 @@ async function start(context: Context, options: StartOptions): Promise<void> {
   const effective = { ...options, set: new Map([...(options.set ?? []), ...(secure?.set ?? [])]) }
   const probes = new Probes()
   // A supervised broker inherits the variable, and its supervisor has the port.
-  const probePort = context.environment[PARENT_VARIABLE] === undefined ? options.probePort : undefined
+  const probePort =
+    context.environment[PARENT_VARIABLE] === undefined
+      ? (options.probePort ?? probePortOf(context.environment))
+      : undefined
   const server =
     probePort === undefined
       ? null

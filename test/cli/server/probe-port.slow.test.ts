@@ -60,6 +60,13 @@ it.skipIf(process.platform === 'win32')(
   },
 )
 
+it.each(['', 'tcp://10.0.0.1:80'])('starts without the port if the variable is "%s"', async (value) => {
+  const args = [MAIN, 'start', '--ephemeral', '--port', '0', '--output', 'json']
+  const child = new LineProcess(process.execPath, args, { env: { MILLRACE_PROBE_PORT: value } })
+  onTestFinished(async () => void (await child.kill('SIGTERM')))
+  expect(JSON.parse(await child.line()).listeners).toHaveLength(1)
+})
+
 it('says that the port is taken, and the health check also understands a listener', async () => {
   const { child, port, statuses } = await start(['--port', '0'])
   const { listeners } = JSON.parse(await child.line())
