@@ -58,7 +58,8 @@ export function imageSettings(given: Container): GivenSetting[] {
 
 /** Removes the quotes that an env file puts around values. A password keeps them, unless the user names have them too. */
 function unquoted({ environment, report }: Container): Map<string, string> {
-  const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value
+  // The outer quotes of `"a","b"` are no pair.
+  const isQuoted = (value = ''): boolean => withoutQuotes(value) !== value && !/["'],\s*["']/.test(value)
   const variables = new Map(environment)
   for (const [source, value] of environment) {
     if (!IMAGE_VARIABLE.test(source) || !isQuoted(value)) continue

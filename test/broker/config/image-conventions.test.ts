@@ -252,6 +252,7 @@ describe("the images' variables", () => {
   it.each([
     ['"ada,bob"', '"river,stone"', { ada: 'river', bob: 'stone' }, 0],
     ["'ada'", 'river', { ada: 'river' }, 0],
+    ['ada,bob', '"river","stone"', { ada: '"river"', bob: '"stone"' }, 0],
     ['ada', '"river"', { ada: '"river"' }, 1],
   ])('read the users %s with the passwords %s', (users, passwords, expected, warningCount) => {
     const config = withListeners({ KAFKA_CLIENT_USERS: users, KAFKA_CLIENT_PASSWORDS: passwords })
