@@ -8,6 +8,7 @@ import { addOutputOption } from '../terminal/output.ts'
 export interface ApplyFlags extends OutputOptions {
   readonly file: string
   readonly dryRun?: boolean
+  readonly checkFile?: boolean
   readonly prune?: boolean
   readonly shortenRetention?: boolean
 }
@@ -20,6 +21,7 @@ export function applyCommand(context: Context): Command {
     )
     .requiredOption('-f, --file <path>', 'the file, or - for stdin')
     .option('--dry-run', 'list the changes, and make none')
+    .option('--check-file', 'check only the form of the file, without a cluster')
     .option(
       '--prune',
       'remove the users, ACLs, quotas and topic configs that the file leaves out of its lists',

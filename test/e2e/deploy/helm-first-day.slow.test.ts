@@ -231,7 +231,22 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     [{ ...TWO_PROCESSES, ...outside({ type: 'NodePort' }) }, 'Set its nodePort'],
     [outside({ type: 'LoadBalancer', host: 'log.example.com' }), 'Put {pod} in the host'],
     [{ rack: { nodeLabel: 'zone' }, settings: { 'broker.rack': 'a' } }, 'Cannot set broker.rack'],
-    [{ apply: { users: [{ name: 'a', password: 'b' }] } }, 'schema'],
+    [{ apply: { users: [{ name: 'a', password: 'b' }] } }, 'Name its Secret in passwordSecret'],
+    [{ auth: { enabled: true }, apply: { users: [{ name: 'admin' }] } }, 'Cannot declare the user admin'],
+    [{ ...BOTH_LISTENERS, service: { type: 'LoadBalancer' } }, 'to the outside by service.type'],
+    [
+      { tls: { certManager: { issuerRef: { name: 'ca' } } }, ...outside({ type: 'NodePort' }) },
+      'its addresses are not known yet',
+    ],
+    [
+      {
+        listeners: {
+          a: { port: SECOND_PORT, external: { type: 'NodePort', nodePort: 30_200 } },
+          b: { port: SECOND_PORT + 1, external: { type: 'NodePort', nodePort: 30_203 } },
+        },
+      },
+      'has one of its node ports',
+    ],
   ])('rejects %j', async (values, message) => {
     await expect(render(values)).rejects.toThrow(message)
   })

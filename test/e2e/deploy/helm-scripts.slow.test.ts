@@ -93,6 +93,7 @@ skipUnless(tool('helm', 'version'))('the scripts of the Helm chart', () => {
         { auth: { enabled: true }, settings: { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER' } },
         'OAUTHBEARER requires',
       ],
+      [{ apply: { users: [{ name: 'a', passwordSecret: { name: 'a' } }], quotas: [{ usr: 'a' }] } }, 'usr'],
       [{ existingSecret: 'mistyped' }, 'Secret mistyped is missing'],
       [{ tls: { secretName: 'mistyped' } }, 'with Secret mistyped: it is missing'],
       [{ tls: { certManager: { issuerRef: { name: 'ca' } } } }, 'Add that listener in one upgrade'],

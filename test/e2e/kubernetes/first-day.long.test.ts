@@ -41,7 +41,10 @@ describeOn('kubernetes', 'A running plain release', () => {
       ...SECURED,
       auth: { enabled: true, anonymousAccess: 'full' },
       listeners: { default: { tls: false, auth: false }, secure: { port: SECURE_PORT } },
+      // Only the new pods can store it.
+      apply: { acls: [{ user: 'shop', topic: 'orders', operations: 'read' }] },
     })
+    expect(await release.kubectl('logs job/millrace-apply --container apply')).toContain('Made 1 change')
     const config = { 'bootstrap.servers': `${release.host}:${SECURE_PORT}`, ...(await release.login()) }
     secure = await Ledger.start(config, { topic: 'secure' })
     await plain.untilFlowing()

@@ -79,7 +79,10 @@ export class Ledger {
     expect(formatFaults(checkLogs(history, reads))).toBe('')
     expect(history.count('unknown')).toBe(0)
     expect(new Set(this.#eventsOf('consumed').map(({ id }) => id)).size).toBe(history.count('acknowledged'))
-    console.log(`${history.count('acknowledged')} records were acknowledged, stored and read`)
+    const implied = this.#eventsOf('acknowledged').filter(({ offset }) => offset === null)
+    console.log(
+      `${history.count('acknowledged')} records were acknowledged (${implied.length} without an offset), stored and read`,
+    )
   }
 
   /** Stops the clients without a check. */

@@ -32,6 +32,17 @@ describeOn('kubernetes', 'The check before an upgrade', () => {
     }
   })
 
+  it('rejects a Secret with another cluster secret, and accepts a copy', async () => {
+    await release.kubectl('create secret generic other --from-literal cluster-secret=of-another-cluster')
+    expect(await release.expectRejection({ existingSecret: 'other' })).toContain(
+      'Copy it from Secret millrace',
+    )
+    const { data } = await release.get('secret/millrace')
+    await release.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'copy' }, data })
+    const args = `upgrade millrace ${CHART} --reset-then-reuse-values --dry-run=server`
+    expect((await release.helm(args, { existingSecret: 'copy' })).code).toBe(0)
+  })
+
   it('stops no healthy pod while another is down, and says why', async () => {
     const { volumeName } = (await release.get('pvc/data-millrace-0')).spec
     dataDirectory = `${(await release.get(`pv/${volumeName}`)).spec.local.path}/data`
@@ -57,6 +68,15 @@ describeOn('kubernetes', 'The check before an upgrade', () => {
   })
 
   it('has lost no acknowledged record and no committed offset', () => ledger.verify())
+
+  it('does not let a stopped cluster start with fewer pods', async () => {
+    const { code, err } = await release.helm(`upgrade millrace ${CHART} --reset-then-reuse-values`, {
+      replicas: 0,
+    })
+    expect(code, err).toBe(0)
+    await expect.poll(() => release.pods(), PATIENTLY).toEqual([])
+    expect(await release.expectRejection({ replicas: 2, voters: 1 })).toContain('the cluster stopped with 3')
+  })
 })
 
 describeOn('kubernetes', 'The probes of pods with two processes and client certificates', () => {

@@ -24,7 +24,7 @@ const plan = JSON.parse(process.env.PLAN)
 const podName = (index) => `${plan.name}-${index}`
 const podHost = (index) => `${podName(index)}.${plan.podDomain}`
 
-const invalid = findInvalidSettings()
+const invalid = findInvalidSettings() ?? findInvalidFile()
 if (invalid !== null) refuse([invalid])
 if (!plan.force) {
   const running = plan.running ?? (await discoverPods())
@@ -45,8 +45,9 @@ async function findProblems(running) {
   return [...(plan.restarts ? await findPodsOutOfSync(running) : []), ...findRemovedBrokers(running)]
 }
 
-function millrace(args, variables = {}) {
+function millrace(args, variables = {}, input = '') {
   const { status, stdout, stderr, error } = spawnSync('millrace', args, {
+    input,
     encoding: 'utf8',
     env: { ...process.env, ...variables },
     timeout: COMMAND_MS,
@@ -64,6 +65,14 @@ function findInvalidSettings() {
   // A settings file may be on a volume that only the brokers have.
   if (status !== 0) console.log(`The settings were not checked: ${err}`)
   return null
+}
+
+function findInvalidFile() {
+  if (Object.keys(plan.apply).length === 0) return null
+  const passwords = (plan.apply.users ?? []).map(({ passwordEnv = 'UNUSED' }) => [passwordEnv, 'unchecked'])
+  const args = ['apply', '--check-file', '--file=-']
+  const { status, err } = millrace(args, Object.fromEntries(passwords), JSON.stringify(plan.apply))
+  return status === EXIT_USAGE ? `Cannot upgrade: the value apply is invalid.\n${err}` : null
 }
 
 /** This Job lacks some of the brokers' volumes, and the Secrets that the same upgrade creates. */

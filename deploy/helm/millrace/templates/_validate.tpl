@@ -33,6 +33,9 @@
 {{- $listeners := include "millrace.listeners" . | fromJson -}}
 {{- $processes := include "millrace.processes" . | int -}}
 {{- $taken := dict -}}
+{{- $nodePorts := dict -}}
+{{- $serviceType := (.Values.service).type | default ((.Values.service).spec).type -}}
+{{- $certManager := .Values.tls.certManager | default dict -}}
 {{- range $listener := $listeners.all -}}
 {{- if and .tls (not (include "millrace.tlsSecret" $)) -}}
 {{- fail (printf "Cannot use TLS on listener %s: there is no certificate. Set tls.secretName or tls.certManager.issuerRef" .key) -}}
@@ -52,6 +55,9 @@
 {{- if and .external .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") -}}
 {{- fail (printf "Cannot open listener %s to the outside: with auth.anonymousAccess=full its clients would be super users. Require logins there" .key) -}}
 {{- end -}}
+{{- if and (not .external) .isAnonymous (eq (toString $.Values.auth.anonymousAccess) "full") (has (toString $serviceType) (list "NodePort" "LoadBalancer")) -}}
+{{- fail (printf "Cannot open listener %s to the outside by service.type: with auth.anonymousAccess=full its clients would be super users" .key) -}}
+{{- end -}}
 {{- if gt (add .port $processes) 65536 -}}
 {{- fail "Cannot give each process a port: the last would be above 65535. Lower port" -}}
 {{- end -}}
@@ -64,6 +70,17 @@
 {{- with .external -}}
 {{- if and (eq .type "NodePort") (gt $processes 1) (not .nodePort) -}}
 {{- fail (printf "Cannot give the processes of listener %s consecutive node ports: Kubernetes would choose them. Set its nodePort" $listener.key) -}}
+{{- end -}}
+{{- if .nodePort -}}
+{{- range untilStep (int .nodePort) (add .nodePort 1 (mul $.Values.replicas $processes) | int) 1 -}}
+{{- with get $nodePorts (toString .) -}}
+{{- fail (printf "Cannot open listener %s: listener %s has one of its node ports. Each needs one for bootstrapping, and one for each broker" $listener.key .) -}}
+{{- end -}}
+{{- $_ := set $nodePorts (toString .) $listener.key -}}
+{{- end -}}
+{{- end -}}
+{{- if and $listener.tls $certManager.issuerRef (not .host) (not $certManager.ipAddresses) -}}
+{{- fail (printf "Cannot ask for a certificate for listener %s: its addresses are not known yet. Set its external.host, or list them in tls.certManager.ipAddresses" $listener.key) -}}
 {{- end -}}
 {{- if and (eq .type "LoadBalancer") .host (not (contains "{pod}" .host)) -}}
 {{- fail (printf "Cannot advertise %s for every broker: each has its own load balancer. Put {pod} in the host" .host) -}}
@@ -87,6 +104,24 @@
 {{- range (include "millrace.listeners" $ | fromJson).all }}{{ $ports = append $ports (int .port) }}{{ end -}}
 {{- if and (gt (int .readyReplicas) 1) (gt (int $.Values.replicas) 1) .peerPort (not (has (int .peerPort) $ports)) -}}
 {{- fail (printf "Cannot close port %d: the running brokers connect to each other there. Change interBrokerListener in one upgrade, and close the port in the next. %s" (int .peerPort) $override) -}}
+{{- end -}}
+{{- if and (int $.Values.replicas) (lt (int $.Values.replicas) (int .stoppedReplicas)) -}}
+{{- fail (printf "Cannot start only %d pods: the cluster stopped with %d, whose partitions cannot be checked. Start all of them first. %s" (int $.Values.replicas) (int .stoppedReplicas) $override) -}}
+{{- end -}}
+{{- $secretName := include "millrace.secretName" $ -}}
+{{- $isRotating := regexMatch "(?i)cluster[._]secret[._]accepted" (toJson (list $.Values.settings $.Values.extraEnv)) -}}
+{{- if and (gt (int .readyReplicas) 1) .secretName (ne .secretName $secretName) (not $isRotating) -}}
+{{- $before := get ((lookup "v1" "Secret" $.Release.Namespace .secretName).data | default dict) "cluster-secret" -}}
+{{- $after := get ((lookup "v1" "Secret" $.Release.Namespace $secretName).data | default dict) "cluster-secret" -}}
+{{- /* The Job reports a missing existingSecret. */ -}}
+{{- if and $before (ne $before $after) (or $after (not $.Values.existingSecret)) -}}
+{{- fail (printf "Cannot use Secret %s: its cluster-secret is not that of the running pods, so new pods could not join them. Copy it from Secret %s. %s" $secretName .secretName $override) -}}
+{{- end -}}
+{{- end -}}
+{{- with ($.Values.remoteStorage).existingSecret -}}
+{{- if not (lookup "v1" "Secret" $.Release.Namespace .) -}}
+{{- fail (printf "Cannot restart the pods: Secret %s of remoteStorage is missing. Create it first. %s" . $override) -}}
+{{- end -}}
 {{- end -}}
 {{- with $label := ($.Values.rack).nodeLabel -}}
 {{- if ne $label $running.rackLabel -}}
@@ -112,6 +147,10 @@
 {{- $annotations := .metadata.annotations | default dict -}}
 {{- $running = dict "replicas" (int .spec.replicas) "readyReplicas" (int (.status).readyReplicas) "processes" 1 "serviceAccountName" $pod.serviceAccountName -}}
 {{- $running = merge $running (dict "checksum" (get $annotations "checksum/pod-template") "rackLabel" (get $annotations "millrace/rack-label")) -}}
+{{- $_ := set $running "stoppedReplicas" (int .spec.replicas | eq 0 | ternary (get $annotations "millrace/stopped-replicas") "0" | int) -}}
+{{- range (first $pod.containers).env -}}
+{{- if eq .name "MILLRACE_CLUSTER_SECRET" }}{{ $_ := set $running "secretName" ((.valueFrom).secretKeyRef).name }}{{ end -}}
+{{- end -}}
 {{- range (first $pod.containers).args -}}
 {{- if hasPrefix "--processes=" . }}{{ $_ := set $running "processes" (trimPrefix "--processes=" . | int) }}{{ end -}}
 {{- if hasPrefix "--set=cluster.id=" . }}{{ $_ := set $running "clusterId" (trimPrefix "--set=cluster.id=" .) }}{{ end -}}

@@ -1,16 +1,30 @@
-{{- $apply := deepCopy (.Values.apply | default dict) }}
-{{- with $file := pick $apply "topics" "queues" "users" "acls" "quotas" }}
+{{- /* The file as JSON, with a variable for each password. */}}
+{{- define "millrace.applyFile" -}}
+{{- $file := pick (deepCopy (.Values.apply | default dict)) "topics" "queues" "users" "acls" "quotas" }}
+{{- range $index, $user := $file.users }}
+{{- if or (hasKey . "password") (hasKey . "passwordFile") (hasKey . "passwordEnv") }}
+{{- fail (printf "Cannot take the password of user %v from the values. Name its Secret in passwordSecret" .name) }}
+{{- end }}
+{{- if and $.Values.auth.enabled (eq (toString .name) "admin") }}
+{{- fail "Cannot declare the user admin: the Jobs log in with its password in the release's Secret" }}
+{{- end }}
+{{- if .passwordSecret }}{{ $_ := set (unset $user "passwordSecret") "passwordEnv" (printf "USER_PASSWORD_%d" $index) }}{{ end }}
+{{- end }}
+{{- toJson $file }}
+{{- end }}
+
+{{- $apply := .Values.apply | default dict }}
+{{- with $file := include "millrace.applyFile" . | fromJson }}
 {{- $name := printf "%s-apply" (include "millrace.name" $) }}
 {{- $listener := (include "millrace.listeners" $ | fromJson).client }}
 {{- $env := list }}
 {{- if $listener.auth }}
 {{- $env = append $env (dict "name" "MILLRACE_PASSWORD" "valueFrom" (dict "secretKeyRef" (dict "name" (include "millrace.secretName" $) "key" "admin-password"))) }}
 {{- end }}
-{{- range $index, $user := $file.users }}
+{{- range $index, $user := $apply.users }}
 {{- with .passwordSecret }}
 {{- $variable := printf "USER_PASSWORD_%d" $index }}
 {{- $env = append $env (dict "name" $variable "valueFrom" (dict "secretKeyRef" (dict "name" .name "key" (.key | default "password")))) }}
-{{- $_ := set (unset $user "passwordSecret") "passwordEnv" $variable }}
 {{- end }}
 {{- end }}
 apiVersion: v1
@@ -28,6 +42,10 @@ data:
 {{- $connection := concat (list (printf "--bootstrap=%s" (join "," $hosts)) "--connect-timeout=2m") $listener.flags }}
 {{- $mounts := list (dict "name" "file" "mountPath" "/etc/millrace/apply" "readOnly" true) }}
 {{- if $listener.tls }}{{ $mounts = append $mounts (dict "name" "tls" "mountPath" "/etc/millrace/tls" "readOnly" true) }}{{ end }}
+{{- $running := include "millrace.running" $ | fromJson }}
+{{- $isRolling := and $running (ne (get $running "checksum") (include "millrace.podTemplate" $ | sha256sum)) }}
+{{- $cacheSeconds := kindIs "invalid" $.Values.dnsCacheSeconds | ternary 30 $.Values.dnsCacheSeconds | int }}
+{{- $retrySeconds := not (empty $isRolling) | ternary (mul $.Values.replicas (add $cacheSeconds 40)) 30 }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -38,9 +56,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation
     helm.sh/hook-output-log-policy: hook-failed
 spec:
-  # A rollout can stop a broker at any time.
-  backoffLimit: 2
-  activeDeadlineSeconds: 900
+  backoffLimit: 0
+  activeDeadlineSeconds: {{ add $retrySeconds 600 }}
   ttlSecondsAfterFinished: 600
   template:
     {{- include "millrace.jobPod" $ | nindent 4 }}
@@ -66,9 +83,17 @@ spec:
       containers:
         - name: apply
           {{- include "millrace.jobContainer" $ | nindent 10 }}
-          command: [millrace]
-          args:
+          # The file may need what only the new pods have, and a rollout can stop a broker at any time.
+          command:
+            - bash
+            - -c
+            - |
+              until millrace apply "$@"; do
+                [ $SECONDS -lt {{ $retrySeconds }} ] || exit 1
+                sleep 10
+              done
             - apply
+          args:
             - -f
             - /etc/millrace/apply/cluster.yaml
             {{- if $apply.prune }}

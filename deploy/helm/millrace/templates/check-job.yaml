@@ -20,6 +20,7 @@
 {{- $mountPaths := list "/etc/millrace/tls" "/var/lib/millrace" "/run/millrace" }}
 {{- range .Values.extraVolumeMounts }}{{ $mountPaths = append $mountPaths .mountPath }}{{ end }}
 {{- $_ := set $plan "mountPaths" $mountPaths }}
+{{- $_ := set $plan "apply" (include "millrace.applyFile" . | fromJson) }}
 {{- $_ := set $plan "isIssued" (not (empty (.Values.tls.certManager).issuerRef)) }}
 {{- $_ := set $plan "usesProbePort" (not (empty (include "millrace.probePort" .))) }}
 {{- /* The same upgrade may create what the brokers refer to, so every reference is optional. Other volumes may be exclusive. */}}

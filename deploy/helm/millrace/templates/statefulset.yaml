@@ -9,6 +9,10 @@ metadata:
   annotations:
     checksum/pod-template: {{ include "millrace.podTemplate" . | sha256sum | quote }}
     millrace/rack-label: {{ (.Values.rack).nodeLabel | default "" | quote }}
+    {{- if not (int .Values.replicas) }}
+    {{- $running := include "millrace.running" . | fromJson }}
+    millrace/stopped-replicas: {{ $running.replicas | default $running.stoppedReplicas | default 0 | int | quote }}
+    {{- end }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ include "millrace.name" . }}-headless
