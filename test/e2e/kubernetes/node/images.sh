@@ -112,4 +112,6 @@ once base "$({ declare -f build_base && cat "$TOOLS"/{root,nodejs}.done {"$repos
 build_millrace checkout "$repository" "$(git -C "$repository" rev-parse --short HEAD)"
 extract_package
 once millrace-released "$released $(cat "$TOOLS/images/base.key")" build_millrace released "$scratch/released" "$released"
+# An interrupted build leaves a container, which holds its image.
+buildah rm --all >/dev/null
 buildah rmi --prune >/dev/null
