@@ -4,6 +4,8 @@ ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 USER node
+# Without BuildKit, WORKDIR would create it for root.
+RUN mkdir /home/node/source
 WORKDIR /home/node/source
 COPY --chown=node:node package.json package-lock.json ./
 RUN npm ci --ignore-scripts
