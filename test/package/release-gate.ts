@@ -18,6 +18,11 @@ const MOVED: Record<string, string> = { "'oauth2-mock-server'": "'../support/ide
 /** Tests of the last release that fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
 const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
   {
+    file: 'test/client/browser-bundle.test.ts',
+    title: /imports nothing but itself/,
+    reason: "The bundle has outgrown the test's fixed 460,000 bytes. bundle-sizes.slow.test.ts limits its growth.",
+  },
+  {
     file: 'test/node/test-cluster.test.ts',
     title: /F-EIO: a broker whose disk fails/,
     reason: "The test reads the broker's state without waiting for it to stop, which is a race under load.",
