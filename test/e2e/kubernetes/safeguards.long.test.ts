@@ -72,6 +72,7 @@ describeOn('kubernetes', 'The check before an upgrade', () => {
   it('does not let a stopped cluster start with fewer pods', async () => {
     const { code, err } = await release.helm(`upgrade millrace ${CHART} --reset-then-reuse-values`, {
       replicas: 0,
+      upgradeCheck: { force: false },
     })
     expect(code, err).toBe(0)
     await expect.poll(() => release.pods(), PATIENTLY).toEqual([])
