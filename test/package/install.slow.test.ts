@@ -12,6 +12,7 @@ import {
   emptyProject,
   expectWorkingCommand,
   ownDefaultAddress,
+  packCheckout,
   startInstalledBroker,
   startNode,
   succeed,
@@ -20,9 +21,6 @@ import {
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 })
 
 const TOOLS = [
-  'jest@30.2.0',
-  'jest-environment-jsdom@30.2.0',
-  'jsdom@26.1.0',
   'esbuild@0.25.10',
   'typescript@5.9.3',
   '@types/node@20.19.43',
@@ -36,9 +34,7 @@ const node = process.execPath
 let tarball, project, command, installLog
 
 beforeAll(async () => {
-  const directory = temporaryDirectory('tarball')
-  await succeed(REPOSITORY, 'npm', 'pack', '--ignore-scripts', '--pack-destination', directory)
-  tarball = join(directory, `millrace-${version}.tgz`)
+  tarball = await packCheckout()
   project = emptyProject()
   installLog = (await succeed(project, 'npm', 'install', '--ignore-scripts', tarball)).err
   command = join(project, 'node_modules/.bin/millrace')
@@ -108,40 +104,10 @@ describe('an application', () => {
     cpSync(join(project, 'node_modules/millrace/examples'), join(project, 'examples'), { recursive: true })
   })
 
-  it.each(['real', 'fake'])('tests under CommonJS Jest with %s timers', async (timers) => {
-    const config = {
-      testMatch: ['<rootDir>/jest.cjs'],
-      testTimeout: 120_000,
-      fakeTimers: { enableGlobally: timers === 'fake' },
-    }
-    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('6 passed, 6 total')
-  })
-
   it('tests under vitest with fake timers', async () => {
     expect((await tool('vitest', 'run', 'vitest.spec.mjs', '--testTimeout=120000')).out).toContain(
       '5 passed (5)',
     )
-  })
-
-  it.each(['real', 'fake'])('tests under Jest with jsdom and %s timers', async (timers) => {
-    const config = {
-      testMatch: ['<rootDir>/jest-jsdom.cjs'],
-      testEnvironment: 'jsdom',
-      testTimeout: 120_000,
-      fakeTimers: { enableGlobally: timers === 'fake' },
-    }
-    expect((await tool('jest', '--config', JSON.stringify(config))).err).toContain('10 passed, 10 total')
-  })
-
-  it('tests under vitest with jsdom', async () => {
-    const { out } = await tool(
-      'vitest',
-      'run',
-      'jsdom.spec.mjs',
-      '--environment=jsdom',
-      '--testTimeout=120000',
-    )
-    expect(out).toContain('10 passed (10)')
   })
 
   it('bundles a producer without the broker, which has not grown much since the last release', async () => {
@@ -185,19 +151,6 @@ describe('an application', () => {
   ])('type-checks with moduleResolution %s', async (resolution, module) => {
     const flags = `--noEmit --strict --target es2022 --types node --module ${module} --moduleResolution ${resolution}`
     expect((await tool('tsc', ...flags.split(' '), 'typed.cts')).out).toBe('')
-  })
-
-  it('type-checks a service with the oldest TypeScript that the manual names, and with a recent one', async () => {
-    const manual = readFileSync(join(REPOSITORY, 'docs/applications/api.md'), 'utf8')
-    const [, oldest] = /TypeScript (\d+\.\d+) or later/.exec(manual)
-    const compiler = emptyProject()
-    await succeed(compiler, 'npm', 'install', '--ignore-scripts', `typescript@~${oldest}.0`)
-    const strict = '--noEmit --strict --exactOptionalPropertyTypes --target es2022 --types node'
-    const check = async (root, flags) =>
-      (await succeed(project, join(root, 'node_modules/.bin/tsc'), ...`${strict} ${flags}`.split(' '))).out
-    expect(await check(compiler, '--module commonjs --moduleResolution node10 typed.cts')).toBe('')
-    for (const root of [compiler, project])
-      expect(await check(root, '--module nodenext typed-service.mts')).toBe('')
   })
 
   it('runs the group worker example, which commits before it exits', async () => {

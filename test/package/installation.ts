@@ -1,7 +1,7 @@
 /** Runs npm and the installed package as a user would: outside the checkout, without this test run's environment. */
 import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
-import { cpSync, existsSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
 import { pipeline } from 'node:stream'
@@ -114,4 +114,11 @@ export async function expectWorkingCommand(installed) {
   expect(out).toMatch(/^events\t1\t1\t/)
   for (const path of ['/', '/console/millrace-console.js'])
     expect((await fetch(`http://${bootstrap}${path}`, { method: 'HEAD' })).status).toBe(200)
+}
+
+/** @returns The path of a tarball of this checkout's build. */
+export async function packCheckout() {
+  const directory = temporaryDirectory('tarball')
+  await succeed(REPOSITORY, 'npm', 'pack', '--ignore-scripts', '--pack-destination', directory)
+  return join(directory, readdirSync(directory)[0])
 }
