@@ -20,7 +20,8 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true 
   {
     file: 'test/client/browser-bundle.test.ts',
     title: /imports nothing but itself/,
-    reason: "The bundle has outgrown the test's fixed 460,000 bytes. bundle-sizes.slow.test.ts limits its growth.",
+    reason:
+      "The bundle has outgrown the test's fixed 460,000 bytes. bundle-sizes.slow.test.ts limits its growth.",
   },
   {
     file: 'test/node/test-cluster.test.ts',
