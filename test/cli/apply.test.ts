@@ -224,6 +224,7 @@ acls:
   expect(linked.errorMessage).toBeNull()
   const before = await state()
   for (const [content, message, login] of [
+    ['queues: [{ name: n, topicConfigs: { retention.share.groups: q } }]', 'leaves out queue n'],
     ['queues: [{ name: q, topic: other }]', 'queue q has the topic q, not other'],
     ['topics: [{ name: x_y-dead-letters }]\nqueues: [{ name: x.y }]', 'differ only in dots'],
     ['queues: [{ name: r }]', 'needs READ on its group', { username: 'shop', password: 'river' }],

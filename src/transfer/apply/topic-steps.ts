@@ -56,6 +56,7 @@ export async function planTopicsAndQueues(
   const plans = await mapConcurrently(topics, REQUESTS_AT_ONCE, (topic) => {
     const role = roleOf(topic.name, queues)
     const declared = withDefaultsForNull(topic, role)
+    checkRetainingGroups(declared, role)
     const found = existing.get(topic.name)
     return found === undefined
       ? planCreation(client, declared, role)
@@ -135,6 +136,18 @@ function withDefaultsForNull(topic: DeclaredTopic, { defaults }: Role): Declared
       : ([key, config] as const),
   )
   return { ...topic, configs: new Map(configs) }
+}
+
+/** Retention would delete the unfinished jobs of a queue that the list omits. An empty list is a deliberate choice. */
+function checkRetainingGroups({ name, configs }: DeclaredTopic, { queues }: Role): void {
+  const config = configs.get(RETAINING_GROUPS)
+  const listed = wordsOf(config?.value ?? '')
+  const omitted = listed.length === 0 ? undefined : queues.find((queue) => !listed.includes(queue))
+  if (omitted !== undefined)
+    throw new DeclarationError(
+      config!.path,
+      `${RETAINING_GROUPS} of topic ${name} leaves out queue ${omitted}, whose unfinished jobs would expire. Add it to the list`,
+    )
 }
 
 function checkNames(topics: readonly Pick<DeclaredTopic, 'name' | 'path'>[]): void {
