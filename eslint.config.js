@@ -2,6 +2,16 @@
 // switches that miss a case, conditions that are always true).
 import tseslint from 'typescript-eslint'
 
+const DEFAULT_EXPORT = {
+  selector: 'ExportDefaultDeclaration',
+  message: 'Export by name, so that a search finds every use.',
+}
+const FUNCTION_ASSIGNED_TO_PROPERTY = {
+  selector: 'AssignmentExpression[left.type="MemberExpression"] > :function.right',
+  message:
+    'V8 allocates this function in the old generation, where it keeps its request until a full collection. Assign it to a constant first.',
+}
+
 export default tseslint.config(
   {
     ignores: [
@@ -37,13 +47,7 @@ export default tseslint.config(
       '@typescript-eslint/no-confusing-void-expression': ['error', { ignoreArrowShorthand: true }],
       '@typescript-eslint/no-non-null-assertion': 'off', // the byte code indexes arrays whose bounds it has checked
       '@typescript-eslint/require-await': 'off', // ports are asynchronous; an adapter need not be
-      'no-restricted-syntax': [
-        'error',
-        {
-          selector: 'ExportDefaultDeclaration',
-          message: 'Export by name, so that a search finds every use.',
-        },
-      ],
+      'no-restricted-syntax': ['error', DEFAULT_EXPORT],
       eqeqeq: 'error',
       'no-console': 'error',
     },
@@ -65,6 +69,16 @@ export default tseslint.config(
     // They implement the members that are deprecated for programs.
     files: ['src/server/broker.ts', 'src/node/test-*.ts', 'src/sim/**'],
     rules: { '@typescript-eslint/no-deprecated': 'off' },
+  },
+  {
+    // Code that runs for each request or record.
+    files: [
+      'src/broker/{dispatch,forwarding,produce}/**',
+      'src/broker/handlers/{*,records/*}.ts',
+      'src/log/{journal,read,write}/**',
+      'src/client/queue/handler-pool.ts',
+    ],
+    rules: { 'no-restricted-syntax': ['error', DEFAULT_EXPORT, FUNCTION_ASSIGNED_TO_PROPERTY] },
   },
   { files: ['**/*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
   {

@@ -1,11 +1,16 @@
 /**
  * A set in insertion order that usually has no element or one. V8 reallocates a `Set` whenever it becomes empty, which costs about
  * 1,000 instructions; here the first element has a field of its own. Data plane.
+ *
+ * A `Set` that reallocates leaves its elements in the old table, and links that to the new one. Once a table is in the old generation,
+ * the chain keeps every later element, and the request that it refers to, until a full collection. Replacing the `Set` ends the chain.
  */
 export class SmallSet<T extends object> {
   /** Older than all of `#rest`, and not among them. */
   #first: T | null = null
   #rest: Set<T> | null = null
+  /** Since `#rest` was created. */
+  #deletions = 0
 
   get size(): number {
     return (this.#first === null ? 0 : 1) + (this.#rest?.size ?? 0)
@@ -18,12 +23,16 @@ export class SmallSet<T extends object> {
 
   delete(value: T): void {
     if (value === this.#first) this.#first = null
-    else this.#rest?.delete(value)
+    else if (this.#rest?.delete(value) === true && ++this.#deletions > this.#rest.size) {
+      this.#rest = this.#rest.size === 0 ? null : new Set(this.#rest)
+      this.#deletions = 0
+    }
   }
 
   clear(): void {
     this.#first = null
     this.#rest = null
+    this.#deletions = 0
   }
 
   /** A copy of the elements, oldest first. */

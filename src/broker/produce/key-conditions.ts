@@ -140,7 +140,8 @@ export class KeyConditions {
     }
     this.#bytes += table.offsets.sizeBytes - (known?.offsets.sizeBytes ?? 0)
     this.#tables.set(leader, table)
-    leader.onRetired = () => (this.#bytes -= table.offsets.sizeBytes)
+    const release = (): number => (this.#bytes -= table.offsets.sizeBytes)
+    leader.onRetired = release
     return table
   }
 }

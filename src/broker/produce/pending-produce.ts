@@ -31,10 +31,9 @@ export class PendingProduce {
   readonly ports: PendingProducePorts
   /** Monotonic time. */
   readonly deadlineMs: number
-  /** Called when the last batch gets its result. */
-  onComplete: (() => void) | null = null
   readonly #connection: Connection
   readonly #acks: 1 | -1
+  #onComplete: (() => void) | null = null
   #openCount = 0
   #appendedBytes = 0
   /** The head of a linked list of the appended batches. */
@@ -52,6 +51,11 @@ export class PendingProduce {
     return this.#openCount === 0
   }
 
+  /** Calls `task` when the last batch gets its result. */
+  whenComplete(task: () => void): void {
+    this.#onComplete = task
+  }
+
   /** Counts a batch of the request. Either `batchDone` or `awaitAck` must follow. */
   batchStarted(): void {
     this.#openCount++
@@ -63,7 +67,7 @@ export class PendingProduce {
     if (--this.#openCount > 0) return
     if (this.#endWatcher !== null) this.#connection.unwatchEnd(this.#endWatcher)
     this.#endWatcher = null
-    this.onComplete?.()
+    this.#onComplete?.()
   }
 
   /** Waits for the acknowledgement of an appended batch. A failure is written to `response`. */
@@ -83,10 +87,11 @@ export class PendingProduce {
   }
 
   #watchEnd(): void {
-    this.#endWatcher = () => {
+    const watcher = (): void => {
       for (let batch = this.#lastBatch; batch !== null; batch = batch.previous) batch.chargeUntilWritten()
     }
-    this.#connection.watchEnd(this.#endWatcher)
+    this.#endWatcher = watcher
+    this.#connection.watchEnd(watcher)
   }
 }
 

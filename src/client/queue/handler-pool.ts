@@ -199,7 +199,10 @@ export class HandlerPool<K, V> {
       )
     }
     const { onSettled, handlerTimeoutMs } = this.#config
-    if (onSettled !== undefined) lease.onSettled = (outcome) => this.#call(() => onSettled(outcome, record))
+    if (onSettled !== undefined) {
+      const report: typeof lease.onSettled = (outcome) => this.#call(() => onSettled(outcome, record))
+      lease.onSettled = report
+    }
     const cancelTimeout =
       handlerTimeoutMs === null
         ? null

@@ -153,7 +153,7 @@ async function handleFetch(
       lease?.release()
       return null
     }
-    if (exchange !== undefined && lease?.isEmpty === false) exchange.onSent = () => lease.release()
+    if (exchange !== undefined && lease?.isEmpty === false) exchange.onSent = lease.release.bind(lease)
     services.counters.fetchedBytes += results.bytes
     return answer(services, opened, targets, results.slices, request.isolationLevel, context)
   }

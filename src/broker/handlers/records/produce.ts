@@ -149,7 +149,7 @@ function handleProduce(
   }
   if (pending.isComplete) return lastStep === null ? answer() : lastStep.then(answer)
   return new Promise((resolve, reject) => {
-    pending.onComplete = () => resolve(answer())
+    pending.whenComplete(() => resolve(answer()))
     lastStep?.catch(reject)
   })
 }
