@@ -88,7 +88,8 @@ export class RecordsValidator {
     if (decoder !== null) {
       try {
         const block = batch.subarray(BATCH_HEADER_BYTES)
-        bytes = decoder.decompress(block, bytesMax)
+        // The result holds no view of these bytes.
+        bytes = decoder.decompressBorrowed?.(block, bytesMax) ?? decoder.decompress(block, bytesMax)
         start = 0
         assertInteroperable(decoder.name, block)
       } catch (error) {

@@ -5,6 +5,7 @@
  */
 import { createRequire } from 'node:module'
 import * as zlib from 'node:zlib'
+import { REUSED_BYTES_MAX, ReusedDecoder, type Engine } from './reused-decoder.ts'
 
 /** CRC-32C of `bytes`, going on from `seed` (the CRC of what comes before). */
 export type Crc32c = (bytes: Uint8Array, seed?: number) => number
@@ -27,11 +28,24 @@ export interface NativeCodec {
   compress(bytes: Uint8Array, level?: number): Uint8Array
   /** @throws {RangeError} When the output would pass `sizeMax` bytes. @throws {Error} When the input is damaged. */
   decompress(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array
+  /** A faster `decompress` for small blocks. @returns Borrowed until the next call; null if `decompress` must decide. @internal */
+  tryBorrow?(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array | null
 }
+
+const gzipDecoder = new ReusedDecoder(() => zlib.createGunzip(), true)
+/** A gzip member ends with the size of its content. */
+const GZIP_SIZE_BYTES = 4
 
 export const nativeGzip: NativeCodec = {
   compress: (bytes, level = zlib.constants.Z_DEFAULT_COMPRESSION) => zlib.gzipSync(bytes, { level }),
   decompress: (bytes, sizeMax) => bounded(sizeMax, (options) => zlib.gunzipSync(bytes, options)),
+  tryBorrow: (bytes, sizeMax) => (isSmallGzip(bytes) ? gzipDecoder.tryDecode(bytes, sizeMax) : null),
+}
+
+/** Only a hint, which saves decoding the start of a large block twice. */
+function isSmallGzip({ buffer, byteOffset, length }: Uint8Array): boolean {
+  if (length < GZIP_SIZE_BYTES) return false
+  return new DataView(buffer).getUint32(byteOffset + length - GZIP_SIZE_BYTES, true) <= REUSED_BYTES_MAX
 }
 
 /** `ZSTD_c_compressionLevel`, which the types of Node 20 lack. */
@@ -44,13 +58,17 @@ const RETAINED_RATIO_MAX = 4
 
 /** From Node 22.15 on; null before. */
 export function loadNativeZstd(): NativeCodec | null {
-  const { zstdCompressSync, zstdDecompressSync } = zlib as typeof zlib & Partial<ZstdFunctions>
-  if (zstdCompressSync === undefined || zstdDecompressSync === undefined) return null
+  const { zstdCompressSync, zstdDecompressSync, createZstdDecompress } = zlib as typeof zlib &
+    Partial<ZstdFunctions>
+  if (!zstdCompressSync || !zstdDecompressSync || !createZstdDecompress) return null
+  const decoder = new ReusedDecoder(createZstdDecompress, false)
   return {
     compress: (bytes, level = ZSTD_DEFAULT_LEVEL) =>
       zstdCompressSync(bytes, { params: { [ZSTD_LEVEL_PARAMETER]: level } }),
     decompress: (bytes, sizeMax, sizeHint = zlib.constants.Z_DEFAULT_CHUNK) =>
       decompressFrames(zstdDecompressSync, bytes, sizeMax, sizeHint),
+    tryBorrow: (bytes, sizeMax, sizeHint = 0) =>
+      sizeHint <= Math.min(sizeMax, REUSED_BYTES_MAX) ? decoder.tryDecode(bytes, sizeMax) : null,
   }
 }
 
@@ -92,6 +110,7 @@ function bounded(
 }
 
 interface ZstdFunctions {
+  createZstdDecompress: () => Engine
   zstdCompressSync(bytes: Uint8Array, options: { params: Record<number, number> }): Uint8Array
   zstdDecompressSync(
     bytes: Uint8Array,

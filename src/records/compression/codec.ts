@@ -29,4 +29,7 @@ export interface Codec {
    *   damaged or not of this codec.
    */
   decompress(bytes: Uint8Array, sizeMax: number): Uint8Array
+
+  /** As `decompress`, but the result is valid only until the next call of any codec. @internal */
+  decompressBorrowed?(bytes: Uint8Array, sizeMax: number): Uint8Array
 }

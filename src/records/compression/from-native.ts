@@ -2,32 +2,38 @@
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
-import { measureZstd } from './zstd-frames.ts'
+import { measureZstd, type ZstdSize } from './zstd-frames.ts'
 
 /** Assumed for a frame that does not declare its size. */
 const RATIO_TYPICAL = 8
 
 export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: NativeCodec): Codec {
+  const decompress = (bytes: Uint8Array, sizeMax: number, mayBorrow: boolean): Uint8Array => {
+    // This also rejects incomplete frames and trailing bytes, which some versions of Node ignore.
+    const measured = name === 'zstd' ? measureZstd(bytes) : undefined
+    const sizeHint = measured && expectedZstdSize(measured, bytes.length, sizeMax)
+    // A reused engine keeps the largest window that it has seen, so it would accept a match from beyond this frame's own.
+    const reusedSizeMax = Math.min(sizeMax, measured?.windowBytes ?? Infinity)
+    const borrowed = native.tryBorrow?.(bytes, reusedSizeMax, sizeHint) ?? null
+    if (borrowed !== null) return mayBorrow ? borrowed : borrowed.slice()
+    try {
+      return native.decompress(bytes, sizeMax, sizeHint)
+    } catch (error) {
+      // By name: under Jest, errors of the runtime belong to another realm.
+      if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
+      throw malformed(name, error instanceof Error ? error.message : 'it is corrupt', { cause: error })
+    }
+  }
   return {
     name,
     id,
     compress: (bytes, level) => native.compress(bytes, level),
-    decompress(bytes, sizeMax) {
-      const sizeHint = name === 'zstd' ? expectedZstdSize(bytes, sizeMax) : undefined
-      try {
-        return native.decompress(bytes, sizeMax, sizeHint)
-      } catch (error) {
-        // By name: under Jest, errors of the runtime belong to another realm.
-        if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })
-        throw malformed(name, error instanceof Error ? error.message : 'it is corrupt', { cause: error })
-      }
-    },
+    decompress: (bytes, sizeMax) => decompress(bytes, sizeMax, false),
+    decompressBorrowed: (bytes, sizeMax) => decompress(bytes, sizeMax, true),
   }
 }
 
-/** Also rejects incomplete frames and trailing bytes, which some versions of Node ignore. */
-function expectedZstdSize(bytes: Uint8Array, sizeMax: number): number {
-  const measured = measureZstd(bytes)
+function expectedZstdSize(measured: ZstdSize, blockBytes: number, sizeMax: number): number {
   if (measured.sizeClaimed !== null && measured.sizeClaimed > sizeMax) throw tooLarge('zstd', sizeMax)
-  return Math.min(sizeMax, measured.sizeMax, measured.sizeClaimed ?? RATIO_TYPICAL * bytes.length)
+  return Math.min(sizeMax, measured.sizeMax, measured.sizeClaimed ?? RATIO_TYPICAL * blockBytes)
 }

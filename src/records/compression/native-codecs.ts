@@ -15,6 +15,9 @@ export interface NativeCodec {
    * @throws {Error} When the input is damaged. Both become the cause of a `RecordError`.
    */
   decompress(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array
+
+  /** A faster `decompress` for small blocks. @returns Borrowed until the next call; null if `decompress` must decide. @internal */
+  tryBorrow?(bytes: Uint8Array, sizeMax: number, sizeHint?: number): Uint8Array | null
 }
 
 const codecs = new Map<'gzip' | 'zstd', NativeCodec>()

@@ -33,6 +33,8 @@ export interface ZstdSize {
   readonly sizeMax: number
   /** Bytes that the frames say they hold; null when one does not say. */
   readonly sizeClaimed: number | null
+  /** The smallest window of a frame. Infinity for a single frame that declares its size, which is decoded in one pass. */
+  readonly windowBytes: number
 }
 
 /**
@@ -42,6 +44,8 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
   if (bytes.length === 0) throw malformed('zstd', 'it is empty')
   let sizeMax = 0
   let sizeClaimed: number | null = 0
+  let windowBytes = Infinity
+  let frameCount = 0
   for (let position = 0; position < bytes.length;) {
     const magic = littleEndian(bytes, position, 4)
     if (magic >>> 4 === SKIPPABLE_MAGIC >>> 4) {
@@ -53,6 +57,8 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
     const descriptor = littleEndian(bytes, position + 4, 1)
     const isSingleSegment = (descriptor & 0x20) !== 0
     const hasCheck = (descriptor & 0x04) !== 0
+    frameCount++
+    if (!isSingleSegment) windowBytes = Math.min(windowBytes, windowOf(littleEndian(bytes, position + 5, 1)))
     position += isSingleSegment ? 5 : 6
     const dictionaryIdBytes = DICTIONARY_ID_BYTES[(descriptor & 3) as 0 | 1 | 2 | 3]
     if (littleEndian(bytes, position, dictionaryIdBytes) !== 0) {
@@ -78,7 +84,13 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
     position += hasCheck ? 4 : 0
     if (position > bytes.length) throw malformed('zstd', 'it is truncated')
   }
-  return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed }
+  if (frameCount === 1 && sizeClaimed !== null) windowBytes = Infinity
+  return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed, windowBytes }
+}
+
+/** window := exponent: 5 bits | eighths: 3 bits */
+function windowOf(descriptor: number): number {
+  return 2 ** (7 + (descriptor >> 3)) * (8 + (descriptor & 7))
 }
 
 /** An unsigned integer of 0 to 8 bytes; past 2^53 it is rounded, which no comparison here minds. */

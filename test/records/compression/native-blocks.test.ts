@@ -1,7 +1,7 @@
 import * as zlib from 'node:zlib'
 import { describe, expect, it, vi } from 'vitest'
 import { loadNativeLz4, loadNativeSnappy } from '../../../src/env/node/native-blocks.ts'
-import { loadNativeZstd } from '../../../src/env/node/native.ts'
+import { loadNativeZstd, nativeGzip } from '../../../src/env/node/native.ts'
 import { codecFromNative } from '../../../src/records/compression/from-native.ts'
 import { createLz4, lz4 } from '../../../src/records/compression/lz4.ts'
 import { createSnappy, snappy } from '../../../src/records/compression/snappy.ts'
@@ -117,6 +117,34 @@ it.runIf(loadNativeZstd())(
   },
 )
 
+describe.each([['gzip', nativeGzip], ...(loadNativeZstd() === null ? [] : [['zstd', loadNativeZstd()]])])(
+  'the reused engine of %s',
+  (name, native) => {
+    const reused = codecFromNative(name, 1, native)
+    const fresh = codecFromNative(name, 1, { ...native, tryBorrow: undefined })
+
+    it('judges a block as a new engine does, whatever came before it', () => {
+      const text = events(600)
+      const block = new Uint8Array(native.compress(text))
+      const odd = [
+        Buffer.concat([block, block]),
+        Buffer.concat([block, Buffer.alloc(4)]),
+        native.compress(events(5000)),
+      ]
+      for (const bytes of [...damaged(block), ...odd]) {
+        expect(verdict(reused, bytes, 2000)).toBe(verdict(fresh, bytes, 2000))
+        expect(native.tryBorrow(block, 600)).toEqual(text)
+      }
+    })
+
+    it('lends its buffer only on request, and reads blocks beyond its size', () => {
+      const texts = [300, 2 ** 20, 2 ** 20 + 1, 301].map(events)
+      const results = texts.map((text) => reused.decompress(native.compress(text), 2 ** 21))
+      expect(results.map((result, index) => Buffer.compare(result, texts[index]))).toEqual([0, 0, 0, 0])
+    })
+  },
+)
+
 describe.runIf(loadNativeZstd())('native zstd', () => {
   const native = codecFromNative('zstd', 4, loadNativeZstd())
 
@@ -137,6 +165,26 @@ describe.runIf(loadNativeZstd())('native zstd', () => {
         expect(found).toBe(expected)
       }
     }
+  })
+
+  it('rejects a match from beyond the window, also after a frame with a larger one', () => {
+    const block = (type, isLast, content) => {
+      const header = Buffer.alloc(3)
+      header.writeUIntLE((content.length << 3) | (type << 1) | Number(isLast), 0, 3)
+      return [header, content]
+    }
+    // No literals, and one sequence whose codes are each given once. Its offset is 8000.
+    const match = Buffer.of(0, 1, 0x54, 0, 12, 5, 8003 & 255, 8003 >> 8)
+    const frame = (window) =>
+      Buffer.concat([
+        Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, window),
+        ...Array.from({ length: 8 }, () => block(0, false, events(1024))).flat(),
+        ...block(2, true, match),
+      ])
+    const [twoMebibytes, oneKibibyte] = [11 << 3, 0]
+
+    expect(native.decompress(frame(twoMebibytes), 2 ** 20)).toHaveLength(8200)
+    expect(verdict(native, frame(oneKibibyte), 2 ** 20)).toMatch(/^RECORDS_COMPRESSED_MALFORMED/)
   })
 
   it('bounds the output of all frames together, and the number of calls', () => {
