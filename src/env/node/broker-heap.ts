@@ -2,7 +2,7 @@
  * Tunes V8's garbage collector in a process that runs only a broker (`StartBrokerOptions.ownsProcess`).
  *
  * A broker's heap is small. Most of its garbage is outside the heap: each read of a socket or a file allocates a buffer that is needed
- * for milliseconds.
+ * for milliseconds. Such a buffer must die young, because every 64 MB in the old generation cause a full collection.
  */
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -15,10 +15,10 @@ const MIB = 2 ** 20
  */
 const GROWTH_PERCENT = 250
 /**
- * The size of each of the young generation's two halves. With 2 MiB, the requests of 100 producers survive two collections while they
- * wait for replication, and are promoted. V8's own limit of 16 MiB takes more memory.
+ * The size of each of the young generation's two halves. With less, the requests of 100 producers survive two collections while they
+ * wait for replication, and are promoted. V8's own limit is larger from Node 24, and takes more memory for no gain.
  */
-const SEMI_SPACE_BYTES_MAX = 8 * MIB
+const SEMI_SPACE_BYTES_MAX = 16 * MIB
 /** Little enough that V8 does not double the young generation twice between two checks. */
 const BYTES_BETWEEN_CHECKS = MIB / 4
 /** Growth is allowed only this long after a check: work that reads nothing would not stop it. */
@@ -26,8 +26,8 @@ const GROWTH_WINDOW_MS = 100
 
 /** From V8 13 (Node 24), buffers cause a full collection for every 64 MB received, unless young collections are requested. */
 export const NEEDS_YOUNG_COLLECTIONS = Number.parseInt(process.versions.v8, 10) >= 13
-/** More than a log's tail cache (4 MiB): what survives two young collections is left to the full ones. */
-export const BYTES_BETWEEN_COLLECTIONS = 8 * MIB
+/** More than a producer's requests in flight plus a log's tail cache: what survives two young collections is left to the full ones. */
+export const BYTES_BETWEEN_COLLECTIONS = 16 * MIB
 
 /**
  * glibc returns free memory to the system once it exceeds twice the largest block that was freed so far. With buffers of 1 MiB it does so
@@ -40,6 +40,7 @@ let growthFactor: number | null = null
 let collectYoung: (() => void) | null = null
 let bytesSinceCheck = 0
 let bytesSinceCollection = 0
+let youngBytesAtCheck = 0
 
 export function tuneBrokerHeap(): void {
   Buffer.allocUnsafeSlow(LARGEST_BLOCK_BYTES)
@@ -76,6 +77,9 @@ export function readIntoBuffers(bytes: number): void {
 function limitYoungGeneration(): void {
   const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')
   if (space === undefined) return
+  // V8 has collected by itself. Another collection soon afterwards would promote every request in progress.
+  if (space.space_used_size < youngBytesAtCheck) bytesSinceCollection = 0
+  youngBytesAtCheck = space.space_used_size
   setGrowthFactor(2 * (space.space_used_size + space.space_available_size) <= SEMI_SPACE_BYTES_MAX ? 2 : 1)
 }
 

@@ -78,11 +78,11 @@ async function semiSpaceAfter(bytesPerTurn: number, startsWorker = false): Promi
   return Number(stdout)
 }
 
-it('lets the young generation grow to 8 MiB under load, and no further', async () => {
+it('lets the young generation grow to 16 MiB under load, and no further', async () => {
   const size = await semiSpaceAfter(2 ** 18)
 
-  expect(size).toBeGreaterThan(7)
-  expect(size).toBeLessThan(9)
+  expect(size).toBeGreaterThan(15)
+  expect(size).toBeLessThan(17)
 })
 
 it('keeps the young generation small for work that reads nothing', async () => {
