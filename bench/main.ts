@@ -18,6 +18,7 @@ import { mixedSuite } from './compare/mixed-suite.ts'
 import { SUITES, SUSTAINED_WORKLOAD, type SuiteName } from './compare/names.ts'
 import { neighboursSuite } from './compare/neighbours-suite.ts'
 import { partitionsSuite } from './compare/partitions-suite.ts'
+import type { WarmUpCurve } from './compare/warm-up.ts'
 import { HEADLINE_CASES, SUSTAINED_CASES } from './compare/sustained-cases.ts'
 import { DEFAULT_ENTRANTS, SUSTAINED_ENTRANTS, sustainedSuite } from './compare/sustained-suite.ts'
 import { diffReports } from './diff.ts'
@@ -97,7 +98,11 @@ program
     `of each timed run (${SECONDS_DEFAULT}; ${TOY_SECONDS} at toy size)`,
     parseDuration,
   )
-  .option('--warm-up <seconds>', `of each system (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`, parseSeconds)
+  .option(
+    '--warm-up <seconds>',
+    `of each system, at least (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`,
+    parseSeconds,
+  )
   .option('--baseline <path>', 'a built checkout of another commit')
   .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
   .option(
@@ -126,7 +131,11 @@ program
     `of each entrant in each round (${SUSTAINED.seconds}; ${SUSTAINED.toySeconds} at toy size)`,
     parseDuration,
   )
-  .option('--warm-up <seconds>', `of each cluster (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`, parseSeconds)
+  .option(
+    '--warm-up <seconds>',
+    `of each cluster, at least (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`,
+    parseSeconds,
+  )
   .option('--toy', 'small sizes: shows that the systems can be driven', false)
   .option('--baseline <path>', 'a built checkout of another commit, as a further entrant')
   .option(
@@ -191,6 +200,7 @@ program
     else console.log(formatReport(report))
   })
 
+const warmUps: WarmUpCurve[] = []
 const interruption = new AbortController()
 
 interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile' | 'durability'> {
@@ -232,6 +242,8 @@ function compareOptionsOf(
     if (!absent.some(({ system }) => system === absence.system)) absent.push(absence)
   }
   return {
+    onWarmedUp: (curve) => warmUps.push(curve),
+    warmsOwnClient: true,
     ...{ wanted, onAbsent, client: options.client, packages: resolve(options.packages) },
     baseline: options.baseline === undefined ? null : resolve(options.baseline),
     durationMs: 1e3 * (options.seconds ?? (options.toy ? TOY_SECONDS : SECONDS_DEFAULT)),
@@ -260,7 +272,7 @@ async function sustained(options: SustainedCommandOptions): Promise<void> {
   const repeat = options.rounds ?? (options.toy ? SUSTAINED.toyRounds : SUSTAINED.rounds)
   const wanted = options.entrants.some((name) => name.startsWith('kafka')) ? [] : ['millrace']
   const shared = compareOptionsOf(wanted, { ...options, seconds, client: 'franz-go' }, absent)
-  const suite = sustainedSuite(shared, { ...options, interruption })
+  const suite = sustainedSuite({ ...shared, warmsOwnClient: false }, { ...options, interruption })
   const run = { ...options, repeat, durability: 'disk', only: '', profile: false } as const
   const latest: { saved?: { report: Report; path: string } } = {}
   try {
@@ -326,6 +338,7 @@ async function measure(
     environment,
     cases,
     absent,
+    warmUps,
   }
   for (const workload of chosen) {
     const onProgress = (text: string) => void process.stderr.write(`${text}\n`)

@@ -6,8 +6,14 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { drawPictures } from './chart.ts'
 import { comparisonTable, TABLE_LEGEND } from './compare/comparison-table.ts'
-import { SUITE_WORKLOADS, SUSTAINED_WORKLOAD } from './compare/names.ts'
-import { RATIO_LEGEND, sustainedNotes, sustainedRatios, sustainedTable } from './compare/sustained-table.ts'
+import { isBaseline, splitName, SUITE_WORKLOADS, SUSTAINED_WORKLOAD } from './compare/names.ts'
+import {
+  RATIO_LEGEND,
+  sustainedNotes,
+  sustainedRatios,
+  sustainedTable,
+  warmUpTable,
+} from './compare/sustained-table.ts'
 import { formatNumber, formatSpread } from './core/format.ts'
 import { formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
@@ -28,13 +34,19 @@ const markersOf = (report: Report): readonly [string, string] =>
   isComparison(report) ? [COMPARED_BEGIN_MARKER, COMPARED_END_MARKER] : [BEGIN_MARKER, END_MARKER]
 
 /**
- * Replaces what stands between the markers of the document, and writes its pictures beside it.
+ * Replaces what stands between the markers of the document, and writes its pictures beside it. A baseline is left out: the
+ * manual describes one release.
  *
  * @param note - What a reader must know of this run; stands above the figures.
  * @returns The paths that were written.
  * @throws {Error} If the document has not exactly one pair of markers.
  */
-export function writeDocument(report: Report, path: string, note?: string): string[] {
+export function writeDocument(whole: Report, path: string, note?: string): string[] {
+  const report = {
+    ...whole,
+    cases: whole.cases.filter(({ name }) => !isBaseline(splitName(name).system)),
+    warmUps: (whole.warmUps ?? []).filter(({ system }) => !isBaseline(system)),
+  }
   const pictures = drawPictures(report).map(({ name, svg }) => ({
     name: `${basename(path, '.md')}-${name}.svg`,
     svg,
@@ -83,6 +95,7 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
     ...pictures.map((name) => `![${name.replace(/\.svg$/, '').replaceAll('-', ' ')}](${name})`),
     ...formatComparison(cases),
     ...formatSustained(cases.filter(({ workload }) => workload === SUSTAINED_WORKLOAD)),
+    ...formatWarmUps(report),
     ...absent.map(({ system, why }) => `Left out: ${system}: ${why}.`),
     ...workloads
       .filter((workload) => !COMPARISONS.includes(workload))
@@ -107,6 +120,11 @@ function formatSustained(cases: readonly CaseResult[]): string[] {
     ...sustainedNotes(cases),
     ...(ratios.rows.length === 0 ? [] : [RATIO_LEGEND, markdownTable(ratios.header, ratios.rows)]),
   ]
+}
+
+function formatWarmUps({ warmUps = [] }: Report): string[] {
+  const { legend, header, rows } = warmUpTable(warmUps)
+  return rows.length === 0 ? [] : [legend, markdownTable(header, rows)]
 }
 
 /** One row per case. The JSON report has the metrics that are left out. */

@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import type { Environment } from './environment.ts'
 import { formatBytes, formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
+import type { WarmUpCurve } from './compare/warm-up.ts'
 import type { Conditions } from './workload.ts'
 
 export interface Report {
@@ -22,6 +23,7 @@ export interface Report {
   readonly cases: readonly CaseResult[]
   /** Systems that are not installed, and cases that failed. */
   readonly absent?: readonly Absence[]
+  readonly warmUps?: readonly WarmUpCurve[]
 }
 
 /** A system, a client of one, or a case that could not be measured. */

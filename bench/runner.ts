@@ -119,7 +119,9 @@ async function runInTurn(
   const warmUpRounds = options.isToy || warmsItself || options.profileDirectory !== null ? 0 : 1
   for (const section of new Set(cases.map((each) => each.section))) {
     for (let round = -warmUpRounds; round < options.repetitions; round++) {
-      const turns = cases.filter((each) => each.section === section && measured.has(each))
+      const turns = cases.filter(
+        (each) => each.section === section && measured.has(each) && !(each.isSingle === true && round > 0),
+      )
       for (const each of round % 2 === 0 ? turns : turns.toReversed()) {
         try {
           await runOnce(each, round)

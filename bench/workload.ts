@@ -40,6 +40,8 @@ export interface Case {
   readonly name: string
   /** Cases of one section take turns. Sections run one after the other. */
   readonly section?: string
+  /** It runs once, however many rounds there are. */
+  readonly isSingle?: boolean
   readonly conditions: Conditions
   /** Does the work once. Called again for every repetition. */
   run(): Promise<Measurement>

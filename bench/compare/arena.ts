@@ -10,7 +10,8 @@ import type { Absence } from '../report.ts'
 import type { Measured } from '../usage.ts'
 import type { Case, Conditions, Measurement, Workload } from '../workload.ts'
 import type { ClientName } from '../load/generator.ts'
-import { caseName, SUITE_WORKLOADS, SUSTAINED_WORKLOAD, type SuiteName } from './names.ts'
+import { caseName, SUITE_WORKLOADS, SUSTAINED_WORKLOAD, SYSTEM, type SuiteName } from './names.ts'
+import { warmUntilFlat, type WarmUpCurve } from './warm-up.ts'
 
 export interface CompareOptions {
   readonly packages: string
@@ -20,12 +21,15 @@ export interface CompareOptions {
   readonly baseline: string | null
   /** For the cases that name no client. */
   readonly client: ClientName
-  /** Of each system. */
+  /** Of each system, at least. */
   readonly warmUpMs: number
+  /** Whether the warm-up also runs our own client, whose process needs one too. */
+  readonly warmsOwnClient: boolean
   /** Of each timed run. */
   readonly durationMs: number
   /** Told of each system or client that cannot be measured here. */
   readonly onAbsent: (absence: Absence) => void
+  readonly onWarmedUp: (curve: WarmUpCurve) => void
 }
 
 export interface CaseSpec<T> {
@@ -34,6 +38,8 @@ export interface CaseSpec<T> {
   /** Default: `what`, so that the systems take turns. */
   readonly section?: string | undefined
   readonly conditions: Conditions
+  /** The case then runs once, for this long. */
+  readonly singleMs?: number | undefined
   /** Starts what the case needs. Neither measured nor under the deadline. */
   readonly open: () => Promise<T>
   readonly run: (opened: T) => Promise<Measurement>
@@ -41,6 +47,8 @@ export interface CaseSpec<T> {
   readonly abort?: (opened: T) => Promise<void>
 }
 
+/** A JVM's curve has plateaus that look flat for a minute or more, so Kafka's least warm-up is this many times as long. */
+const KAFKA_WARM_UP_FACTOR = 6
 const CASE_MS_MAX = 150_000
 const IDLE_CORES = 0.3
 const IDLE_SAMPLE_MS = 200
@@ -82,10 +90,15 @@ export class Arena {
     })
   }
 
-  /** Calls `turn` until the warm-up time has passed, which is the same for every system. */
-  async warmUp(turn: (index: number) => Promise<void>, durationMs = this.options.warmUpMs): Promise<void> {
-    const endMs = performance.now() + durationMs
-    for (let index = 0; performance.now() < endMs; index++) await this.withDeadline(turn(index))
+  /** Calls `turn` until the system's CPU time per record has stopped falling, and records that curve. */
+  async warmUp(
+    { system, load }: Pick<WarmUpCurve, 'system' | 'load'>,
+    turn: () => Promise<readonly Measurement[]>,
+    durationMsMin = this.options.warmUpMs,
+  ): Promise<void> {
+    const factor = system.startsWith(SYSTEM.kafka) ? KAFKA_WARM_UP_FACTOR : 1
+    const curve = await warmUntilFlat(() => this.withDeadline(turn()), factor * durationMsMin)
+    if (curve.points.length > 0) this.options.onWarmedUp({ system, load, ...curve })
   }
 
   /** Runs `task` before the first case of another section. */
@@ -93,10 +106,11 @@ export class Arena {
     this.#atSectionEnd.push(task)
   }
 
-  caseOf<T>({ system, what, section = what, conditions, open, run, abort }: CaseSpec<T>): Case {
+  caseOf<T>({ system, what, section = what, conditions, singleMs, open, run, abort }: CaseSpec<T>): Case {
     return {
       name: caseName(system, what),
       section,
+      isSingle: singleMs !== undefined,
       conditions,
       run: async () => {
         const isNewSection = section !== this.#section
@@ -105,7 +119,7 @@ export class Arena {
         const opened = await open()
         await this.#settle(isNewSection ? SECTION_SETTLE_MS_MAX : SETTLE_MS_MAX)
         try {
-          return await this.withDeadline(run(opened))
+          return await this.withDeadline(run(opened), singleMs)
         } catch (error) {
           await abort?.(opened)
           throw error
@@ -115,8 +129,8 @@ export class Arena {
   }
 
   /** @throws {Error} If `work` takes much longer than a timed run. */
-  async withDeadline<T>(work: Promise<T>): Promise<T> {
-    const limitMs = CASE_MS_MAX + this.options.durationMs
+  async withDeadline<T>(work: Promise<T>, durationMs = this.options.durationMs): Promise<T> {
+    const limitMs = CASE_MS_MAX + durationMs
     const finished = new AbortController()
     const expire = async (): Promise<never> => {
       await sleep(limitMs, null, { signal: finished.signal, ref: false })

@@ -7,10 +7,12 @@ import type { ClientName, Generator } from '../load/generator.ts'
 import { findGenerator } from '../generators/open-generator.ts'
 import { kafka, startServingKafka } from '../peers/kafka.ts'
 import { isWanted } from '../peers/system.ts'
+import type { Measurement } from '../workload.ts'
 import { once, type Arena } from './arena.ts'
 import type { ClusterTls } from './cluster-tls.ts'
 import { SYSTEM, type SystemName } from './names.ts'
 import { TopicCluster, type Servers, type TopicSettings, type Write } from './topic-cluster.ts'
+import { MIXED_LOAD } from './warm-up.ts'
 
 /** A cluster with the settings of its topics. */
 export interface Entrant<S extends Servers = Servers> {
@@ -40,16 +42,26 @@ export const BULK: Write = {
   ratePerSecond: null,
 }
 
-/** A just-in-time compiler needs to see each path often. `millrace` warms up the process of that generator too. */
-const WARM_UP: readonly { partitions: number; load: Write; reads?: true; client?: ClientName }[] = [
+interface WarmUpLoad {
+  readonly partitions: number
+  readonly load: Write
+  readonly reads?: true
+  readonly client?: ClientName
+}
+
+/** A just-in-time compiler needs to see each path often, which small requests achieve soonest. */
+const TLS_WARM_UP: readonly WarmUpLoad[] = [
   { partitions: 3, load: BULK, reads: true },
-  { partitions: 16, load: { ...BULK, producers: 32, inFlightBytes: 2 ** 18 } },
-  { partitions: 3, load: { ...BULK, ratePerSecond: 4000 } },
-  { partitions: 64, load: { ...BULK, recordBytes: 100 } },
-  { partitions: 3, load: { ...BULK, compression: 'lz4' } },
-  { partitions: 3, load: { ...BULK, compression: 'zstd' } },
-  { partitions: 3, load: BULK, reads: true, client: 'millrace' },
+  { partitions: 3, load: { ...BULK, ratePerSecond: 4000, isFollowed: true } },
 ]
+const WARM_UP: readonly WarmUpLoad[] = [
+  ...TLS_WARM_UP,
+  { partitions: 16, load: { ...BULK, producers: 32, inFlightBytes: 2 ** 18, isFollowed: true } },
+  { partitions: 32, load: { ...BULK, recordBytes: 100 } },
+  { partitions: 3, load: { ...BULK, compression: 'lz4', inFlightBytes: 2 ** 18 } },
+  { partitions: 3, load: { ...BULK, compression: 'zstd', inFlightBytes: 2 ** 18 } },
+]
+const OWN_CLIENT_WARM_UP: WarmUpLoad = { partitions: 3, load: BULK, reads: true, client: 'millrace' }
 const WARM_UP_TURN_MS = 1500
 
 const DISK: TopicSettings = { durability: 'disk' }
@@ -92,7 +104,7 @@ export async function findEntrants(
     options.onAbsent({ system: kafka.name, why })
     return { builds, all: builds }
   }
-  const cluster = enter(arena, null, KAFKA_DEFAULT, tls, () =>
+  const cluster = enter(arena, SYSTEM.kafka, null, KAFKA_DEFAULT, tls, () =>
     startServingKafka(
       context,
       join(context.directory, `kafka${suffixOf(tls, roundTripMs)}`),
@@ -126,7 +138,7 @@ export function buildEntrants(
     context.directory,
     names[0].toLowerCase().replace(' ', '-') + suffixOf(tls, roundTripMs),
   )
-  const cluster = enter(arena, library, DISK, tls, () =>
+  const cluster = enter(arena, names[0], library, DISK, tls, () =>
     ClusterProcess.start(
       context,
       { directory, main, settings: { ...settings, ...tls?.millrace } },
@@ -142,6 +154,7 @@ function suffixOf(tls: ClusterTls | undefined, roundTripMs: number): string {
 
 function enter<S extends Servers>(
   arena: Arena,
+  system: SystemName,
   library: string | null,
   settings: TopicSettings,
   tls: ClusterTls | undefined,
@@ -156,13 +169,25 @@ function enter<S extends Servers>(
   const started = arena.enter(async () => new TopicCluster(arena.context, await start(), tls?.ca))
   const open = once(async () => {
     const cluster = await started()
-    await arena.warmUp(async (turn) => {
-      const { partitions, load, reads, client = arena.options.client } = WARM_UP[turn % WARM_UP.length]!
-      const generator = generatorOf(client) ?? generatorOf('millrace')!
-      await cluster.withTopic(settings, partitions, async (spec) => {
-        await cluster.write(generator, spec, load, { leadInMs: 0, durationMs: WARM_UP_TURN_MS })
-        if (reads === true) await (await cluster.prepareRead(generator, spec, 0))()
-      })
+    const loads = [
+      ...(tls ? TLS_WARM_UP : WARM_UP),
+      ...(arena.options.warmsOwnClient ? [OWN_CLIENT_WARM_UP] : []),
+    ]
+    await arena.warmUp({ system, load: tls ? `${MIXED_LOAD}, TLS` : MIXED_LOAD }, async () => {
+      const writes: Measurement[] = []
+      for (const { partitions, load, reads, client = arena.options.client } of loads) {
+        const generator = generatorOf(client) ?? generatorOf('millrace')!
+        // Only franz-go can read meanwhile.
+        const { isFollowed, ...unfollowed } = load
+        const order = isFollowed && client === 'franz-go' && generatorOf(client) !== null ? load : unfollowed
+        await cluster.withTopic(settings, partitions, async (spec) => {
+          writes.push(
+            await cluster.write(generator, spec, order, { leadInMs: 0, durationMs: WARM_UP_TURN_MS }),
+          )
+          if (reads === true) await (await cluster.prepareRead(generator, spec, 0))()
+        })
+      }
+      return writes
     })
     return cluster
   })

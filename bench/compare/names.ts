@@ -34,6 +34,9 @@ export const SYSTEM = {
 
 export type SystemName = (typeof SYSTEM)[keyof typeof SYSTEM]
 
+export const isBaseline = (system: string): boolean =>
+  system === SYSTEM.baselineDisk || system === SYSTEM.baselineOs
+
 export const caseName = (system: string, what: string): string => `${system}${SEPARATOR}${what}`
 
 export function splitName(name: string): { readonly system: string; readonly what: string } {

@@ -15,9 +15,15 @@ export interface SustainedCase {
   readonly hasTls?: true
   /** The load fills the topic once, and the rounds read it from the page cache. */
   readonly isRead?: true
+  /** The rate is this share of what the slower of Millrace and Kafka reached in `PEAK_CASE`, which then runs first. */
+  readonly shareOfPeak?: number
+  /** Millrace alone runs the load once, for this long. */
+  readonly singleMs?: number
   /** Retention keeps this much of the whole topic. */
   readonly retainedBytes: number
 }
+
+export const PEAK_CASE = 'p1'
 
 /** At full speed: four times what a consumer may lag. */
 const RETAINED_BYTES = 128 * 2 ** 20
@@ -49,6 +55,12 @@ export const SUSTAINED_CASES: Readonly<Record<string, SustainedCase>> = {
     ...caseOf('franz-go at 2,000/s', 1, { ratePerSecond: 2000 }),
     retainedBytes: 4 * SLOW_RETAINED_BYTES,
   },
+  third: {
+    ...caseOf('franz-go at a third of the peak', 1),
+    shareOfPeak: 1 / 3,
+    retainedBytes: RETAINED_BYTES / 2,
+  },
+  long: { ...caseOf('franz-go for 20 minutes', 1), singleMs: 20 * 60_000 },
   perf1: { ...caseOf('kafka-producer-perf-test', 1), tool: 'ProducerPerformance' },
   perf12: { ...caseOf('kafka-producer-perf-test', 12), tool: 'ProducerPerformance' },
   e2e: { ...caseOf('kafka-e2e-latency', 1), tool: 'EndToEndLatency', retainedBytes: SLOW_RETAINED_BYTES / 4 },
@@ -58,10 +70,12 @@ export const HEADLINE_CASES: readonly string[] = [
   'p1',
   'p128',
   'read128',
+  '100b',
   'lz4',
   'zstd',
-  'perf12',
-  'e2e',
+  'producers',
+  'paced',
+  'third',
   'tls',
-  'tls-lz4',
+  'long',
 ]

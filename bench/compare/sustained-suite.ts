@@ -21,8 +21,10 @@ import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
 import { prepareClusterTls, type ClusterTls } from './cluster-tls.ts'
 import { buildEntrants, BULK, findEntrants, type Entrant } from './entrants.ts'
 import { SUSTAINED_WORKLOAD, SYSTEM, type SystemName } from './names.ts'
-import { SUSTAINED_CASES, type SustainedCase } from './sustained-cases.ts'
-import { measureOutcome, withDeleted, type TopicCluster } from './topic-cluster.ts'
+import { geometricMean } from './paired-ratio.ts'
+import { PEAK_CASE, SUSTAINED_CASES, type SustainedCase } from './sustained-cases.ts'
+import { withTimeline, type Sample } from './timeline.ts'
+import { measureOutcome, withDeleted, type TopicCluster, type Write } from './topic-cluster.ts'
 
 /** In the order of their turns. The two clusters of this build are farthest apart, so their ratio does not understate the noise. */
 export const SUSTAINED_ENTRANTS: Readonly<Record<string, SystemName>> = {
@@ -67,14 +69,14 @@ const SEGMENT_MS_PER_PARTITION = 50
 /** Before the first round, segments roll this many times as often, because waiting for them measures nothing. */
 const FILL_SPEEDUP = 4
 /** The share of a cluster's warm-up time that each case adds with its own load, at least. */
-const FILL_WARM_UP_SHARE = 1 / 20
-const FILL_TURN_MS = 2000
+const CASE_WARM_UP_SHARE = 1 / 10
+const FILL_TURN_MS = 1500
 const FILL_MS_MAX = 300_000
 const LEAD_IN_MS = 200
 /** The run ends if the volume has less space than this. It takes several seconds to write as much. */
 const FREE_BYTES_MIN = 4e9
 const FREE_CHECK_MS = 500
-const TOY = { count: 8, retentionDivisor: 4 } as const
+const TOY = { count: 8, retentionDivisor: 4, singleMs: 2000 } as const
 
 export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions): Workload {
   return suiteOf(SUSTAINED_WORKLOAD, options, async (arena) => {
@@ -102,7 +104,9 @@ export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions
     ]
     const openStream = names.includes(SYSTEM.rabbitmq) ? await findRabbitmq(arena) : null
     const whyNoTools = await clients.tools.findObstacle()
-    return chosen.cases.flatMap((key) => {
+    const peak = new PeakRate()
+    const needsPeak = chosen.cases.some((key) => SUSTAINED_CASES[key]!.shareOfPeak !== undefined)
+    return [...new Set([...(needsPeak ? [PEAK_CASE] : []), ...chosen.cases])].flatMap((key) => {
       const plan = context.isToy ? toyOf(SUSTAINED_CASES[key]!) : SUSTAINED_CASES[key]!
       if (plan.tool !== undefined && whyNoTools !== null) {
         options.onAbsent({ system: "Kafka's tools", why: whyNoTools })
@@ -111,20 +115,23 @@ export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions
       const entries = names.flatMap((name): Entry[] => {
         // Flushing changes only the writes.
         if (plan.isRead && name === SYSTEM.kafkaFlush) return []
+        if (plan.singleMs !== undefined && name !== SYSTEM.disk) return []
         const entrant = (plan.hasTls ? encrypted : plain).find((each) => each.name === name)
         if (entrant !== undefined) {
           const { durability } = entrant.settings
-          return [
-            {
-              name,
-              durability,
-              acks: 'all',
-              open: once(() => (plan.isRead ? openBacklog : openTopic)(arena, clients, entrant, plan)),
-            },
-          ]
+          const open = async (): Promise<Subject> => {
+            const subject = await (plan.isRead ? openBacklog : openTopic)(
+              arena,
+              clients,
+              entrant,
+              peak.resolve(plan),
+            )
+            return key === PEAK_CASE ? peak.observe(name, subject) : subject
+          }
+          return [{ name, durability, acks: 'all', open: once(open) }]
         }
-        if (plan.hasTls) return []
-        if (name === SYSTEM.diskAlone && key === 'p1') {
+        if (plan.hasTls || plan.shareOfPeak !== undefined) return []
+        if (name === SYSTEM.diskAlone && key === PEAK_CASE) {
           const measure = (): Promise<Measurement> =>
             measureSharedDisk(join(context.directory, 'disk-alone'), REPLICAS, context.isToy)
           return [{ name, durability: 'disk', acks: null, open: async () => ({ measure }) }]
@@ -139,6 +146,36 @@ export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions
   })
 }
 
+/** The rates of Millrace and Kafka in the rounds of `PEAK_CASE`. */
+class PeakRate {
+  readonly #bySystem = new Map<SystemName, number[]>([
+    [SYSTEM.disk, []],
+    [SYSTEM.kafka, []],
+  ])
+
+  observe(system: SystemName, subject: Subject): Subject {
+    return {
+      measure: async (durationMs) => {
+        const measurement = await subject.measure(durationMs)
+        this.#bySystem.get(system)?.push(measurement.metrics.find(({ name }) => name === 'records')!.value)
+        return measurement
+      },
+    }
+  }
+
+  /** Sets the rate of a case with `shareOfPeak`. @throws {Error} If no peak was measured. */
+  resolve(plan: SustainedCase): SustainedCase {
+    if (plan.shareOfPeak === undefined) return plan
+    const peaks = [...this.#bySystem.values()].filter((rates) => rates.length > 0).map(geometricMean)
+    if (peaks.length === 0)
+      throw new Error(`Cannot set the rate: ${PEAK_CASE} has no result; add millrace or kafka to --entrants`)
+    return {
+      ...plan,
+      load: { ...plan.load, ratePerSecond: Math.ceil(plan.shareOfPeak * Math.min(...peaks)) },
+    }
+  }
+}
+
 /** All entries are opened before the first is measured, so that the first round is paired as closely as the others. */
 function casesOf(
   arena: Arena,
@@ -150,6 +187,7 @@ function casesOf(
   const {
     title,
     partitions,
+    singleMs,
     load: { recordBytes, ratePerSecond },
   } = plan
   const shared = {
@@ -172,30 +210,35 @@ function casesOf(
       system: name,
       what: title,
       conditions: { ...shared, durability, acks },
+      singleMs,
       open: async () => {
         await openAll()
         signal.throwIfAborted()
         return open()
       },
-      run: (subject) => subject.measure(arena.options.durationMs),
+      run: (subject) => subject.measure(singleMs ?? arena.options.durationMs),
       abort,
     }),
   )
 }
 
-/** Warms up with the case's own load until retention has deleted. */
-async function fill(arena: Arena, subject: Subject): Promise<void> {
+/** Runs the case's own load until retention has deleted, and then warms up with it. */
+async function fill(arena: Arena, subject: Subject, system: SystemName, plan: SustainedCase): Promise<void> {
   const startMs = performance.now()
   const turnMs = Math.min(FILL_TURN_MS, arena.options.durationMs)
-  for (
-    let hasDeleted = false;
-    !hasDeleted || performance.now() - startMs < FILL_WARM_UP_SHARE * arena.options.warmUpMs;
-  ) {
+  for (let hasDeleted = false; !hasDeleted;) {
     if (performance.now() - startMs > FILL_MS_MAX)
       throw new Error(`Cannot fill the topic: retention deleted nothing in ${FILL_MS_MAX / 1e3} s`)
     const { metrics } = await arena.withDeadline(subject.measure(turnMs))
     hasDeleted ||= metrics.some(({ name, value }) => name === 'deleted' && value > 0)
   }
+  await warmUp(arena, subject, system, plan)
+}
+
+function warmUp(arena: Arena, subject: Subject, system: SystemName, { title }: SustainedCase): Promise<void> {
+  const { durationMs, warmUpMs } = arena.options
+  const turn = async (): Promise<Measurement[]> => [await subject.measure(Math.min(FILL_TURN_MS, durationMs))]
+  return arena.warmUp({ system, load: title }, turn, CASE_WARM_UP_SHARE * warmUpMs)
 }
 
 async function openTopic(
@@ -223,9 +266,24 @@ async function openTopic(
         ? cluster.write(clients.franzGo, spec, plan.load, { leadInMs: LEAD_IN_MS, durationMs })
         : measureTool(clients, cluster, spec, plan.tool, plan.load.recordBytes, durationMs),
   }
-  await fill(arena, subject)
+  await fill(arena, subject, entrant.name, plan)
   await cluster.configure(spec, { 'segment.ms': segmentMs })
-  return subject
+  if (plan.shareOfPeak !== undefined)
+    return { measure: async (durationMs) => withOffered(await subject.measure(durationMs), plan.load) }
+  if (plan.singleMs === undefined) return subject
+  const sample = async (): Promise<Sample> => ({
+    bytes: (await cluster.endOffsets(spec)).reduce((sum, offset) => sum + offset) * plan.load.recordBytes,
+    residentBytes: cluster.servers.findResidentSet()?.bytes ?? 0,
+  })
+  return { measure: (durationMs) => withTimeline(() => subject.measure(durationMs), sample, durationMs) }
+}
+
+function withOffered(measurement: Measurement, { ratePerSecond, recordBytes }: Write): Measurement {
+  const value = (ratePerSecond! * recordBytes) / 1e6
+  return {
+    ...measurement,
+    metrics: [...measurement.metrics, { name: 'offered', unit: 'MB/s', value, better: 'higher' }],
+  }
 }
 
 async function openBacklog(
@@ -239,7 +297,11 @@ async function openBacklog(
   arena.atSectionEnd(() => cluster.deleteTopic(spec))
   const load = { ...BULK, recordsMax: plan.retainedBytes / BULK.recordBytes }
   await cluster.write(franzGo, spec, load, { leadInMs: 0, durationMs: FILL_MS_MAX })
-  return { measure: async (durationMs) => (await cluster.prepareRead(franzGo, spec, durationMs))() }
+  const subject: Subject = {
+    measure: async (durationMs) => (await cluster.prepareRead(franzGo, spec, durationMs))(),
+  }
+  await warmUp(arena, subject, entrant.name, plan)
+  return subject
 }
 
 /** `kafka-e2e-latency` has its own consumer. franz-go reads beside the other tool. */
@@ -285,7 +347,8 @@ async function findRabbitmq(
     options.onAbsent({ system: rabbitmq.name, why })
     return null
   }
-  return async (stream, { retainedBytes, load }) => {
+  return async (stream, plan) => {
+    const { retainedBytes, load } = plan
     // Erlang compiles its code as it loads it, so the nodes start for each case, and need no long warm-up.
     const running = await arena.enter(() =>
       startRabbitmq(context, join(context.directory, `rabbitmq-${stream}`)),
@@ -304,7 +367,7 @@ async function findRabbitmq(
         return withDeleted(measurement, (await firstOffset()) - before)
       },
     }
-    await fill(arena, subject)
+    await fill(arena, subject, SYSTEM.rabbitmq, plan)
     return subject
   }
 }
@@ -329,5 +392,6 @@ function toyOf(plan: SustainedCase): SustainedCase {
     partitions: Math.min(partitions, TOY.count),
     load: { ...load, producers: Math.min(load.producers, TOY.count) },
     retainedBytes: retainedBytes / TOY.retentionDivisor,
+    ...(plan.singleMs !== undefined && { singleMs: TOY.singleMs }),
   }
 }

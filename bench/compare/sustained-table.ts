@@ -4,6 +4,7 @@ import type { CaseResult, MetricResult } from '../runner.ts'
 import { contestsOf } from './contests.ts'
 import { splitName, SUSTAINED_WORKLOAD, SYSTEM } from './names.ts'
 import { findPairedRatio, geometricMean } from './paired-ratio.ts'
+import { MIXED_LOAD, thirdsOf, type WarmUpCurve } from './warm-up.ts'
 
 interface Row {
   readonly title: string
@@ -13,7 +14,9 @@ interface Row {
   readonly isShown?: (result: CaseResult) => boolean
 }
 
-const isPaced = ({ conditions }: CaseResult): boolean => conditions.ratePerSecond !== null
+const isPaced = (result: CaseResult): boolean =>
+  result.conditions.ratePerSecond !== null || valuesOf(result, 'offered').length > 0
+const isLong = (result: CaseResult): boolean => valuesOf(result, 'first period').length > 0
 const isAtFullSpeed = (result: CaseResult): boolean =>
   !isPaced(result) && valuesOf(result, 'mean').length === 0
 
@@ -23,11 +26,17 @@ const ROWS: readonly Row[] = [
     metric: 'throughput',
     isShown: isAtFullSpeed,
   },
+  { title: 'Offered MB/s', metric: 'offered' },
+  { title: 'First minute, MB/s', metric: 'first period' },
+  { title: 'Slowest minute, MB/s', metric: 'slowest period' },
+  { title: 'Last minute, MB/s', metric: 'last period' },
   { title: 'End to end, mean ms', metric: 'mean', divisor: 1e3 },
   { title: 'End to end, p50 ms', metric: 'p50', divisor: 1e3, isShown: isPaced },
   { title: 'End to end, p99 ms', metric: 'p99', divisor: 1e3 },
   { title: 'CPU, µs/record', metric: 'brokers CPU' },
   { title: 'Peak RSS, MB', metric: 'brokers RSS peak' },
+  { title: 'RSS after a minute, MB', metric: 'first RSS' },
+  { title: 'RSS at the end, MB', metric: 'last RSS' },
 ]
 
 /** In the order of the columns. */
@@ -99,12 +108,38 @@ export function sustainedRatios(cases: readonly CaseResult[]): { header: string[
   return { header: ['Case', 'Other', 'Throughput', 'Low', 'High', 'CPU', 'Low', 'High'], rows }
 }
 
+/** The first warm-up of each cluster. The legend counts those of the cases too. */
+export function warmUpTable(curves: readonly WarmUpCurve[]): {
+  legend: string
+  header: string[]
+  rows: string[][]
+} {
+  const rows = curves
+    .filter(({ load }) => load.startsWith(MIXED_LOAD))
+    .map(({ system, load, points }) => {
+      const costs = points.map(([, cpu]) => cpu)
+      return [
+        TITLES.get(system) ?? system,
+        load,
+        String(points.at(-1)![0]),
+        ...[costs[0]!, ...thirdsOf(costs)].map(formatNumber),
+      ]
+    })
+  return {
+    legend:
+      'The last table has the CPU time per record, in µs, while each cluster warmed up before its first case. ' +
+      `Counting those of the cases, ${curves.filter(({ isFlat }) => isFlat).length} of ${curves.length} warm-ups ended with a flat curve.`,
+    header: ['System', 'Load', 'Seconds', 'First turn', 'First third', 'Middle third', 'Last third'],
+    rows,
+  }
+}
+
 /** Millrace beside Kafka, in the cases that run at full speed. Single records cost a hundred times as much. */
 export function cpuBars(cases: readonly CaseResult[]): { name: string; metric: MetricResult }[] {
   return contestsOf(cases, SUSTAINED_WORKLOAD).flatMap(({ what, results }) =>
     results.flatMap(({ system, result }) => {
       const metric = result.metrics.find(({ name, unit }) => name === 'brokers CPU' && unit !== 's/GB')
-      if (metric === undefined || !isAtFullSpeed(result)) return []
+      if (metric === undefined || !isAtFullSpeed(result) || isLong(result)) return []
       if (system === SYSTEM.disk)
         return [{ name: `${what.replace(/^franz-go, (read a )?|^kafka-producer-/, '')}: Millrace`, metric }]
       return system === SYSTEM.kafka ? [{ name: TITLES.get(system)!, metric }] : []
@@ -114,7 +149,8 @@ export function cpuBars(cases: readonly CaseResult[]): { name: string; metric: M
 
 /** How to read the table, how long the load lasted, and whether retention deleted meanwhile. */
 export function sustainedNotes(all: readonly CaseResult[]): string[] {
-  const cases = all.filter((result) => valuesOf(result, 'load').length > 0)
+  const cases = all.filter((result) => valuesOf(result, 'load').length > 0 && !isLong(result))
+  if (cases.length === 0) return []
   const seconds = Math.min(...cases.map((result) => sumOf(valuesOf(result, 'load'))))
   const rounds = Math.min(...cases.map(({ repetitions }) => repetitions))
   const deleted = cases.flatMap((result) => valuesOf(result, 'deleted'))

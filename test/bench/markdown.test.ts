@@ -82,6 +82,25 @@ describe('writeDocument()', () => {
     expect(await format(text, { ...style, parser: 'markdown' })).toBe(text)
   })
 
+  it('leaves a baseline out of the manual', () => {
+    const path = join(directory, 'performance.md')
+    writeFileSync(path, `${COMPARED_BEGIN_MARKER}\n${COMPARED_END_MARKER}\n`)
+    const systems = ['Kafka', 'Baseline disk']
+    const metrics = [{ name: 'throughput', unit: 'MB/s', values: [5] }]
+    const cases = systems.map((system) => ({
+      ...report.cases[0],
+      workload: 'sustained',
+      name: `${system}: bulk`,
+      metrics,
+    }))
+    const warmUps = systems.map((system) => ({ system, load: 'mixed', points: [[9, 30]], isFlat: true }))
+
+    writeDocument({ ...report, cases, warmUps }, path)
+
+    expect(readFileSync(path, 'utf8')).toMatch(/Kafka, no fsync +\| mixed/)
+    expect(readFileSync(path, 'utf8')).not.toContain('Baseline')
+  })
+
   it('says which systems are missing in a comparison', () => {
     const path = join(directory, 'performance.md')
     writeFileSync(path, `${COMPARED_BEGIN_MARKER}\n${COMPARED_END_MARKER}\n`)

@@ -1,6 +1,13 @@
-import { describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { findPairedRatio } from '../../../bench/compare/paired-ratio.ts'
-import { sustainedNotes, sustainedRatios, sustainedTable } from '../../../bench/compare/sustained-table.ts'
+import {
+  sustainedNotes,
+  sustainedRatios,
+  sustainedTable,
+  warmUpTable,
+} from '../../../bench/compare/sustained-table.ts'
+import { timelineMetrics } from '../../../bench/compare/timeline.ts'
+import { warmUntilFlat } from '../../../bench/compare/warm-up.ts'
 import { parseToolOutput } from '../../../bench/generators/kafka-tools.ts'
 import { NO_CONDITIONS } from '../../../bench/workload.ts'
 
@@ -83,6 +90,44 @@ describe('the sustained table', () => {
     expect(warning).toContain('rounds of Kafka: bulk.')
     expect(sustainedNotes([cases[0]])).toHaveLength(1)
   })
+})
+
+describe('warmUntilFlat()', () => {
+  afterEach(() => vi.restoreAllMocks())
+
+  /** A turn takes 10 s. */
+  function warm(costAt, durationMsMin) {
+    let turns = 0
+    vi.spyOn(performance, 'now').mockImplementation(() => turns * 10_000)
+    const metricsOf = (value) => [
+      { name: 'brokers CPU', unit: 's/GB', value: 1 },
+      { name: 'brokers CPU', unit: 's/M records', value },
+    ]
+    return warmUntilFlat(async () => [{ metrics: metricsOf(costAt(turns++)) }], durationMsMin)
+  }
+
+  it('goes on until the cost has stopped falling, and records the curve', async () => {
+    const curve = await warm((turn) => Math.max(12, 45 - turn), 25_000)
+    expect(curve.isFlat).toBe(true)
+    expect(curve.points.length).toBeGreaterThan(34)
+    const [row] = warmUpTable([{ system: 'Kafka', load: 'mixed', ...curve }]).rows
+    expect([row[3], row[6]]).toEqual(['45.0', '12.0'])
+  })
+
+  it('lasts for the least time, and gives up on a curve that keeps falling', async () => {
+    expect((await warm(() => 12, 300_000)).points).toHaveLength(30)
+    expect((await warm(() => 12, 0)).points).toEqual([])
+    expect((await warm((turn) => 0.9 ** turn, 25_000)).isFlat).toBe(false)
+  })
+})
+
+it('a timeline has the first, slowest and last rate, and the memory after the first and the last period', () => {
+  const samples = [0, 50, 60, 90].map((mb, index) => ({
+    bytes: mb * 1e6,
+    residentBytes: index * 1e6,
+    atMs: index * 1000,
+  }))
+  expect(timelineMetrics(samples).map(({ value }) => value)).toEqual([50, 10, 30, 1, 3])
 })
 
 describe('parseToolOutput()', () => {
