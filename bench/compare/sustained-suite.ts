@@ -222,8 +222,8 @@ function casesOf(
   )
 }
 
-/** Runs the case's own load until retention has deleted, and then warms up with it. */
-async function fill(arena: Arena, subject: Subject, system: SystemName, plan: SustainedCase): Promise<void> {
+/** Runs the case's own load until retention has deleted. */
+async function fill(arena: Arena, subject: Subject): Promise<void> {
   const startMs = performance.now()
   const turnMs = Math.min(FILL_TURN_MS, arena.options.durationMs)
   for (let hasDeleted = false; !hasDeleted;) {
@@ -232,7 +232,6 @@ async function fill(arena: Arena, subject: Subject, system: SystemName, plan: Su
     const { metrics } = await arena.withDeadline(subject.measure(turnMs))
     hasDeleted ||= metrics.some(({ name, value }) => name === 'deleted' && value > 0)
   }
-  await warmUp(arena, subject, system, plan)
 }
 
 function warmUp(arena: Arena, subject: Subject, system: SystemName, { title }: SustainedCase): Promise<void> {
@@ -266,8 +265,10 @@ async function openTopic(
         ? cluster.write(clients.franzGo, spec, plan.load, { leadInMs: LEAD_IN_MS, durationMs })
         : measureTool(clients, cluster, spec, plan.tool, plan.load.recordBytes, durationMs),
   }
-  await fill(arena, subject, entrant.name, plan)
+  await fill(arena, subject)
+  // Before the warm-up, or the first rounds would still delete the many small segments.
   await cluster.configure(spec, { 'segment.ms': segmentMs })
+  await warmUp(arena, subject, entrant.name, plan)
   if (plan.shareOfPeak !== undefined)
     return { measure: async (durationMs) => withOffered(await subject.measure(durationMs), plan.load) }
   if (plan.singleMs === undefined) return subject
@@ -367,7 +368,8 @@ async function findRabbitmq(
         return withDeleted(measurement, (await firstOffset()) - before)
       },
     }
-    await fill(arena, subject, SYSTEM.rabbitmq, plan)
+    await fill(arena, subject)
+    await warmUp(arena, subject, SYSTEM.rabbitmq, plan)
     return subject
   }
 }
