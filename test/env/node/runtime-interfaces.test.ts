@@ -10,6 +10,7 @@ import { pathToFileURL } from 'node:url'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { DetachableRequest } from '../../../src/env/node/detached-exchange.ts'
 import { DirectReads } from '../../../src/env/node/direct-reads.ts'
+import { ReusedDecoder } from '../../../src/env/node/reused-decoder.ts'
 import { SocketWriter } from '../../../src/env/node/socket-writer.ts'
 import { createAuthority, issueCertificate } from '../../../src/env/node/tls/local-ca.ts'
 import { REPOSITORY } from '../../support/repository.ts'
@@ -56,6 +57,13 @@ it('the page lists every file that uses one', () => {
   )
   expect(users.length).toBeGreaterThan(5)
   expect(users.filter((file) => !page.includes(`\`${file}\``))).toEqual([])
+})
+
+it('leaves decoding to the public functions of node:zlib if its streams have no handle', () => {
+  const create = vi.fn(() => ({ destroy() {} }))
+  const decoder = new ReusedDecoder(create, false)
+  expect([1, 2].map(() => decoder.tryDecode(Uint8Array.of(1), 9))).toEqual([null, null])
+  expect(create).toHaveBeenCalledOnce()
 })
 
 describe('sockets', () => {
