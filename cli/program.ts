@@ -9,6 +9,7 @@ import type { Context } from './context.ts'
 import { CommandError, describeError, printError } from './errors.ts'
 import { EXIT } from './exit-codes.ts'
 import type { ExitCode } from './exit-codes.ts'
+import { adviceOnForeignFlag } from './foreign-flags.ts'
 import { packageVersion } from './version.ts'
 
 /** Codes of commander for what is no failure. */
@@ -73,9 +74,12 @@ export async function run(context: Context, words: readonly string[]): Promise<E
 class UsageError extends Error {
   readonly command: string
   readonly hasShownHelp: boolean
+  /** Replaces commander's guess at a similar flag. */
+  readonly advice: string | null
 
-  constructor(message: string, command: string, hasShownHelp: boolean) {
+  constructor(message: string, command: string, hasShownHelp: boolean, advice: string | null) {
     super(message)
+    this.advice = advice
     this.command = command
     this.hasShownHelp = hasShownHelp
   }
@@ -83,17 +87,17 @@ class UsageError extends Error {
 
 async function printUsageError(
   context: Context,
-  { message, command, hasShownHelp }: UsageError,
+  { message, command, hasShownHelp, advice }: UsageError,
 ): Promise<void> {
   if (hasShownHelp) return
   const [first = '', ...rest] = message
     .replace(/^error: /, '')
     .replace(/ is invalid\. Expected (.*)\.$/, ' is invalid: expected $1')
     .split('\n')
-  const suggestion = rest.length === 0 ? '' : ` ${rest.join(' ')}`
+  const suggestion = rest.length === 0 || advice !== null ? '' : ` ${rest.join(' ')}`
   const sentence = `${first.charAt(0).toUpperCase()}${first.slice(1)}${suggestion}`
-  const advice = `See \`${command} --help\``
-  await printError(context.err, describeError(new CommandError(EXIT.usage, sentence, advice)))
+  const next = advice ?? `See \`${command} --help\``
+  await printError(context.err, describeError(new CommandError(EXIT.usage, sentence, next)))
 }
 
 /** Gives a command and all below it our way to fail and to show help. */
@@ -103,7 +107,8 @@ function prepare(command: Command, context: Context, parents = ''): void {
     .exitOverride((error) => {
       if (HARMLESS_CODES.has(error.code)) throw error
       if (error.code === 'commander.help' && error.exitCode === 0) throw error
-      throw new UsageError(error.message, path, error.code === 'commander.help')
+      const advice = adviceOnForeignFlag(command, path, error.message)
+      throw new UsageError(error.message, path, error.code === 'commander.help', advice)
     })
     .configureOutput({
       writeOut: (text) => void context.out.write(text),

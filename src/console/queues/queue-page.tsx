@@ -14,7 +14,7 @@ import { formatCount } from '../ui/format.ts'
 import { withSample } from '../ui/history.ts'
 import type { Sample } from '../ui/history.ts'
 import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
-import { Stat, StateBadge } from '../ui/text.tsx'
+import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
 import { countLostJobs, findDeadLetterFailures, findQueueNotes } from '../../health/queue-findings.ts'
@@ -92,7 +92,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
     <Page
       title={groupId}
       parent={{ path: 'queues', label: 'Queues' }}
-      badge={<StateBadge state={isPaused ? 'Paused' : (queue?.state ?? null)} />}
+      badge={<QueueBadge state={queue?.state ?? null} isPaused={isPaused} />}
       actions={
         <>
           {controls}

@@ -8,7 +8,7 @@ import type { Column } from '../ui/data-table.tsx'
 import { FilterInput, useFilter } from '../ui/filter-input.tsx'
 import { GapAlert, readListing } from '../ui/listing.tsx'
 import { Empty, Loaded, Page } from '../ui/states.tsx'
-import { StateBadge, Status } from '../ui/text.tsx'
+import { QueueBadge, Status } from '../ui/text.tsx'
 import { countLostJobs, findDeadLetterFailures } from '../../health/queue-findings.ts'
 
 const COLUMNS: readonly Column<QueueDescription>[] = [
@@ -18,7 +18,7 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
     width: 'minmax(170px, 1fr)',
     cell: (queue) =>
       findDeadLetterFailures([queue]).length === 0 ? (
-        <StateBadge state={queue.settings.paused === true ? 'Paused' : queue.state} />
+        <QueueBadge state={queue.state} isPaused={queue.settings.paused === true} />
       ) : (
         <Status tone="warn">Cannot dead-letter</Status>
       ),

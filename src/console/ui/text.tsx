@@ -35,6 +35,7 @@ const STATE_COLORS = new Map([
   ['CompleteCommit', 'green'],
   ['Ongoing', 'blue'],
   ['Empty', 'gray'],
+  ['No workers', 'gray'],
   ['Dead', 'gray'],
   ['CompleteAbort', 'gray'],
 ])
@@ -42,6 +43,12 @@ const STATE_COLORS = new Map([
 /** The state of a group or transaction. The unlisted states are transitions. */
 export function StateBadge({ state }: { readonly state: string | null }): ReactNode {
   return state === null ? null : <Badge color={STATE_COLORS.get(state) ?? 'yellow'}>{state}</Badge>
+}
+
+/** A queue's group is `Empty` while it has no members, however many jobs wait. */
+export function QueueBadge({ state, isPaused }: { readonly state: string | null; readonly isPaused: boolean }): ReactNode {
+  if (isPaused) return <StateBadge state="Paused" />
+  return <StateBadge state={state === 'Empty' ? 'No workers' : state} />
 }
 
 interface StatProps {

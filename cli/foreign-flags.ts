@@ -1,0 +1,17 @@
+/** Names this command's own form of a flag that people know from Kafka's tools or from `tail`. */
+import type { Command } from 'commander'
+
+/** @param message - Commander's error. @returns What to write instead, or null if the flag is not one of those. */
+export function adviceOnForeignFlag(command: Command, path: string, message: string): string | null {
+  const flag = /^error: unknown option '([^'=]+)/.exec(message)?.[1]
+  const argument = command.registeredArguments[0]?.name() ?? ''
+  if (flag === '--topic' && (argument.startsWith('topic') || (command.parent?.name() === 'topic' && argument !== '')))
+    return `Give the topic as an argument: \`${path} TOPIC\``
+  if (flag === '--from-beginning' && command.options.some(({ long }) => long === '--from'))
+    return command.name() === 'consume'
+      ? 'Leave it out: consume starts at the beginning, unless `--from` or a group says otherwise'
+      : 'Use `--from earliest`'
+  if ((flag === '-f' || flag === '--follow') && ['tail', 'consume'].includes(command.name()))
+    return `Leave it out: ${command.name()} follows the topic, unless you pass \`--exit-at-end\``
+  return null
+}
