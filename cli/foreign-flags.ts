@@ -5,13 +5,25 @@ import type { Command } from 'commander'
 export function adviceOnForeignFlag(command: Command, path: string, message: string): string | null {
   const flag = /^error: unknown option '([^'=]+)/.exec(message)?.[1]
   const argument = command.registeredArguments[0]?.name() ?? ''
-  if (flag === '--topic' && (argument.startsWith('topic') || (command.parent?.name() === 'topic' && argument !== '')))
+  if (
+    flag === '--topic' &&
+    (argument.startsWith('topic') || (command.parent?.name() === 'topic' && argument !== ''))
+  )
     return `Give the topic as an argument: \`${path} TOPIC\``
   if (flag === '--from-beginning' && command.options.some(({ long }) => long === '--from'))
     return command.name() === 'consume'
       ? 'Leave it out: consume starts at the beginning, unless `--from` or a group says otherwise'
       : 'Use `--from earliest`'
-  if ((flag === '-f' || flag === '--follow') && ['tail', 'consume'].includes(command.name()))
-    return `Leave it out: ${command.name()} follows the topic, unless you pass \`--exit-at-end\``
-  return null
+  if (!['tail', 'consume'].includes(command.name())) return null
+  const follows = `${command.name()} follows the topic, unless you pass \`--exit-at-end\``
+  if (flag === '--follow') return `Leave it out: ${follows}`
+  // `-f` takes a value here, so it swallows the topic, or lacks its own.
+  const short = command.options.find((option) => option.short === '-f')
+  const hasSwallowed =
+    message.includes('missing required argument') &&
+    short &&
+    command.getOptionValueSource(short.attributeName()) === 'cli'
+  return short && (hasSwallowed === true || message.includes(`option '${short.flags}' argument missing`))
+    ? `\`-f\` is short for \`${short.long!}\`; ${follows}`
+    : null
 }

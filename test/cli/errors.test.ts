@@ -14,6 +14,20 @@ class CodedError extends Error {
   }
 }
 
+it.each([
+  ['consume --topic orders', 'millrace consume TOPIC'],
+  ['topic describe --topic=orders', 'millrace topic describe TOPIC'],
+  ['consume orders --from-beginning', 'consume starts at the beginning'],
+  ['tail orders --from-beginning', '--from earliest'],
+  ['tail -f orders', 'tail follows the topic'],
+  ['tail orders -f', 'tail follows the topic'],
+  ['tail', 'millrace tail --help'],
+  ['topic list --topic orders', 'millrace topic list --help'],
+])('names its own form of `%s`', async (line, advice) => {
+  const { code, err } = await runCommand(line.split(' '))
+  expect([code, err]).toEqual([EXIT.usage, expect.stringContaining(advice)])
+})
+
 describe('describeError()', () => {
   it.each([
     ['CLIENT_CANNOT_CONNECT', 'Cannot reach any of a:1: a request timed out', '/readyz'],

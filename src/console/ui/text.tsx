@@ -46,7 +46,13 @@ export function StateBadge({ state }: { readonly state: string | null }): ReactN
 }
 
 /** A queue's group is `Empty` while it has no members, however many jobs wait. */
-export function QueueBadge({ state, isPaused }: { readonly state: string | null; readonly isPaused: boolean }): ReactNode {
+export function QueueBadge({
+  state,
+  isPaused,
+}: {
+  readonly state: string | null
+  readonly isPaused: boolean
+}): ReactNode {
   if (isPaused) return <StateBadge state="Paused" />
   return <StateBadge state={state === 'Empty' ? 'No workers' : state} />
 }
