@@ -2,7 +2,7 @@
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
-import { measureZstd, type ZstdSize } from './zstd-frames.ts'
+import { measureZstd, withWindowsOf, type ZstdSize } from './zstd-frames.ts'
 
 /** Assumed for a frame that does not declare its size. */
 const RATIO_TYPICAL = 8
@@ -17,7 +17,14 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     const borrowed = native.tryBorrow?.(bytes, reusedSizeMax, sizeHint) ?? null
     if (borrowed !== null) return mayBorrow ? borrowed : borrowed.slice()
     try {
-      return native.decompress(bytes, sizeMax, sizeHint)
+      const content = native.decompress(bytes, sizeMax, sizeHint)
+      if (content.length <= (measured?.windowBytes ?? Infinity)) return content
+      // The decoder has reused its window, and a match from just beyond it copies whatever that memory holds now. A valid frame
+      // has the same content with a larger window.
+      const whole = native.decompress(withWindowsOf(bytes, content.length), sizeMax, content.length)
+      if (whole.length !== content.length || whole.some((byte, at) => byte !== content[at]))
+        throw new Error('a match lies outside the window of its frame')
+      return content
     } catch (error) {
       // By name: under Jest, errors of the runtime belong to another realm.
       if ((error as Error).name === 'RangeError') throw tooLarge(name, sizeMax, { cause: error })

@@ -25,6 +25,9 @@ const BLOCK_RESERVED_TYPE = 3
 const BLOCK_REPEAT_TYPE = 1
 const BLOCK_COMPRESSED_TYPE = 2
 
+/** Of 128 MiB, the largest window that decoders accept by default. */
+const WINDOW_DESCRIPTOR_MAX = 17 << 3
+
 const DICTIONARY_ID_BYTES = [0, 1, 2, 4] as const
 const CONTENT_SIZE_BYTES = [0, 2, 4, 8] as const
 
@@ -38,9 +41,10 @@ export interface ZstdSize {
 }
 
 /**
+ * @param onWindow - Called with the position of each window descriptor.
  * @throws {RecordError} `RECORDS_COMPRESSED_MALFORMED` when the bytes are not whole frames, or need a dictionary.
  */
-export function measureZstd(bytes: Uint8Array): ZstdSize {
+export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => void): ZstdSize {
   if (bytes.length === 0) throw malformed('zstd', 'it is empty')
   let sizeMax = 0
   let sizeClaimed: number | null = 0
@@ -58,7 +62,10 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
     const isSingleSegment = (descriptor & 0x20) !== 0
     const hasCheck = (descriptor & 0x04) !== 0
     frameCount++
-    if (!isSingleSegment) windowBytes = Math.min(windowBytes, windowOf(littleEndian(bytes, position + 5, 1)))
+    if (!isSingleSegment) {
+      windowBytes = Math.min(windowBytes, windowOf(littleEndian(bytes, position + 5, 1)))
+      onWindow?.(position + 5)
+    }
     position += isSingleSegment ? 5 : 6
     const dictionaryIdBytes = DICTIONARY_ID_BYTES[(descriptor & 3) as 0 | 1 | 2 | 3]
     if (littleEndian(bytes, position, dictionaryIdBytes) !== 0) {
@@ -86,6 +93,17 @@ export function measureZstd(bytes: Uint8Array): ZstdSize {
   }
   if (frameCount === 1 && sizeClaimed !== null) windowBytes = Infinity
   return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed, windowBytes }
+}
+
+/** A copy of the frames in which each window can hold `contentBytes`. */
+export function withWindowsOf(bytes: Uint8Array, contentBytes: number): Uint8Array {
+  const copy = new Uint8Array(bytes)
+  measureZstd(bytes, (position) => {
+    let descriptor = bytes[position]!
+    while (descriptor < WINDOW_DESCRIPTOR_MAX && windowOf(descriptor) < contentBytes) descriptor++
+    copy[position] = descriptor
+  })
+  return copy
 }
 
 /** window := exponent: 5 bits | eighths: 3 bits */

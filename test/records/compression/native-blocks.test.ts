@@ -167,24 +167,37 @@ describe.runIf(loadNativeZstd())('native zstd', () => {
     }
   })
 
-  it('rejects a match from beyond the window, also after a frame with a larger one', () => {
+  describe('with a match from beyond the window', () => {
     const block = (type, isLast, content) => {
       const header = Buffer.alloc(3)
       header.writeUIntLE((content.length << 3) | (type << 1) | Number(isLast), 0, 3)
       return [header, content]
     }
-    // No literals, and one sequence whose codes are each given once. Its offset is 8000.
-    const match = Buffer.of(0, 1, 0x54, 0, 12, 5, 8003 & 255, 8003 >> 8)
-    const frame = (window) =>
+    // No literals, and one sequence whose codes are each given once. The stored offset is 3 more than the distance.
+    const match = (stored) => Buffer.of(0, 1, 0x54, 0, 31 - Math.clz32(stored), 5, stored & 255, stored >> 8)
+    const content = events(8192)
+    const frame = (window, distance) =>
       Buffer.concat([
         Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, window),
-        ...Array.from({ length: 8 }, () => block(0, false, events(1024))).flat(),
-        ...block(2, true, match),
+        ...Array.from({ length: 8 }, (_, at) =>
+          block(0, false, content.subarray(1024 * at, 1024 * (at + 1))),
+        ).flat(),
+        ...block(2, true, match(distance + 3)),
       ])
     const [twoMebibytes, oneKibibyte] = [11 << 3, 0]
 
-    expect(native.decompress(frame(twoMebibytes), 2 ** 20)).toHaveLength(8200)
-    expect(verdict(native, frame(oneKibibyte), 2 ** 20)).toMatch(/^RECORDS_COMPRESSED_MALFORMED/)
+    it('rejects it, also after a frame with a larger window', () => {
+      expect(native.decompress(frame(twoMebibytes, 8000), 2 ** 20)).toHaveLength(8200)
+      expect(verdict(native, frame(oneKibibyte, 8000), 2 ** 20)).toMatch(/^RECORDS_COMPRESSED_MALFORMED/)
+    })
+
+    it('never returns other bytes than the match names, and reads every match within the window', () => {
+      for (let distance = 1000; distance < 4400; distance += 8) {
+        const found = verdict(native, frame(oneKibibyte, distance), 2 ** 20)
+        if (distance > 1024 && found.startsWith('RECORDS_COMPRESSED_MALFORMED')) continue
+        expect(found === verdict(native, frame(twoMebibytes, distance), 2 ** 20), `${distance}`).toBe(true)
+      }
+    })
   })
 
   it('bounds the output of all frames together, and the number of calls', () => {
