@@ -99,8 +99,9 @@ export async function verifyScopedToken(
     const expiresAtMs = payload.exp! * 1000
     if (expiresAtMs - nowMs > TOKEN_LIFETIME_MS_MAX + LIFETIME_TOLERANCE_MS)
       throw new SaslError('the token is valid for more than 24 hours', name)
+    const scope = payload[SCOPE_CLAIM] as Omit<PrincipalScope, 'groups'>
     return {
-      principal: { name, scope: payload[SCOPE_CLAIM] as PrincipalScope },
+      principal: { name, scope: { groups: [], ...scope } },
       expiresAtMs,
       issuedAtMs: issueTimeOf(payload),
     }

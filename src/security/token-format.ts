@@ -37,7 +37,7 @@ export function findScopeProblem(scope: unknown): string | null {
   if (typeof scope !== 'object' || scope === null) return 'the scope is missing'
   const {
     topics,
-    groups,
+    groups = [],
     transactionalIds = [],
     operations,
     keys,

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { decodeJwt, SignJWT, UnsecuredJWT } from 'jose'
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { verifyScopedToken } from '../../src/security/jwt.ts'
 import { TokenVerifier } from '../../src/broker/authentication/token-verifier.ts'
 import { flagsOf } from '../../src/broker/config/broker-config.ts'
 import { createToken, loadBrokerConfig, silentLogger } from '../../src/index.ts'
@@ -98,17 +99,22 @@ it('accepts scoped tokens of each configured secret, and no token without a vali
   await expect(login(create(`wrong-${SECRET}`))).rejects.toMatchObject(denied('trusted key'))
   const { exp } = decodeJwt(await create(SECRET).token())
   const scope = { topics: ['t'], groups: [], operations: ['READ'] }
+  const sign = (claims) =>
+    new SignJWT({ sub: 'page', aud: 'millrace', exp, millrace: scope, ...claims })
+      .setProtectedHeader({ alg: 'HS256' })
+      .sign(Buffer.from(SECRET))
+  const withoutGroups = await sign({ millrace: { topics: ['t'], operations: ['READ'] } })
+  await login(bearer(withoutGroups))
+  expect((await verifyScopedToken(withoutGroups, [SECRET], exp * 1000 - 1000)).principal.scope).toEqual(scope)
   for (const [claims, cause] of [
     [{ exp: PAST }, 'has expired'],
+    [{ millrace: { ...scope, groups: null } }, 'groups must be'],
     [{ exp: exp + 90_000 }, '24 hours'],
     [{ millrace: undefined }, 'scope is missing'],
     [{ millrace: { ...scope, topics: '*' } }, 'topics must be'],
     [{ millrace: { ...scope, partitions: [0] } }, 'unknown field'],
-  ]) {
-    const jwt = new SignJWT({ sub: 'page', aud: 'millrace', exp, millrace: scope, ...claims })
-    const token = await jwt.setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET))
-    await expect(login(bearer(token))).rejects.toMatchObject(denied(cause))
-  }
+  ])
+    await expect(login(bearer(await sign(claims)))).rejects.toMatchObject(denied(cause))
 })
 
 it('stops at once if the token function reports a permanent failure', async () => {
