@@ -22,6 +22,7 @@ import { Producer } from '../producer/producer.ts'
 import { producerConfig } from '../producer/producer-options.ts'
 import { recordFault } from '../producer/record-checks.ts'
 import { RecordEncoder } from '../producer/record-encoder.ts'
+import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import { CronTicks } from './cron-ticks.ts'
 import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
@@ -92,7 +93,14 @@ export class Scheduler implements Schedule {
       throw this.#invalid('onError is not a function')
     const fault = recordFault(record, null)
     if (fault !== null) throw fault
-    // A value that cannot be sent must fail now, and not at the first tick.
+    // A record that cannot be sent must fail now, and not at the first tick.
+    for (const part of ['key', 'value'] as const) {
+      const payload: unknown = record[part] ?? ''
+      if (typeof payload !== 'string' && !isBytes(payload))
+        throw this.#invalid(
+          `the job's ${part} is of type ${typeof payload}, expected text, a Uint8Array or null; convert it, for example with JSON.stringify`,
+        )
+    }
     new RecordEncoder(producerConfig({})).encode(record, 0)
     this.name = name
     this.#parts = parts

@@ -180,7 +180,8 @@ describe('a schedule', () => {
       [{ cron: '0 0 30 2 *' }, RECORD, 'no future time'],
       [{ ...EACH_MINUTE, timeZone: 'Mars/Olympus' }, RECORD, 'Cannot use timeZone'],
       [{ ...EACH_MINUTE, timezone: 'UTC' }, RECORD, 'timeZone'],
-      [EACH_MINUTE, { ...RECORD, value: {} }, 'expected text'],
+      [EACH_MINUTE, { ...RECORD, value: {} }, /value is of type object.*JSON.stringify/],
+      [EACH_MINUTE, { ...RECORD, key: 7 }, /key is of type number.*JSON.stringify/],
       [EACH_MINUTE, { topic: 'jobs-dead-letters' }, 'deduplication.window.ms'],
       [EACH_MINUTE, { topic: 'missing' }, 'missing'],
     ])
