@@ -152,6 +152,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
       <Panel title="Offsets">
         <DataTable
           label="Offsets"
+          firstOnPhone={['Topic', 'Partition', 'Lag']}
           rows={partitions}
           columns={columns}
           keyOf={partitionKey}

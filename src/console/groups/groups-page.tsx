@@ -48,6 +48,7 @@ export function GroupsPage(): ReactNode {
           {({ rows }) => (
             <DataTable
               label="Groups"
+              firstOnPhone={['Group', 'Lag']}
               rows={rows.filter(({ groupId, topics }) => matches(groupId, topics))}
               columns={COLUMNS}
               keyOf={({ groupId }) => groupId}

@@ -145,6 +145,7 @@ function Details({ queue, depths }: QueueView): ReactNode {
       <Panel title="Partitions">
         <DataTable
           label="Partitions"
+          firstOnPhone={['Topic', 'Partition', 'Depth']}
           rows={queue.partitions}
           columns={COLUMNS}
           keyOf={partitionKey}

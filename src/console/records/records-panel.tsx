@@ -91,7 +91,7 @@ function Toolbar({ topic }: Props): ReactNode {
         checked={isolation !== ''}
         onChange={(event) => setIsolation(event.target.checked ? 'read_committed' : '')}
       />
-      <Group gap="sm" w="100%">
+      <Group gap="sm" w="100%" className="records-search">
         <SearchInputs />
       </Group>
     </div>

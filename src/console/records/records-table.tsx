@@ -108,6 +108,7 @@ export function RecordsTable({
       </div>
       <DataTable
         label="Records"
+        firstOnPhone={['Key', 'Value']}
         rows={records}
         columns={columns}
         keyOf={placeKey}

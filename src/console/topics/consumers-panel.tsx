@@ -10,11 +10,12 @@ import type { Column } from '../ui/data-table.tsx'
 import { sumOf } from '../ui/format.ts'
 import { GapAlert, readListing } from '../ui/listing.tsx'
 import { Empty, Loaded } from '../ui/states.tsx'
-import { Name, StateBadge } from '../ui/text.tsx'
+import { Name, QueueBadge, StateBadge } from '../ui/text.tsx'
 
 interface Row {
   readonly groupId: string
   readonly isQueue: boolean
+  readonly isPaused: boolean
   readonly state: string
   /** Those that are assigned a partition of the topic. */
   readonly memberCount: number
@@ -30,7 +31,12 @@ const COLUMNS: readonly Column<Row>[] = [
     sortBy: ({ groupId }) => groupId,
   },
   { title: 'Type', cell: ({ isQueue }) => (isQueue ? 'Queue' : 'Group') },
-  { title: 'State', width: 'minmax(170px, 1fr)', cell: ({ state }) => <StateBadge state={state} /> },
+  {
+    title: 'State',
+    width: 'minmax(170px, 1fr)',
+    cell: ({ state, isQueue, isPaused }) =>
+      isQueue ? <QueueBadge state={state} isPaused={isPaused} /> : <StateBadge state={state} />,
+  },
   numberColumn('Members', ({ memberCount }) => memberCount),
   numberColumn('Partitions', ({ lags }) => lags.length),
   numberColumn('Lag', ({ lags }) => sumOf(lags)),
@@ -49,6 +55,7 @@ export function ConsumersPanel({ topic }: { readonly topic: string }): ReactNode
         {({ rows }) => (
           <DataTable
             label="Consumers"
+            firstOnPhone={['Name', 'Lag']}
             rows={rows}
             columns={COLUMNS}
             keyOf={({ groupId }) => groupId}
@@ -77,17 +84,19 @@ async function readConsumers(admin: Admin, topic: string, options: ListingOption
     ...groups.map((group, index) => ({
       ...group,
       isQueue: false,
+      isPaused: false,
       lags: offsets[index]!.filter(isOfTopic).map(({ lag }) => lag),
     })),
     ...queues.map((queue) => ({
       ...queue,
       isQueue: true,
+      isPaused: queue.settings.paused === true,
       lags: queue.partitions.filter(isOfTopic).map(({ depth }) => depth),
     })),
   ]
     .filter(({ lags }) => lags.length > 0)
-    .map(({ groupId, isQueue, state, members, lags }) => ({
-      ...{ groupId, isQueue, state, lags },
+    .map(({ groupId, isQueue, isPaused, state, members, lags }) => ({
+      ...{ groupId, isQueue, isPaused, state, lags },
       memberCount: members.filter(({ assignment }) => assignment?.some(isOfTopic) === true).length,
     }))
 }

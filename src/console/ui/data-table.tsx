@@ -1,4 +1,5 @@
 /** A sortable table that renders only the rows in view, so its cost does not grow with their number. */
+import { useMediaQuery } from '@mantine/hooks'
 import { useVirtualizer } from '@tanstack/react-virtual'
 import { ArrowDown, ArrowUp } from 'lucide-react'
 import { useRef, useState } from 'react'
@@ -19,6 +20,8 @@ interface Props<T> {
   readonly label: string
   readonly rows: readonly T[]
   readonly columns: readonly Column<T>[]
+  /** The titles of the columns that come first on a phone, where the others need scrolling. */
+  readonly firstOnPhone?: readonly string[]
   readonly keyOf: (row: T) => string | number
   readonly empty: ReactNode
   /** A CSS length. Default: what a page with one table has left. */
@@ -33,6 +36,8 @@ interface Order {
 }
 
 const ROW_HEIGHT = 40
+/** As in ui.css. */
+const PHONE = '(max-width: 560px)'
 
 export function numberColumn<T>(
   title: string,
@@ -59,7 +64,9 @@ export function nameColumn<T>(title: string, textOf: (row: T) => string, section
 }
 
 export function DataTable<T>(props: Props<T>): ReactNode {
-  const { label, columns, keyOf, empty, maxHeight = 'max(320px, 100vh - 110px)', onRowClick } = props
+  const { label, keyOf, empty, maxHeight = 'max(320px, 100vh - 110px)', onRowClick } = props
+  const isPhone = useMediaQuery(PHONE, false, { getInitialValueInEffect: false })
+  const columns = isPhone ? withFirst(props.columns, props.firstOnPhone ?? []) : props.columns
   const [order, setOrder] = useState<Order | null>(null)
   const rows = sorted(props.rows, columns, order)
   const scroller = useRef<HTMLDivElement>(null)
@@ -132,6 +139,10 @@ function Heading<T>({ column: { title, isNumeric, sortBy }, order, onOrder }: He
       )}
     </div>
   )
+}
+
+function withFirst<T>(columns: readonly Column<T>[], titles: readonly string[]): readonly Column<T>[] {
+  return columns.toSorted((a, b) => Number(titles.includes(b.title)) - Number(titles.includes(a.title)))
 }
 
 function sorted<T>(rows: readonly T[], columns: readonly Column<T>[], order: Order | null): readonly T[] {

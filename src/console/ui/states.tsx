@@ -27,7 +27,7 @@ export function Page({ title, parent, badge, actions, children }: PageProps): Re
   useDocumentTitle(`${visible(title)} · Millrace`)
   return (
     <>
-      <header className="page-header">
+      <header className="page-header" data-has-parent={parent !== undefined}>
         <div className="page-title">
           {parent !== undefined && <a href={hrefOf([parent.path])}>{parent.label}</a>}
           <Title order={1}>
@@ -35,7 +35,9 @@ export function Page({ title, parent, badge, actions, children }: PageProps): Re
           </Title>
           {badge}
         </div>
-        <Group gap="xs">{actions}</Group>
+        <Group gap="xs" className="page-actions">
+          {actions}
+        </Group>
       </header>
       {children}
     </>

@@ -58,6 +58,48 @@ skipUnless(program)('the console on an open cluster', () => {
     await page.getByRole('link', { name: 'single-0' }).waitFor({ state: 'detached' })
   })
 
+  it("shows a topic's first record, and each lag, on the first screen of a phone", async () => {
+    await admin.createTopics([{ name: 'phone', partitions: 3 }])
+    await inSync(cluster.bootstrap, 'phone')
+    await producer.sendAll(Array(7).fill({ topic: 'phone', partition: 0, key: 'ada', value: 'pens' }))
+    await admin.alterGroupOffsets('phone-readers', [{ topic: 'phone', partition: 0, offset: 0 }])
+    const viewport = { width: 390, height: 664 }
+    const page = await openPage(`http://${cluster.bootstrap[0]}/#/topics/phone`, { viewport })
+    const isInView = async (locator) => {
+      const { x, y, width, height } = await locator.first().boundingBox()
+      return x + width <= viewport.width && y + height <= viewport.height
+    }
+    const cell = (table, name) =>
+      page.getByRole('table', { name: table, exact: true }).getByRole('cell', { name, exact: true })
+
+    expect(await isInView(cell('Records', 'pens'))).toBe(true)
+    expect(await isInView(button(page, 'Delete topic'))).toBe(false)
+    await screenshot(page, 'phone-topic')
+    for (const [path, table] of [
+      ['topics/phone/consumers', 'Consumers'],
+      ['groups', 'Groups'],
+      ['groups/phone-readers', 'Offsets'],
+    ]) {
+      await go(page, path)
+      expect(await isInView(cell(table, '7')), path).toBe(true)
+      await screenshot(page, `phone-${table}`)
+    }
+    await admin.deleteGroups(['phone-readers'])
+    await admin.deleteTopics(['phone'])
+  })
+
+  it('does not call a queue with jobs empty', async () => {
+    await admin.createQueue('idle', { partitions: 1 })
+    await producer.send({ topic: 'idle', value: 'waiting' })
+    const page = await open('queues')
+    for (const path of ['queues', 'queues/idle', 'topics/idle/consumers']) {
+      await go(page, path)
+      await page.locator('.mantine-Badge-root', { hasText: 'No workers' }).waitFor()
+    }
+    await admin.deleteGroups(['idle'])
+    await admin.deleteTopics(['idle', 'idle-dead-letters'])
+  })
+
   it('shows every column of the brokers in a window of 1280 px', async () => {
     const page = await open('')
     await page.setViewportSize({ width: 1280, height: 1100 })
