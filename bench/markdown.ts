@@ -15,7 +15,7 @@ import {
   warmUpTable,
 } from './compare/sustained-table.ts'
 import { formatNumber, formatSpread } from './core/format.ts'
-import { formatConditions, type Report } from './report.ts'
+import { describeBuild, formatConditions, type Report } from './report.ts'
 import type { CaseResult } from './runner.ts'
 
 export const BEGIN_MARKER = '<!-- measured: begin -->'
@@ -86,7 +86,7 @@ export function formatMarkdown(report: Report, pictures: readonly string[], note
   const { environment, startedAt, isToy, cases, absent = [] } = report
   const workloads = [...new Set(cases.map(({ workload }) => workload))]
   return [
-    `Measured ${startedAt.slice(0, 16).replace('T', ' ')} UTC, Millrace ${environment.packageVersion}, Node ${environment.node}.`,
+    `Measured ${startedAt.slice(0, 16).replace('T', ' ')} UTC, ${describeBuild(environment)}, Node ${environment.node}.`,
     `Machine: ${environment.processor}, ${environment.cores} cores, ${environment.memoryGiB} GiB, ${environment.volume}, ${environment.system}; load average ${formatNumber(environment.loadAverage)} when the run began.`,
     ...(isToy
       ? ['**Toy sizes: these figures show that the benchmark works, not how fast anything is.**']

@@ -36,7 +36,7 @@ export interface Absence {
 export function formatReport({ environment, isToy, startedAt, cases }: Report): string {
   const lines = [
     `${environment.processor}, ${environment.cores} cores, ${environment.memoryGiB} GiB, ${environment.volume}`,
-    `${environment.system}, Node ${environment.node}, Millrace ${environment.packageVersion} (${environment.commit ?? 'no commit'})`,
+    `${environment.system}, Node ${environment.node}, ${describeBuild(environment)}`,
     `${startedAt}; median (min–max) over the repetitions; MB = 10^6 bytes`,
   ]
   if (isToy) lines.push('Toy sizes: these figures show that the benchmark works, not how fast anything is.')
@@ -103,4 +103,9 @@ export function readReport(path: string): Report {
     throw new Error(`Cannot read benchmark report ${path}: version ${String(report.version)}, expected 1`)
   }
   return report as Report
+}
+
+/** Between two releases, the package still has the version of the last, so the commit says more. */
+export function describeBuild({ commit, packageVersion }: Report['environment']): string {
+  return commit === null ? `Millrace ${packageVersion}` : `Millrace at commit ${commit}`
 }

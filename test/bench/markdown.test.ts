@@ -67,7 +67,7 @@ describe('writeDocument()', () => {
     expect(text).not.toContain('old figures')
     for (const part of [
       '2026-11-21 01:02 UTC',
-      'Millrace 0.1.0',
+      'Millrace at commit abcdef0',
       'load average 1.50',
       '5.00 (4.00–6.00)',
       'a \\| b',
