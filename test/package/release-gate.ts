@@ -15,7 +15,7 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
 const MOVED: Record<string, string> = { "'oauth2-mock-server'": "'../support/identity-provider.ts'" }
 
-/** Tests of the last release that fail now. A change that users can notice is also listed in docs/operations/upgrade.md. */
+/** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
 const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
   {
     file: 'test/client/browser-bundle.test.ts',

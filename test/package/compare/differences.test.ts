@@ -10,7 +10,7 @@ it('passes a difference that is listed and in the manual', () => {
 it.each([
   ['an unlisted difference', ['a', 'other'], LISTED, 'other'],
   ['a correction of another release', ['a'], { ...LISTED, levels: [4] }, '\na\n'],
-  ['a correction that the manual lacks', ['a'], { ...LISTED, note: 'no such line' }, 'upgrade.md lacks'],
+  ['a correction that the manual lacks', ['a'], { ...LISTED, note: 'no such line' }, 'the manual lacks'],
   ['a correction that nothing needs', [], LISTED, 'no difference needs'],
 ])('fails %s', (_name, differences, correction, message) => {
   expect(() => expectOnlyCorrections(3, differences, [correction])).toThrow(message)

@@ -11,7 +11,7 @@ export interface Correction {
   /** The releases that differ, by feature level. */
   readonly levels: readonly number[]
   readonly covers: RegExp
-  /** Part of its line in upgrade.md. */
+  /** Part of its line in upgrade.md or the changelog. */
   readonly note: string
   /** It is expected in every release, but need not have happened yet. */
   readonly recurs?: true
@@ -25,11 +25,13 @@ export function expectOnlyCorrections(
   differences: readonly string[],
   corrections: readonly Correction[],
 ): void {
-  const manual = readFileSync(join(REPOSITORY, 'docs/operations/upgrade.md'), 'utf8').replace(/\s+/g, ' ')
+  const manual = ['docs/operations/upgrade.md', 'CHANGELOG.md']
+    .map((path) => readFileSync(join(REPOSITORY, path), 'utf8').replace(/\s+/g, ' '))
+    .join('\n')
   const listed = corrections.filter(({ levels }) => levels.includes(level))
   const faults = [
     ...new Set(differences.filter((line) => !listed.some(({ covers }) => covers.test(line)))),
-    ...listed.filter(({ note }) => !manual.includes(note)).map(({ note }) => `upgrade.md lacks: ${note}`),
+    ...listed.filter(({ note }) => !manual.includes(note)).map(({ note }) => `the manual lacks: ${note}`),
     ...listed
       .filter(({ covers, recurs }) => !recurs && !differences.some((line) => covers.test(line)))
       .map(({ covers }) => `no difference needs ${covers}`),
