@@ -104,6 +104,61 @@ export const RUNNING = {
     cluster storage events $J
     cluster restore-point $J
   `),
+  4: lines(`
+    kv put session/a here --ttl 1h $B
+    kv put session/a late --if-token 1 $B
+    kv delete session/a $B
+    cluster restore-points $J
+    cluster restore-points pin $J
+    cluster claim-bucket --yes $B
+    restore --from-bucket --rehearse $J
+    restore saved --prefix short- --config retention.ms=-1 $J
+    salvage $J
+    salvage missing.set-aside --topic saved $J
+    salvage data/events-0 --topic salvaged --dry-run $J
+    salvage data/events-0 --topic salvaged --from-offset 1 $J
+    schema import not-a-url --dry-run $J
+    mirror status $J
+    mirror status missing $J
+    mirror failover missing --yes $J
+  `),
+  5: lines(`
+    queue create jobs --partitions 1 --order-by-key --deduplication-window 1m $B
+    queue create jobs $B
+    queue create bad,name $B
+    queue configure jobs --no-adaptive-prefetch $B
+    produce jobs -k : $B < a:1
+    produce jobs -k : $B < b:2
+    queue jobs jobs $J
+    queue jobs jobs --state waiting --after jobs:0:0 --limit 1 $J
+    queue jobs missing $J
+    queue cancel jobs jobs:0:0 $B
+    queue cancel jobs jobs:0:9 $B
+    queue cancel jobs first $B
+    queue describe jobs $J
+    queue list $J
+    queue dead-letters jobs $J
+    queue redrive jobs --yes $B
+    queue delete jobs --yes $B
+    quota set --ip 192.0.2.1 --connections 10 $B
+    quota set --user shop --mutations 5 $B
+    quota list $J
+    quota remove --default-ip $B
+    restore saved --prefix plain- --skip schemas $J
+  `),
+}
+
+/** A mirror has copied `copied` from the broker that `$S` names, and still runs. */
+export const MIRRORED = {
+  4: lines(`
+    mirror status $J
+    mirror verify main $S $J
+    mirror failover main --dry-run $J
+    mirror switch main --dry-run $S $J
+    mirror switch main $S $J
+    mirror resync main --dry-run $S $J
+    topic describe copied $J
+  `),
 }
 
 export const STOPPED = {

@@ -4,7 +4,8 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
+import { readMirrorStatuses } from '../../../src/health/mirror-status.ts'
 import { Client, silentLogger } from '../../../src/index.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { LineProcess } from '../../support/child-process.ts'
@@ -16,7 +17,7 @@ import {
   RELEASE_LEVELS,
 } from '../../support/previous-release.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { DAMAGED, DEGRADED, FILES, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
+import { DAMAGED, DEGRADED, FILES, MIRRORED, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
 import { COMMAND_CORRECTIONS } from './corrections.ts'
 import { CANDIDATE, expectOnlyCorrections } from './differences.ts'
 
@@ -35,6 +36,8 @@ const VARYING = [
   /cluster features \.json\.millrace\.version\.(finalizedLevel|maxLevel)$/,
   /cluster balance .*\.bytes$/,
   /broker list .*\.(version|commit)$/,
+  /mirror .*\.(instance|sourceClusterId|updatedMs|sourceSeenMs|lagMs|(source|target)Checksum|remedy)$/,
+  /salvage .*\.(oldestMs|newestMs)$/,
   /config explain .*\.(description|doc)$/,
 ]
 /** Lists to which a release may add. Their entries are compared by name. */
@@ -49,16 +52,20 @@ async function record(dist, main, level) {
     env: { HOME: directory, XDG_CONFIG_HOME: directory },
   })
   const outcomes = new Map()
-  const play = async (state, script, bootstrap = '') => {
+  const play = async (state, script, bootstrap = '', source = '') => {
     const lines = Object.entries(script).flatMap(([since, all]) => (Number(since) <= level ? all : []))
     for (const [index, line] of lines.entries()) {
       const [command, input = ''] = line.split(' < ')
-      const args = command.replace('$J', '$B --output json').replace('$B', `-b ${bootstrap}`).split(' ')
+      const args = command
+        .replace('$S', `--source ${source}`)
+        .replace('$J', '$B --output json')
+        .replace('$B', `-b ${bootstrap}`)
+        .split(' ')
       driver.write(`${JSON.stringify({ args, input: `${input}\n` })}\n`)
       const { code, out, err } = JSON.parse(await driver.line())
       if (!line.includes('no-such-flag')) expect.soft(err, line).not.toMatch(/unknown (option|command)/i)
       const json = args.includes('json') ? parse(out.replaceAll(directory, '.')) : undefined
-      outcomes.set(`${state} ${index}: ${command.replace(/ \$[BJ]| --output json/, '')}`, { code, json })
+      outcomes.set(`${state} ${index}: ${command.replace(/ \$[BJS]| --output json/g, '')}`, { code, json })
     }
   }
 
@@ -71,6 +78,12 @@ async function record(dist, main, level) {
   bytes[bytes.length - 1] ^= 1
   writeFileSync(segment, bytes)
   await play('damaged', DAMAGED)
+
+  if (level >= 4) {
+    const { source, target, stop } = await startMirror(main)
+    await play('mirrored', MIRRORED, target.bootstrap, source.bootstrap)
+    await stop()
+  }
 
   const cluster = await ClusterProcesses.forTest({
     directory: temporaryDirectory('degraded'),
@@ -90,6 +103,22 @@ async function record(dist, main, level) {
   await play('degraded', DEGRADED, cluster.bootstrap[0])
   await Promise.all([driver.kill('SIGKILL'), cluster.broker(1).kill(), cluster.broker(2).kill()])
   return outcomes
+}
+
+async function startMirror(main) {
+  const start = () =>
+    BrokerProcess.forTest({ directory: temporaryDirectory('mirror'), main, settings: SETTINGS })
+  const [source, target] = await Promise.all([start(), start()])
+  await using writer = new Client({ bootstrap: source.bootstrap, logger: silentLogger })
+  await writer.admin().createTopics([{ name: 'copied', partitions: 1 }])
+  await writer.producer().send({ topic: 'copied', value: 'a' })
+  const flags = ['--source', source.bootstrap, '-b', target.bootstrap]
+  const mirror = new LineProcess(process.execPath, [main, 'mirror', 'run', 'main', ...flags])
+  onTestFinished(() => mirror.kill('SIGKILL'))
+  await using reader = new Client({ bootstrap: target.bootstrap, logger: silentLogger })
+  const copiedEndOffset = async () => (await readMirrorStatuses(reader))[0]?.partitions[0]?.copiedEndOffset
+  await expect.poll(copiedEndOffset, { timeout: 60_000, interval: 200 }).toBe(1)
+  return { source, target, stop: () => Promise.all([mirror.kill('SIGKILL'), source.kill(), target.kill()]) }
 }
 
 /** One document, or one on each line. */

@@ -1,4 +1,4 @@
-/** The intended differences between earlier releases and this checkout. Each quotes its line in docs/operations/upgrade.md. */
+/** The intended differences between earlier releases and this checkout. Each quotes its line in docs/operations/upgrade.md or CHANGELOG.md. */
 import { RELEASE_LEVELS } from '../../support/previous-release.ts'
 import type { Correction } from './differences.ts'
 
@@ -81,6 +81,11 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
 ]
 
 export const COMMAND_CORRECTIONS: readonly Correction[] = [
+  {
+    levels: [4],
+    covers: /^mirrored \d+: topic describe copied .*\.leaderEpoch: 0 became 100001$/,
+    note: 'leader epochs of a mirrored or restored partition continue at least 100,000 above',
+  },
   {
     levels: [2, 3, 4],
     covers: /^running \d+: group describe billing \.json\.0\.epoch: 2 became 3$/,
