@@ -1,4 +1,4 @@
-/** Rewrites every page and table in docs/ that is generated from the source, by running the tests that check them with UPDATE_DOCS=1. */
+/** Rewrites every page and table in docs/ that is generated from the source. The tests that check them do that with UPDATE_DOCS=1. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -20,4 +20,5 @@ const tests = readdirSync('test', { recursive: true, encoding: 'utf8' })
   .filter((file) => readFileSync(file, 'utf8').includes("process.env['UPDATE_DOCS']"))
 
 node('node_modules/vitest/vitest.mjs', 'run', ...tests)
+node('node_modules/typedoc/bin/typedoc', '--options', 'scripts/typedoc.json', '--tsconfig', 'tsconfig.json')
 node('node_modules/prettier/bin/prettier.cjs', '--write', '--log-level', 'warn', 'docs')

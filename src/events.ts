@@ -1,7 +1,7 @@
 /**
  * `millrace/events`: follows an event stream of the HTTP gateway, in a page or in Node.
  *
- * @module millrace/events
+ * @module
  */
 export { follow } from './env/browser/follow.ts'
 export type { FollowOptions, StreamRecord, StreamReset } from './env/browser/follow.ts'

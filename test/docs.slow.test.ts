@@ -21,6 +21,7 @@ import {
 } from './support/markdown.ts'
 import type { Sample } from './support/markdown.ts'
 import { withReason } from './support/programs.ts'
+import { stripTypes } from './support/strip-types.ts'
 
 const root = join(import.meta.dirname, '..')
 const documents = new Map(
@@ -29,12 +30,14 @@ const documents = new Map(
     ...readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map((name) => `docs/${name}`),
   ]
     .filter((path) => path.endsWith('.md') && existsSync(join(root, path)))
+    .filter((path) => !path.startsWith('docs/api/')) // Generated: see test/package/api-reference.long.test.ts.
     .sort()
     .map((path) => [path, readFileSync(join(root, path), 'utf8')]),
 )
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as {
   exports: Record<string, string | { types: string }>
   scripts: Record<string, string>
+  files: string[]
 }
 const isBuilt = existsSync(join(root, 'dist/cli/main.js'))
 const notBuilt = isBuilt ? null : 'the command is not built'
@@ -59,9 +62,29 @@ describe('the documents', () => {
     expect(missing).toEqual([])
   })
 
-  it('name declarations in the API reference that have a source', () => {
-    const names = documents.get('docs/applications/api.md')!.match(/[\w/-]+(?=\.d\.ts)/g)!
-    expect(names.filter((name) => !existsSync(join(root, `src/client/${name}.ts`)))).toEqual([])
+  it('of the package link only to files that it has', () => {
+    const isPacked = (path: string) =>
+      manifest.files.some((entry) => `${path}/`.startsWith(`${entry}/`)) &&
+      !path.startsWith('docs/development')
+    const outside = [...documents]
+      .filter(([path]) => isPacked(path))
+      .flatMap(([path, text]) =>
+        findLinks(text)
+          .filter(({ target }) => !/^([a-z]+:|#)/.test(target))
+          .filter(({ target }) => !isPacked(posix.join(posix.dirname(path), target.split('#')[0]!)))
+          .map(({ target, line }) => `${path}:${line} ${target}`),
+      )
+    expect(outside).toEqual([])
+  })
+
+  it('mention feature levels and earlier releases only where they explain an upgrade', () => {
+    const history = /feature level|\blevel [1-6]\b|(?<![\w.:-])0\.[1-4]\.0\b|earlier release/i
+    const guides = [...documents].filter(([path]) =>
+      /^(README|docs\/(concepts|applications|operations))/.test(path),
+    )
+    expect(guides.filter(([, text]) => history.test(text)).map(([path]) => path)).toEqual([
+      'docs/operations/upgrade.md',
+    ])
   })
 
   it('define every invariant, fault and scenario ID that is cited', () => {
@@ -78,7 +101,7 @@ describe('the documents', () => {
   })
 })
 
-describe('JavaScript and TypeScript samples', () => {
+describe('TypeScript samples', () => {
   const sources = new Map(
     Object.entries(manifest.exports).flatMap(([name, entry]) => {
       if (typeof entry === 'string') return []
@@ -86,10 +109,8 @@ describe('JavaScript and TypeScript samples', () => {
       return [[posix.join('millrace', name), source] as const]
     }),
   )
-  const typed = samples.filter(({ language }) => language === 'ts' || language === 'typescript')
+  const programs = samples.filter(({ language }) => language === 'ts')
   const virtualPath = (name: string) => join(root, `sample-of-${name.replace(/[/:]/g, '-')}.ts`)
-  // A reader pastes JavaScript into a TypeScript file, too.
-  const programs = [...typed, ...samples.filter(({ language }) => language === 'js')]
   const texts = new Map(programs.map(({ name, text }) => [virtualPath(name), `${text}\nexport {}\n`]))
   const missing = [...sources].filter(([, source]) => !existsSync(join(root, source))).map(([name]) => name)
   let program: ts.Program | undefined
@@ -118,6 +139,10 @@ describe('JavaScript and TypeScript samples', () => {
     return ts.createProgram({ rootNames: [...texts.keys()], options, host: overlaid })
   }
 
+  it('are the only programs in the documents', () => {
+    expect(samples.filter(({ language }) => /^(m?js|javascript|typescript)$/.test(language))).toEqual([])
+  })
+
   it('resolve every export of the package to a file of src', () => {
     expect(sources.size).toBe(Object.keys(manifest.exports).length - 1)
     expect([...sources.values()].filter((source) => !/^src\/[\w-]+\.ts$/.test(source))).toEqual([])
@@ -137,15 +162,15 @@ describe('JavaScript and TypeScript samples', () => {
   })
 
   // They bring their own brokers.
-  const alone = typed.filter(({ text }) => {
+  const alone = programs.filter(({ text }) => {
     const imported = [...text.matchAll(/ from '(.+)'$/gm)].map((match) => match[1])
     return imported.length > 0 && imported.every((name) => name === 'millrace/testing')
   })
   it.skipIf(!isBuilt).each(alone)(withReason('$name runs to its end', notBuilt), ({ text }) => {
-    const { outputText } = ts.transpileModule(text, {
-      compilerOptions: { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 },
+    execFileSync(process.execPath, ['--input-type=module', '-e', stripTypes(text)], {
+      cwd: root,
+      stdio: 'pipe',
     })
-    execFileSync(process.execPath, ['--input-type=module', '-e', outputText], { cwd: root, stdio: 'pipe' })
   })
 })
 

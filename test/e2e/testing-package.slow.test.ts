@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { run } from '../support/child-process.ts'
 import { findSamples } from '../support/markdown.ts'
+import { stripTypes } from '../support/strip-types.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 const ROOT = join(import.meta.dirname, '../..')
@@ -60,7 +61,14 @@ describe('the packed package', () => {
         symlinkSync(join(ROOT, 'node_modules', name), join(modules, name))
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }')
     ofVitest.forEach(({ text }, index) => writeFileSync(join(project, `sample-${index}.test.ts`), text))
-    ofNode.forEach(({ text }, index) => writeFileSync(join(project, `sample-${index}.node.js`), text))
+    ofNode.forEach(({ text }, index) =>
+      writeFileSync(join(project, `sample-${index}.node.js`), stripTypes(text)),
+    )
+  })
+
+  it('holds the manual and the API reference, but no design notes', () => {
+    expect(packed).toEqual(expect.arrayContaining(['docs/README.md', 'docs/api/README.md']))
+    expect(packed.filter((path) => path.startsWith('docs/development/'))).toEqual([])
   })
 
   it('holds no test but the example', () => {

@@ -7,6 +7,7 @@ import { chromium, withReason } from '../support/programs.ts'
 import { expectSizeNearRelease, readLoadedChunks } from '../support/bundle-size.ts'
 import { bundleLastRelease } from '../support/previous-release.ts'
 import { REPOSITORY } from '../support/repository.ts'
+import { stripTypes } from '../support/strip-types.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import {
   emptyProject,
@@ -64,8 +65,10 @@ describe('the README', () => {
   it.each(programs)('line $line prints the documented output and exits', async ({ text, output }) => {
     expect(output?.language, 'the block after a program shows its output').toBe('text')
     await ownDefaultAddress(command)
-    writeFileSync(join(project, 'sample.mjs'), text)
-    expect(await succeed(project, node, 'sample.mjs')).toEqual({ out: `${output.text.trimEnd()}\n`, err: '' })
+    const runsTypeScript = Boolean(process.features.typescript)
+    const file = runsTypeScript ? 'sample.mts' : 'sample.mjs'
+    writeFileSync(join(project, file), runsTypeScript ? text : stripTypes(text))
+    expect(await succeed(project, node, file)).toEqual({ out: `${output.text.trimEnd()}\n`, err: '' })
   })
 
   it('has shell commands that write the README to a topic and read it back', async () => {

@@ -37,7 +37,7 @@ await client.close()
 const samples = ['client', 'coordination', 'conditional-append'].flatMap((page) =>
   findSamples(readFileSync(join(REPOSITORY, `docs/applications/${page}.md`), 'utf8')),
 )
-const programs = [...samples.filter(({ language }) => language === 'js').map(({ text }) => text), CODECS]
+const programs = [...samples.filter(({ language }) => language === 'ts').map(({ text }) => text), CODECS]
 const squeezed = (text) => text.replace(/["',\s]/g, '')
 
 describe.each(RUNTIMES)('$name', ({ name, scope, path, args }) => {
@@ -51,12 +51,13 @@ describe.each(RUNTIMES)('$name', ({ name, scope, path, args }) => {
     const modules = join(cwd, 'node_modules')
     const command = join(modules, scope, readdirSync(join(modules, scope)).sort()[0], path)
     symlinkSync(REPOSITORY, join(modules, 'millrace'))
+    symlinkSync(join(REPOSITORY, 'node_modules/zod'), join(modules, 'zod'))
     await using broker = await startBroker()
 
     for (const text of programs) {
-      writeFileSync(join(cwd, 'sample.mjs'), text.replace('localhost:9092', broker.bootstrap))
+      writeFileSync(join(cwd, 'sample.mts'), text.replace('localhost:9092', broker.bootstrap))
       const env = { ...QUIET, DENO_DIR: join(cwd, 'cache') }
-      const { code, out, err } = await run(command, [...args, 'sample.mjs'], { cwd, env })
+      const { code, out, err } = await run(command, [...args, 'sample.mts'], { cwd, env })
       expect({ code, err }, text).toEqual({ code: 0, err: text.includes('deadLetterTopic') ? err : '' })
       const shown = /(?:console\.log|return).* \/\/ (.*)/.exec(text)?.[1] ?? ''
       expect(squeezed(out.toString()), text).toContain(squeezed(shown))

@@ -7,6 +7,7 @@ import { reservePorts } from './free-ports.ts'
 import { findSamples } from './markdown.ts'
 import type { Sample } from './markdown.ts'
 import { REPOSITORY } from './repository.ts'
+import { stripTypes } from './strip-types.ts'
 import { temporaryDirectory } from './temp-directory.ts'
 
 export interface Step extends Sample {
@@ -19,7 +20,7 @@ const SHELL_PRELUDE = 'set -eo pipefail; millrace() { "$GUIDE_NODE" "$GUIDE_MAIN
 
 export function stepsOf(path: string, markdown: string): Step[] {
   return findSamples(markdown).flatMap((sample, index, all) => {
-    if (sample.language !== 'js' && sample.language !== 'sh') return []
+    if (sample.language !== 'ts' && sample.language !== 'sh') return []
     const next = all[index + 1]
     // Two fences and an empty line lie between them.
     const isOutput =
@@ -40,7 +41,8 @@ export class GuideReader {
   readonly #broker: BrokerProcess
   readonly #project: string
   readonly #servers: LineProcess[] = []
-  #serverPort = 0
+  /** The free port that replaces each one on which a sample listens. */
+  readonly #ports = new Map<string, number>()
 
   private constructor(broker: BrokerProcess, project: string) {
     this.#broker = broker
@@ -51,15 +53,18 @@ export class GuideReader {
     const project = temporaryDirectory('guides')
     mkdirSync(join(project, 'node_modules'))
     symlinkSync(REPOSITORY, join(project, 'node_modules/millrace'))
+    for (const name of ['pino', 'zod'])
+      symlinkSync(join(REPOSITORY, 'node_modules', name), join(project, 'node_modules', name))
     const settings = { 'http.gateway.enable': 'true' }
     return new GuideReader(await BrokerProcess.start({ directory: join(project, 'data'), settings }), project)
   }
 
   /** Returns the standard output. Once they have printed theirs, a server stays, and a worker or stream gets Ctrl+C. */
   async follow({ name, language, text, shown }: Step): Promise<string> {
-    const isServer = text.includes('.listen(8025')
+    const port = /\.listen\((\d+)/.exec(text)?.[1]
+    const isServer = port !== undefined
     const isStream = text.startsWith('curl -N')
-    if (isServer) this.#serverPort = (await reservePorts(1))[0]!
+    if (isServer) this.#ports.set(port, (await reservePorts(1))[0]!)
     const child = this.#spawn(language, isStream ? `exec ${text}` : text)
 
     if (isServer || isStream || text.includes("'SIGINT'")) {
@@ -85,7 +90,9 @@ export class GuideReader {
 
   #spawn(language: string, text: string): LineProcess {
     const { bootstrap } = this.#broker
-    const program = text.replaceAll('8025', String(this.#serverPort)).replaceAll('localhost:9092', bootstrap)
+    const program = text
+      .replace(/\b\d{4}\b/g, (port) => String(this.#ports.get(port) ?? port))
+      .replaceAll('localhost:9092', bootstrap)
     const env = {
       GUIDE_NODE: process.execPath,
       GUIDE_MAIN: MAIN,
@@ -98,6 +105,6 @@ export class GuideReader {
     const options = { cwd: this.#project, env }
     return language === 'sh'
       ? new LineProcess('bash', ['-c', `${SHELL_PRELUDE}\n${program}`], options)
-      : new LineProcess(process.execPath, ['--input-type=module', '--eval', program], options)
+      : new LineProcess(process.execPath, ['--input-type=module', '--eval', stripTypes(program)], options)
   }
 }
