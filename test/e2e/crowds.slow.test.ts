@@ -114,6 +114,8 @@ it.runIf(process.platform === 'linux')(
     await new Promise((resolve) => setImmediate(resolve))
     broker.resume()
     expect(await answered).toBeLessThan(LOGINS / 2)
+    // It never logs in, so the broker would report it once `sasl.authentication.timeout.ms` has passed.
+    bystander.close()
     await Promise.all(handshakes)
 
     const options = { bootstrap: broker.bootstrap, ...adminOptions(setup), connectTimeoutMs: 120_000 }
