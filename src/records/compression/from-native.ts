@@ -1,4 +1,5 @@
 /** Makes a codec of a native one: same results, our errors. */
+import { isSameBytes } from '../../bytes/is-same-bytes.ts'
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
@@ -19,11 +20,10 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     try {
       const content = native.decompress(bytes, sizeMax, sizeHint)
       if (content.length <= (measured?.windowBytes ?? Infinity)) return content
-      // The decoder has reused its window, and a match from just beyond it copies whatever that memory holds now. A valid frame
+      // The decoder may have reused its window, and a match from just beyond it copies whatever that memory holds now. A valid frame
       // has the same content with a larger window.
       const whole = native.decompress(withWindowsOf(bytes, content.length), sizeMax, content.length)
-      if (whole.length !== content.length || whole.some((byte, at) => byte !== content[at]))
-        throw new Error('a match lies outside the window of its frame')
+      if (!isSameBytes(whole, content)) throw new Error('a match lies outside the window of its frame')
       return content
     } catch (error) {
       // By name: under Jest, errors of the runtime belong to another realm.

@@ -36,7 +36,7 @@ export interface ZstdSize {
   readonly sizeMax: number
   /** Bytes that the frames say they hold; null when one does not say. */
   readonly sizeClaimed: number | null
-  /** The smallest window of a frame. Infinity for a single frame that declares its size, which is decoded in one pass. */
+  /** The smallest window of a frame. Infinity if each frame is a single segment, whose window is its content. */
   readonly windowBytes: number
 }
 
@@ -49,7 +49,6 @@ export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => 
   let sizeMax = 0
   let sizeClaimed: number | null = 0
   let windowBytes = Infinity
-  let frameCount = 0
   for (let position = 0; position < bytes.length;) {
     const magic = littleEndian(bytes, position, 4)
     if (magic >>> 4 === SKIPPABLE_MAGIC >>> 4) {
@@ -61,7 +60,6 @@ export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => 
     const descriptor = littleEndian(bytes, position + 4, 1)
     const isSingleSegment = (descriptor & 0x20) !== 0
     const hasCheck = (descriptor & 0x04) !== 0
-    frameCount++
     if (!isSingleSegment) {
       windowBytes = Math.min(windowBytes, windowOf(littleEndian(bytes, position + 5, 1)))
       onWindow?.(position + 5)
@@ -91,7 +89,6 @@ export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => 
     position += hasCheck ? 4 : 0
     if (position > bytes.length) throw malformed('zstd', 'it is truncated')
   }
-  if (frameCount === 1 && sizeClaimed !== null) windowBytes = Infinity
   return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed, windowBytes }
 }
 

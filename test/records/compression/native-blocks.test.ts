@@ -176,13 +176,16 @@ describe.runIf(loadNativeZstd())('native zstd', () => {
     // No literals, and one sequence whose codes are each given once. The stored offset is 3 more than the distance.
     const match = (stored) => Buffer.of(0, 1, 0x54, 0, 31 - Math.clz32(stored), 5, stored & 255, stored >> 8)
     const content = events(8192)
-    const frame = (window, distance) =>
+    const frame = (window, distance, { before = [], size = null, after = [] } = {}) =>
       Buffer.concat([
-        Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, window),
+        ...before,
+        Buffer.of(0x28, 0xb5, 0x2f, 0xfd, size === null ? 0 : 0x80, window),
+        new Uint8Array(size === null ? [] : Uint32Array.of(size).buffer),
         ...Array.from({ length: 8 }, (_, at) =>
           block(0, false, content.subarray(1024 * at, 1024 * (at + 1))),
         ).flat(),
-        ...block(2, true, match(distance + 3)),
+        ...block(2, after.length === 0, match(distance + 3)),
+        ...after,
       ])
     const [twoMebibytes, oneKibibyte] = [11 << 3, 0]
 
@@ -191,11 +194,22 @@ describe.runIf(loadNativeZstd())('native zstd', () => {
       expect(verdict(native, frame(oneKibibyte, 8000), 2 ** 20)).toMatch(/^RECORDS_COMPRESSED_MALFORMED/)
     })
 
-    it('never returns other bytes than the match names, and reads every match within the window', () => {
+    const skippable = Buffer.from('502a4d1800000000', 'hex')
+    const manyBytes = Array.from({ length: 16 }, () => block(0, false, events(1024))).flat()
+    const end = block(0, true, Buffer.alloc(0))
+
+    it.each([
+      ['no declared size', {}],
+      ['a declared size', { size: 8200 }],
+      ['a skippable frame first', { before: [skippable], size: 24_584, after: [...manyBytes, ...end] }],
+      ['a declared size that its blocks cannot reach', { size: 500_000, after: end }],
+    ])('never returns other bytes than the match names, with %s', (_, shape) => {
       for (let distance = 1000; distance < 4400; distance += 8) {
-        const found = verdict(native, frame(oneKibibyte, distance), 2 ** 20)
+        const [found, expected] = [oneKibibyte, twoMebibytes].map((window) =>
+          verdict(native, frame(window, distance, shape), 2 ** 20),
+        )
         if (distance > 1024 && found.startsWith('RECORDS_COMPRESSED_MALFORMED')) continue
-        expect(found === verdict(native, frame(twoMebibytes, distance), 2 ** 20), `${distance}`).toBe(true)
+        expect(found === expected, `${distance}`).toBe(true)
       }
     })
   })

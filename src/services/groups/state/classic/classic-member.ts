@@ -1,6 +1,7 @@
 /**
  * A member of a classic group: what it said when it joined, what it was assigned, and the answers it waits for.
  */
+import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import type { JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { SyncGroupResponse } from '../../../../protocol/messages/sync-group.ts'
 
@@ -81,8 +82,4 @@ export function hasSameProtocols(a: MemberClaim, b: MemberClaim): boolean {
     if (name !== otherName || !isSameBytes(metadata, otherMetadata)) return false
   }
   return true
-}
-
-export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, index) => byte === b[index])
 }

@@ -6,9 +6,9 @@
  *
  * Later versions only append, so that the topics are found in any of them. Nothing behind them matters to a coordinator.
  */
+import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import { ByteReader } from '../../../../bytes/byte-reader.ts'
 import { DecodeError } from '../../../../bytes/decode-error.ts'
-import { isSameBytes } from './classic-member.ts'
 import type { MemberClaim } from './classic-member.ts'
 
 /** Bytes the shortest topic takes: its length. */
