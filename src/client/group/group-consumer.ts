@@ -24,6 +24,7 @@ import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { groupLoop } from './group-loop.ts'
 import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
+import { HandlerDeadlines } from './handler-deadlines.ts'
 import { IdleTimer } from './idle-timer.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
@@ -77,6 +78,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #slice: TimeSlice
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
+  readonly #deadlines: HandlerDeadlines
   readonly #hasDeserializePolicy: boolean
   /** Calls of `run` that have not ended. */
   #runCount = 0
@@ -112,6 +114,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
     this.#slice = new TimeSlice(cluster.ports.clock)
     this.#handlers = new RunningHandlers(cluster, config.group)
+    this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
     this.#hasDeserializePolicy = options.onDeserializeError !== undefined
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
@@ -269,11 +272,18 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       source: this.#engine.workerSource(),
       progress: this.#progress,
       handlers: this.#handlers,
+      deadlines: this.#deadlines,
+      handlerTimeoutMs: this.#config.handlerTimeoutMs,
       retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
       signals: [options.signal, this.#closing.signal],
       onReleased: (hand) => this.#handled(hand.number),
       rewind: (owned, offset) => this.#rewind(owned, offset),
       onRejected: (record) => (this.#failedRecord = record),
+      onAbandoned: ({ topic, partition, offset }) =>
+        cluster.ports.logger.warn(
+          'Cannot end a handler within handlerGraceMs after its timeout; going on without it. Make the handler honour its signal',
+          { event: 'client.handler_abandoned', group: this.group, topic, partition, offset },
+        ),
     }
     const stopped = this.#loopStarted()
     this.#runCount++
@@ -489,6 +499,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#idle.close()
     this.#closing.abort()
     if (!this.#handlers.isEmpty) await this.#handlers.drain()
+    this.#deadlines.close()
     this.#progress.releaseAll() // whoever holds something now has not finished it
     const { ports } = this.#cluster
     const endMs = ports.clock.monotonicMs() + this.#config.handlerTimeoutMs

@@ -245,6 +245,13 @@ export class Progress {
     for (const { owned, offset } of offsets) owned.committed = offset
   }
 
+  /** Reports an overdue record now, if its timer has not fired yet. */
+  checkNow(): void {
+    if (this.#cancelTimer === null) return
+    this.#cancelTimer()
+    this.#check()
+  }
+
   close(): void {
     this.#cancelTimer?.()
     this.#cancelTimer = null

@@ -43,6 +43,11 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
    * the client's `closeTimeoutMs` if that is less. By default `run` itself waits without a limit.
    */
   readonly drainTimeoutMs?: number | undefined
+  /**
+   * How long a handler may still run after `handlerTimeoutMs`, in ms. The member then rejoins its group without it, so it can overlap
+   * with its retry and with later records. Default 5,000 with retries, and `Infinity` without.
+   */
+  readonly handlerGraceMs?: number | undefined
 }
 
 export interface RetryConfig<K, V> extends Pick<RunOptions<K, V>, 'deliveryLimit' | 'onError'> {
@@ -53,6 +58,7 @@ export interface RetryConfig<K, V> extends Pick<RunOptions<K, V>, 'deliveryLimit
 export interface GroupRunConfig<K, V> {
   readonly concurrency: number
   readonly drainTimeoutMs: number | null
+  readonly handlerGraceMs: number
   /** Null: the first failure ends the run. */
   readonly retry: RetryConfig<K, V> | null
 }
@@ -66,6 +72,7 @@ const OPTIONS = {
   deadLetterTopic: true,
   onError: true,
   drainTimeoutMs: true,
+  handlerGraceMs: true,
 } as const satisfies Record<keyof RunOptions, true>
 
 /** Warns of unknown options instead of refusing them, because released programs may pass some. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
@@ -80,10 +87,13 @@ export function groupRunConfig<K, V>(options: RunOptions<K, V>, logger: Logger):
       },
     )
   }
+  const retry = retryConfig(options)
+  const { handlerGraceMs = retry === null ? Infinity : 5_000 } = options
   return {
     concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1),
     drainTimeoutMs: drainTimeoutOf(options),
-    retry: retryConfig(options),
+    handlerGraceMs: handlerGraceMs === Infinity ? Infinity : wholeNumber('handlerGraceMs', handlerGraceMs, 0),
+    retry,
   }
 }
 

@@ -4,7 +4,8 @@
  *
  * Invariants:
  * - Of one partition one record at a time is with the handler, by ascending offset. That holds as well when the partition was
- *   lost and came back: the earlier handler ends first.
+ *   lost and came back: the earlier handler ends first, or is abandoned.
+ * - The outcome of an abandoned handler changes nothing: its record is delivered again.
  * - No handler starts for a paused partition, or after the run has begun to stop.
  * - While all workers are busy, a turn ends after `TURN_MS`, so that other partitions get theirs.
  * - A partition that waits for a retry has no worker and holds no record, so nothing else waits for it.
@@ -18,6 +19,7 @@ import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { WorkerSource } from '../consumer/consumer.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { Unchecked } from '../unchecked.ts'
+import type { Deadline, HandlerDeadlines } from './handler-deadlines.ts'
 import { HandlerSignals, isCausedByAbort } from './handler-signals.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 import type { NextStep, RetryPolicy } from './retry-policy.ts'
@@ -39,6 +41,8 @@ export interface WorkerPorts<K, V> {
   readonly source: WorkerSource<K, V>
   readonly progress: Progress
   readonly handlers: RunningHandlers
+  readonly deadlines: HandlerDeadlines
+  readonly handlerTimeoutMs: number
   readonly retries: RetryPolicy<K, V> | null
   /** Each of them stops the run. */
   readonly signals: readonly (AbortSignal | undefined)[]
@@ -47,6 +51,16 @@ export interface WorkerPorts<K, V> {
   rewind(owned: Owned, offset: number): boolean
   /** This record's failure ends the run. */
   onRejected(record: ConsumerRecord<K, V>): void
+  onAbandoned(record: ConsumerRecord<K, V>): void
+}
+
+/** One worker's time with a partition. */
+interface Turn<K, V> extends Deadline {
+  readonly current: Current<K, V>
+  readonly owned: Owned
+  /** Of the last call of the handler. */
+  hand: Hand | null
+  isAbandoned: boolean
 }
 
 /** @internal */
@@ -107,28 +121,43 @@ export class Workers<K, V> {
   }
 
   readonly #start = (current: Current<K, V>): true => {
-    const { source, progress, handlers } = this.#ports
+    const { source, progress, handlers, deadlines } = this.#ports
     const owned = progress.get(current.batch)
     if (owned === null) return true
     current.partition.isLent = true
     const place = `${owned.topic}-${owned.partition}`
     const former = this.#lastWorkers.get(place)
-    const worker = handlers
-      .run(() => this.#work(current, owned, former))
+    let onEnded: () => void
+    const worker = new Promise<void>((resolve) => (onEnded = resolve))
+    const end = (): void => {
+      this.#active.delete(worker)
+      if (this.#lastWorkers.get(place) === worker) this.#lastWorkers.delete(place)
+      source.giveBack(current)
+      this.#onChange?.()
+      onEnded()
+    }
+    const abandon = (): void => {
+      this.#abandon(turn)
+      end()
+    }
+    const turn: Turn<K, V> = { current, owned, hand: null, isAbandoned: false, dueMs: Infinity, abandon }
+    if (this.#config.handlerGraceMs !== Infinity) deadlines.watch(turn)
+    void handlers
+      .run(() => this.#work(turn, former))
       .catch((thrown: unknown) => this.#fail(thrown))
       .finally(() => {
-        this.#active.delete(worker)
-        if (this.#lastWorkers.get(place) === worker) this.#lastWorkers.delete(place)
-        source.giveBack(current)
-        this.#onChange?.()
+        deadlines.forget(turn)
+        if (!turn.isAbandoned) end()
       })
     this.#lastWorkers.set(place, worker)
     this.#active.add(worker)
     return true
   }
 
-  async #work(current: Current<K, V>, owned: Owned, former: Promise<void> | undefined): Promise<void> {
+  async #work(turn: Turn<K, V>, former: Promise<void> | undefined): Promise<void> {
     const ports = this.#ports
+    const { current, owned } = turn
+    const limitMs = ports.handlerTimeoutMs + this.#config.handlerGraceMs
     const { slice, progress, retries } = ports
     const { partition, generation, batch } = current
     const { records, nextOffset } = batch
@@ -158,22 +187,39 @@ export class Workers<K, V> {
       let step: NextStep | null = null
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {
+        turn.hand = hand
+        turn.dueMs = owned.handSinceMs + limitMs
         try {
           const handled: unknown = handler(record, { signal })
           if (handled !== undefined) {
             await (handled as Promise<unknown>)
+            if (turn.isAbandoned) return
             // It may have returned early because of its signal.
             if (lost.aborted) step = this.#afterAbort(owned, record)
           }
         } catch (thrown) {
+          if (turn.isAbandoned) return
           step = this.#afterFailure(current, owned, record, signal, thrown)
         }
+        turn.dueMs = Infinity
       }
       if (step !== null && !(await this.#follow(step, current, hand, record))) return
       owned.failure = null
       progress.finish(hand, followingOffset)
       ports.onReleased(hand)
     }
+  }
+
+  /** Treats a hung handler as if it had ended because of its signal. */
+  #abandon(turn: Turn<K, V>): void {
+    const { current, owned, hand } = turn
+    const record = current.batch.records[current.index - 1]!
+    turn.isAbandoned = true
+    // The member must have lost the partition first, or it would go on behind the record.
+    this.#ports.progress.checkNow()
+    this.#ports.onAbandoned(record)
+    this.#afterAbort(owned, record)
+    this.#release(hand!)
   }
 
   #afterFailure(

@@ -198,6 +198,99 @@ it.each([
   expect((await scene.read('dead')).map(({ value }) => value)).toEqual(['hangs'])
 })
 
+/** A handler that ignores its signal for the value `hangs`, until the test ends those calls. */
+function hanging(world) {
+  const seen = failing(world)
+  const calls = []
+  const handler = (record) =>
+    record.value === 'hangs'
+      ? new Promise((resolve, reject) => calls.push({ resolve, reject, atMs: world.clock.now() }))
+      : seen.handler(record)
+  return { ...seen, handler, calls }
+}
+
+it.each([undefined, 0, 20_000])(
+  'goes on without a handler that ignores its timeout, with handlerGraceMs %s',
+  async (handlerGraceMs) => {
+    await using scene = await startScene({ t: 2, dead: 1 })
+    const { world } = scene
+    await scene.send(['hangs', 'next'])
+    const { handler, handled, errors, onError, calls } = hanging(world)
+    const stop = new AbortController()
+    const options = {
+      deliveryLimit: 2,
+      deadLetterTopic: 'dead',
+      onError,
+      handlerGraceMs,
+      signal: stop.signal,
+    }
+    const running = scene.member({ handlerTimeoutMs: 3_000 }).run(handler, { ...options, concurrency: 1 })
+    await world.run(() => calls.length === 1)
+    await scene.send(['other'], 1)
+    await world.run(() => handled.length === 2, { limitMs: 90_000 })
+    expect(handled).toEqual(['other', 'next'])
+    expect(errors).toEqual([1, 2].map((count) => ['CLIENT_TIMED_OUT', 0, 0, count]))
+    expect(calls[1].atMs - calls[0].atMs).toBeGreaterThanOrEqual(3_000 + (handlerGraceMs ?? 5_000))
+    expect(scene.events('client.handler_abandoned')).toHaveLength(2)
+
+    calls[0].resolve()
+    calls[1].reject(new Error('late'))
+    await scene.send(['last'])
+    await world.run(() => handled.length === 3)
+    stop.abort()
+    await world.run(running)
+    expect([errors.length, await scene.committed()]).toEqual([2, 3])
+    expect((await scene.read('dead')).map(({ value }) => value)).toEqual(['hangs'])
+  },
+)
+
+it('does not commit the record of an abandoned handler that resolves during the retry', async () => {
+  await using scene = await startScene({ t: 1 })
+  const { world } = scene
+  await scene.send(['first', 'hangs', 'next'])
+  const { handler, handled, onError, calls } = hanging(world)
+  void scene.member({ handlerTimeoutMs: 30_000 }).run(handler, { onError })
+  await world.run(() => calls.length === 2, { limitMs: 60_000 })
+  calls[0].resolve()
+  const endMs = world.clock.now() + 3_000
+  await world.run(() => world.clock.now() > endMs)
+  expect([handled, await scene.committed()]).toEqual([['first'], 1])
+  calls[1].resolve()
+  await world.run(() => handled.includes('next'))
+})
+
+it('abandons the handlers of several partitions that began to hang at different times', async () => {
+  await using scene = await startScene({ t: 3, dead: 1 })
+  const { world } = scene
+  const { handler, handled, onError, calls } = hanging(world)
+  const options = { deliveryLimit: 1, deadLetterTopic: 'dead', onError }
+  void scene.member({ handlerTimeoutMs: 20_000 }).run(handler, options)
+  for (const partition of [0, 1, 2]) {
+    await scene.send(['hangs', `after ${partition}`], partition)
+    await world.run(() => calls.length > partition && world.clock.now() > calls[partition].atMs + 6_000)
+  }
+  await world.run(() => handled.length === 3, { limitMs: 200_000 })
+  expect(await scene.read('dead')).toHaveLength(3)
+})
+
+it.each([
+  ['without retries', {}, 1],
+  ['with handlerGraceMs: Infinity', { retryBackoffMs: 0, handlerGraceMs: Infinity }, 1],
+  ['beyond 100 abandoned handlers', { retryBackoffMs: 0, handlerGraceMs: 0 }, 101],
+])('waits for a hung handler %s', async (_, options, count) => {
+  await using scene = await startScene({ t: 1 })
+  const { world } = scene
+  await scene.send(['hangs', 'next'])
+  const { handler, calls } = hanging(world)
+  void scene.member({ handlerTimeoutMs: 1_000 }).run(handler, options)
+  await world.run(() => calls.length > 0 && world.clock.now() > calls.at(-1).atMs + 20_000, {
+    limitMs: 600_000,
+  })
+  expect(calls).toHaveLength(count)
+  calls[0].resolve()
+  await world.run(() => calls.length > count)
+})
+
 it('holds only the partition of an unreadable record whose copy fails', async () => {
   await using scene = await startScene({ t: 2 }, { settings: { 'auto.create.topics.enable': 'false' } })
   const { world } = scene

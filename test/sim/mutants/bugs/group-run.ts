@@ -94,4 +94,19 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
       },
     },
   },
+  {
+    id: 'run-waits-for-a-hung-handler',
+    file: 'src/client/group/workers.ts',
+    find: 'turn.dueMs = owned.handSinceMs + limitMs',
+    replace: 'turn.dueMs = Infinity * limitMs',
+    what: 'a handler that ignores its timeout stops the member for ever',
+    breaks: ['G10'],
+    scenarios: [],
+    catcher: {
+      test: {
+        file: 'test/client/group/run-retries.test.ts',
+        name: 'goes on without a handler that ignores its timeout',
+      },
+    },
+  },
 ]
