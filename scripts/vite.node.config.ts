@@ -214,7 +214,8 @@ function forClient(config: UserConfig, folder: string): UserConfig {
   const input = Object.fromEntries(CLIENT_LIBRARY.map((name) => [folder + name, `src/${name}.ts`]))
   return {
     ...merged,
-    plugins: [],
+    // For protobufjs's `require('fs')`, the bundler would add createRequire(import.meta.url), which throws in a CommonJS bundle.
+    plugins: config === modules ? [esmExternalRequirePlugin({ external: ['fs'] })] : [],
     build: { ...merged.build, rolldownOptions: { ...merged.build?.rolldownOptions, input } },
   }
 }

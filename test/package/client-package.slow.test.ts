@@ -54,6 +54,23 @@ it.each([
   expect(await node(...flags, '-e', program)).toBe('gzip snappy lz4 zstd AVRO PROTOBUF JSON')
 })
 
+it.each([
+  ['esm', 'app.mjs'],
+  ['cjs', 'app.cjs'],
+])('works in an esbuild %s bundle without node_modules', async (format, file) => {
+  await using broker = await startBroker()
+  const program = `import * as own from 'millrace-client'
+    import use from './use.cjs'
+    void use(own, '${broker.bootstrap}', 'events')`
+  writeFileSync(join(project, 'bundled.mjs'), program)
+  const target = temporaryDirectory('bundle')
+  const flags = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${join(target, file)}`]
+  await succeed(project, 'npx', '--yes', 'esbuild@0.25.10', 'bundled.mjs', ...flags)
+  expect((await succeed(target, process.execPath, file)).out).toBe(
+    'gzip snappy lz4 zstd AVRO PROTOBUF JSON\n',
+  )
+})
+
 it('exports what millrace/node does, and errors of either package pass instanceof of the other', async () => {
   const program = `
     import * as own from 'millrace-client'
