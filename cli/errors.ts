@@ -370,6 +370,8 @@ function adviceForCause(error: Error): string | null {
   const code = codeOf(error)
   if (code === 'CLIENT_CANNOT_CONNECT' && error.message.endsWith('a request timed out'))
     return 'A broker accepts connections but does not respond; it may be waiting for a majority of the voters. See its log and its /readyz'
+  if (error.message.includes('the certificate is for another host name'))
+    return "Add this address to the broker's certificate, or connect by a name that it has"
   if (CORRUPT_CODES.includes(code) && /^Cannot (?!recover).*__cluster_metadata-0/.test(error.message))
     return 'If the other voters have a controller, move __cluster_metadata-0 out of the data directory and start again. Otherwise see `millrace cluster quorum recover --help`'
   return null

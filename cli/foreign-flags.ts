@@ -17,13 +17,13 @@ export function adviceOnForeignFlag(command: Command, path: string, message: str
   if (!['tail', 'consume'].includes(command.name())) return null
   const follows = `${command.name()} follows the topic, unless you pass \`--exit-at-end\``
   if (flag === '--follow') return `Leave it out: ${follows}`
-  // `-f` takes a value here, so it swallows the topic, or lacks its own.
+  // `-f` takes a value here, so it swallows the topic or the next flag, or lacks its own.
   const short = command.options.find((option) => option.short === '-f')
+  const value: unknown = short && command.getOptionValue(short.attributeName())
   const hasSwallowed =
-    message.includes('missing required argument') &&
-    short &&
-    command.getOptionValueSource(short.attributeName()) === 'cli'
-  return short && (hasSwallowed === true || message.includes(`option '${short.flags}' argument missing`))
+    typeof value === 'string' &&
+    (value.startsWith('-') || (message.includes('missing required argument') && !value.includes('%')))
+  return short && (hasSwallowed || message.includes(`option '${short.flags}' argument missing`))
     ? `\`-f\` is short for \`${short.long!}\`; ${follows}`
     : null
 }

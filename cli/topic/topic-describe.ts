@@ -106,7 +106,10 @@ export function describeCommand(context: Context): Command {
       for (const topic of new Set(topics)) {
         described.push(await withTopic(client, topic, () => describe(client, topic)))
       }
-      await printDescriptions(context.out, outputFormat(options.output, context.out), described, {
+      const format = outputFormat(options.output, context.out)
+      if (options.configs === true && format === 'plain')
+        await context.err.note('Plain output has no settings; add `-o table` or `-o json` to see them')
+      await printDescriptions(context.out, format, described, {
         toJson,
         columns: COLUMNS,
         rows: ({ partitions }) => partitions,

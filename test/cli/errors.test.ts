@@ -21,6 +21,8 @@ it.each([
   ['tail orders --from-beginning', '--from earliest'],
   ['tail -f orders', 'tail follows the topic'],
   ['tail orders -f', 'tail follows the topic'],
+  ['tail -f -n 5 orders', 'tail follows the topic'],
+  ['tail -f %k', 'millrace tail --help'],
   ['tail', 'millrace tail --help'],
   ['topic list --topic orders', 'millrace topic list --help'],
 ])('names its own form of `%s`', async (line, advice) => {
@@ -41,6 +43,13 @@ describe('describeError()', () => {
     ],
   ])('advises by the cause of %s: %s', (code, message, advice) => {
     expect(describeError(new CodedError(code, message)).advice).toContain(advice)
+  })
+
+  it('does not blame the TLS flags for a certificate that lacks the address', () => {
+    const message = 'Cannot reach any of a:1: the certificate is for another host name (IP: 10.0.0.1)'
+    const cause = new CodedError('NETWORK_TLS_FAILED', message)
+    const error = Object.assign(new CodedError('CLIENT_CANNOT_CONNECT', message), { cause })
+    expect(describeError(error).advice).toContain("to the broker's certificate")
   })
 
   it('does not advise asking for permission if the broker has no authorizer', () => {

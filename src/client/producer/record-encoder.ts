@@ -124,9 +124,12 @@ function payloadBytes(
   if (typeof payload === 'string') return scratch.encode(payload)
   if (payload === null || payload === undefined) return null
   if (isBytes(payload)) return payload
+  const remedy = part.startsWith('header')
+    ? 'convert it, for example with String()'
+    : 'give the producer a serializer for other types'
   throw new ClientError(
     'CLIENT_BAD_ARGUMENT',
-    `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, expected text, a Uint8Array or null; give the producer a serializer for other types`,
+    `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, expected text, a Uint8Array or null; ${remedy}`,
   )
 }
 

@@ -229,3 +229,11 @@ describe('broker decommission', () => {
     expect((await client.admin().describeQuorum()).voters.map(({ nodeId }) => nodeId)).toEqual([1, 2, 3])
   })
 })
+
+it('says that plain output leaves out the settings that --configs asks for', async () => {
+  const cluster = await start()
+  await fill(cluster, 't', [[1]])
+  const asked = await millrace(cluster, 'topic', 'describe', 't', '--configs')
+  const plain = await millrace(cluster, 'topic', 'describe', 't')
+  expect([asked.out, asked.err, plain.err]).toEqual([plain.out, expect.stringContaining('-o table'), ''])
+})

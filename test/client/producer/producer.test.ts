@@ -563,6 +563,7 @@ describe('Producer', () => {
     const good = producer.send({ topic: 't', value: 'a' })
     await expect(broker.settled(bad)).rejects.toMatchObject({ code: 'CLIENT_BAD_ARGUMENT' })
     await broker.settled(good)
+    await expect(broker.settled(producer.send({ topic: 't', headers: { n: 1 } }))).rejects.toThrow('String()')
     await expect(broker.settled(producer.send({ topic: 't', timestamp: 0.5 }))).rejects.toMatchObject({
       code: 'CLIENT_BAD_ARGUMENT',
     })
