@@ -47,7 +47,7 @@ export function QueuesPage(): ReactNode {
           {({ rows: queues }) => (
             <DataTable
               label="Queues"
-              firstOnPhone={['Queue', 'Workers', 'Depth']}
+              firstOnPhone={['Queue', 'Depth', 'State']}
               rows={queues.filter((queue) => matches(queue.groupId, topicsOf(queue)))}
               columns={COLUMNS}
               keyOf={({ groupId }) => groupId}

@@ -96,6 +96,11 @@ skipUnless(program)('the console on an open cluster', () => {
       await go(page, path)
       await page.locator('.mantine-Badge-root', { hasText: 'No workers' }).waitFor()
     }
+    await page.setViewportSize({ width: 390, height: 664 })
+    await go(page, 'queues')
+    const { x, width } = await page.locator('.mantine-Badge-root', { hasText: 'No workers' }).boundingBox()
+    expect(x + width).toBeLessThanOrEqual(390)
+    await screenshot(page, 'phone-queues')
     await admin.deleteGroups(['idle'])
     await admin.deleteTopics(['idle', 'idle-dead-letters'])
   })
