@@ -95,7 +95,11 @@ job_package() {
       vitest_step package-1 5400 'installation, other runtimes and released tests' --project long test/package
       test_newest_node
       ;;
-    2) vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy ;;
+    2)
+      vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy
+      ALL_RELEASES=yes vitest_step all-releases 2400 'types and commands of every release' "${SLOW[@]}" \
+        test/package/declarations.slow.test.ts test/package/compare/{types,commands}.slow.test.ts
+      ;;
   esac
 }
 

@@ -3,7 +3,7 @@ import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
-import { extractRelease, RELEASES } from '../support/previous-release.ts'
+import { COMPARED_LEVELS, extractRelease, RELEASES } from '../support/previous-release.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 import { findBreaks } from './declaration-diff.ts'
@@ -24,7 +24,7 @@ function compile(files: readonly string[], overrides: ts.CompilerOptions = {}): 
   return ts.createProgram(files, { ...options, ...overrides })
 }
 
-it.each(Object.values(RELEASES).slice(1))(
+it.each(COMPARED_LEVELS.filter((level) => level > 1).map((level) => RELEASES[level]))(
   'the public declarations are compatible with those of %s',
   async (commit) => {
     const release = await extractRelease(commit)

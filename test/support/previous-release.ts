@@ -27,6 +27,8 @@ export const RELEASES = { 1: '82460a9', 2: '1c2432e', 3: '30c6139c', 4: '1d91690
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
 export const LAST_RELEASE = RELEASES[RELEASE_LEVELS.at(-1)!]
+/** Types and commands are compared with the last release on every commit, and with all in the job `package`. */
+export const COMPARED_LEVELS = process.env['ALL_RELEASES'] ? RELEASE_LEVELS : RELEASE_LEVELS.slice(-1)
 
 /** Lists a build's files, because cleaners of the temporary directory remove single ones. */
 const MANIFEST = 'built.json'

@@ -14,7 +14,7 @@ import { inSync, knowEachOther } from '../../support/every-broker.ts'
 import {
   buildPreviousRelease,
   compilePreviousRelease,
-  RELEASE_LEVELS,
+  COMPARED_LEVELS,
 } from '../../support/previous-release.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { DAMAGED, DEGRADED, FILES, MIRRORED, RUNNING, STOPPED, UNREACHABLE } from './command-scripts.ts'
@@ -157,7 +157,7 @@ function compare(place, old, now) {
 
 let candidate
 
-it.each(RELEASE_LEVELS)(
+it.each(COMPARED_LEVELS)(
   'commands exit and print as at level %i',
   async (level) => {
     candidate ??= await record(CANDIDATE, join(CANDIDATE, 'cli/main.js'), Infinity)

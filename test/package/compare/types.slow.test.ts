@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import ts from 'typescript'
 import { expect, it } from 'vitest'
-import { compilePreviousRelease, RELEASE_LEVELS } from '../../support/previous-release.ts'
+import { compilePreviousRelease, COMPARED_LEVELS } from '../../support/previous-release.ts'
 import { REPOSITORY } from '../../support/repository.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { entryPointsOf } from '../entry-points.ts'
@@ -52,7 +52,7 @@ function compile(dist, programs) {
   return errors
 }
 
-it.each(RELEASE_LEVELS)(
+it.each(COMPARED_LEVELS)(
   'programs that use the types of level %i compile',
   async (level) => {
     const dist = await compilePreviousRelease(level)
