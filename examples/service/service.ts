@@ -12,7 +12,9 @@ const ORDERS = 'orders'
 const DEAD_LETTERS = 'orders-dead-letters'
 
 export function addOrderService(app: FastifyInstance, client: Client, databaseUrl: string) {
-  const producer = client.producer({ value: order })
+  // While no broker is up, a route responds with 503 after seconds instead of minutes.
+  const sending = { value: order, lineTimeoutMs: 5000, deliveryTimeoutMs: 10_000 }
+  const producer = client.producer(sending)
   const consumer = client.consumer({
     group: 'order-store',
     topics: [ORDERS],
@@ -27,7 +29,7 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
   // A route may also create its own producer or reader. Both are freed after the request.
   app.post<{ Body: z.input<typeof Order> }>('/refunds', ({ body }) =>
     client
-      .producer({ value: order })
+      .producer(sending)
       .send({ topic: ORDERS, key: body.customer, value: { ...body, total: -body.total } }),
   )
 
