@@ -1,6 +1,6 @@
 /**
- * Commands that lead each release through the same states. `$B` is the connection flag, and `$J` adds `--output json` to it. What
- * follows `<` is the input. A command that a release lacks must not change what its other commands print.
+ * Commands that lead each release through the same states. `$B` is the connection flag, and `$J` adds `--output json` to it. `$URL`
+ * is the broker's schema registry. What follows `<` is the input. A command that a release lacks must not change what its other commands print.
  */
 const lines = (text) => text.trim().split(/\s*\n\s*/)
 
@@ -8,6 +8,7 @@ export const FILES = {
   'a.avsc': '{"type":"record","name":"R","fields":[{"name":"id","type":"long"}]}',
   'b.avsc': '{"type":"record","name":"R","fields":[{"name":"id","type":"boolean"}]}',
   'bad.avsc': '{"type":"record"}',
+  secret: 's'.repeat(40),
 }
 
 /** By the level of the first release that has them. */
@@ -72,6 +73,8 @@ export const RUNNING = {
     user list $J
     user delete missing $B
     acl list $J
+    token create web --topic events --secret-file secret
+    token create web --topic events --lifetime 2d --secret-file secret
     config explain num.partitions --output json
     config explain no.such --output json
   `),
@@ -118,11 +121,15 @@ export const RUNNING = {
     salvage data/events-0 --topic salvaged --dry-run $J
     salvage data/events-0 --topic salvaged --from-offset 1 $J
     schema import not-a-url --dry-run $J
+    schema register imported a.avsc $J
+    schema import $URL --prefix imported --dry-run $J
     mirror status $J
     mirror status missing $J
     mirror failover missing --yes $J
   `),
   5: lines(`
+    token create web --topic events --key ada --secret-file secret
+    token create web --key ada --secret-file secret
     queue create jobs --partitions 1 --order-by-key --deduplication-window 1m $B
     queue create jobs $B
     queue create bad,name $B
@@ -148,7 +155,7 @@ export const RUNNING = {
   `),
 }
 
-/** A mirror has copied `copied` from the broker that `$S` names, and still runs. */
+/** A mirror has copied `copied` from the broker that `$S` names, and still runs. `$REVERSED` swaps the two brokers. */
 export const MIRRORED = {
   4: lines(`
     mirror status $J
@@ -158,6 +165,8 @@ export const MIRRORED = {
     mirror switch main $S $J
     mirror resync main --dry-run $S $J
     topic describe copied $J
+    mirror return back --dry-run $REVERSED --output json
+    mirror return back --yes $REVERSED --output json
   `),
 }
 

@@ -58,6 +58,8 @@ async function record(dist, main, level) {
       const [command, input = ''] = line.split(' < ')
       const args = command
         .replace('$S', `--source ${source}`)
+        .replace('$REVERSED', `--source ${bootstrap} -b ${source}`)
+        .replace('$URL', `http://${bootstrap}`)
         .replace('$J', '$B --output json')
         .replace('$B', `-b ${bootstrap}`)
         .split(' ')
