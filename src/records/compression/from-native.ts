@@ -3,7 +3,7 @@ import { isSameBytes } from '../../bytes/is-same-bytes.ts'
 import { malformed, tooLarge } from './bounded-output.ts'
 import type { Codec } from './codec.ts'
 import type { NativeCodec } from './native-codecs.ts'
-import { measureZstd, withWindowsOf, type ZstdSize } from './zstd-frames.ts'
+import { measureZstd, sizedFramesOf, withWindowsOf, type ZstdSize } from './zstd-frames.ts'
 
 /** Assumed for a frame that does not declare its size. */
 const RATIO_TYPICAL = 8
@@ -13,12 +13,16 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     // This also rejects incomplete frames and trailing bytes, which some versions of Node ignore.
     const measured = name === 'zstd' ? measureZstd(bytes) : undefined
     const sizeHint = measured && expectedZstdSize(measured, bytes.length, sizeMax)
+    // Only a total can be compared with the content, so check the frames that declare a size by themselves.
+    if (measured?.isPartlyClaimed === true) decompress(sizedFramesOf(bytes), sizeMax, true)
     // A reused engine keeps the largest window that it has seen, so it would accept a match from beyond this frame's own.
     const reusedSizeMax = Math.min(sizeMax, measured?.windowBytes ?? Infinity)
     const borrowed = native.tryBorrow?.(bytes, reusedSizeMax, sizeHint) ?? null
-    if (borrowed !== null) return mayBorrow ? borrowed : borrowed.slice()
+    if (borrowed !== null && hasClaimedSize(borrowed, measured))
+      return mayBorrow ? borrowed : borrowed.slice()
     try {
       const content = native.decompress(bytes, sizeMax, sizeHint)
+      if (!hasClaimedSize(content, measured)) throw new Error('a frame holds less than it declares')
       if (content.length <= (measured?.windowBytes ?? Infinity)) return content
       // The decoder may have reused its window, and a match from just beyond it copies whatever that memory holds now. A valid frame
       // has the same content with a larger window.
@@ -38,6 +42,11 @@ export function codecFromNative(name: 'gzip' | 'zstd', id: number, native: Nativ
     decompress: (bytes, sizeMax) => decompress(bytes, sizeMax, false),
     decompressBorrowed: (bytes, sizeMax) => decompress(bytes, sizeMax, true),
   }
+}
+
+/** Node's decoder does not check the size after an empty last block. Other clients do, and could not read past such a batch. */
+function hasClaimedSize({ length }: Uint8Array, measured: ZstdSize | undefined): boolean {
+  return length === (measured?.sizeClaimed ?? length)
 }
 
 function expectedZstdSize(measured: ZstdSize, blockBytes: number, sizeMax: number): number {

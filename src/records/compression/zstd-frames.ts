@@ -12,6 +12,7 @@
  *
  * @see RFC 8878, sections 3.1.1 and 3.1.2.
  */
+import { joinBytes } from '../../bytes/join-bytes.ts'
 import { malformed } from './bounded-output.ts'
 
 const FRAME_MAGIC = 0xfd2f_b528
@@ -36,18 +37,25 @@ export interface ZstdSize {
   readonly sizeMax: number
   /** Bytes that the frames say they hold; null when one does not say. */
   readonly sizeClaimed: number | null
+  /** Some frames declare their size, and others do not. */
+  readonly isPartlyClaimed: boolean
   /** The smallest window of a frame. Infinity if each frame is a single segment, whose window is its content. */
   readonly windowBytes: number
 }
 
-/**
- * @param onWindow - Called with the position of each window descriptor.
- * @throws {RecordError} `RECORDS_COMPRESSED_MALFORMED` when the bytes are not whole frames, or need a dictionary.
- */
-export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => void): ZstdSize {
+interface FrameVisitor {
+  /** Called with the position of each window descriptor. */
+  onWindow?(position: number): void
+  /** Called with the range of each frame that declares its size. */
+  onSized?(start: number, end: number): void
+}
+
+/** @throws {RecordError} `RECORDS_COMPRESSED_MALFORMED` when the bytes are not whole frames, or need a dictionary. */
+export function measureZstd(bytes: Uint8Array, visitor?: FrameVisitor): ZstdSize {
   if (bytes.length === 0) throw malformed('zstd', 'it is empty')
   let sizeMax = 0
   let sizeClaimed: number | null = 0
+  let hasClaim = false
   let windowBytes = Infinity
   for (let position = 0; position < bytes.length;) {
     const magic = littleEndian(bytes, position, 4)
@@ -57,12 +65,13 @@ export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => 
       continue
     }
     if (magic !== FRAME_MAGIC) throw malformed('zstd', `its magic is 0x${magic.toString(16)}`)
+    const start = position
     const descriptor = littleEndian(bytes, position + 4, 1)
     const isSingleSegment = (descriptor & 0x20) !== 0
     const hasCheck = (descriptor & 0x04) !== 0
     if (!isSingleSegment) {
       windowBytes = Math.min(windowBytes, windowOf(littleEndian(bytes, position + 5, 1)))
-      onWindow?.(position + 5)
+      visitor?.onWindow?.(position + 5)
     }
     position += isSingleSegment ? 5 : 6
     const dictionaryIdBytes = DICTIONARY_ID_BYTES[(descriptor & 3) as 0 | 1 | 2 | 3]
@@ -88,18 +97,30 @@ export function measureZstd(bytes: Uint8Array, onWindow?: (position: number) => 
     }
     position += hasCheck ? 4 : 0
     if (position > bytes.length) throw malformed('zstd', 'it is truncated')
+    if (sizeBytes === 0) continue
+    hasClaim = true
+    visitor?.onSized?.(start, position)
   }
-  return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed, windowBytes }
+  const isPartlyClaimed = hasClaim && sizeClaimed === null
+  return { sizeMax: Math.min(sizeMax, sizeClaimed ?? sizeMax), sizeClaimed, isPartlyClaimed, windowBytes }
+}
+
+/** Only the frames that declare their size. */
+export function sizedFramesOf(bytes: Uint8Array): Uint8Array {
+  const frames: Uint8Array[] = []
+  measureZstd(bytes, { onSized: (start, end) => frames.push(bytes.subarray(start, end)) })
+  return joinBytes(frames)
 }
 
 /** A copy of the frames in which each window can hold `contentBytes`. */
 export function withWindowsOf(bytes: Uint8Array, contentBytes: number): Uint8Array {
   const copy = new Uint8Array(bytes)
-  measureZstd(bytes, (position) => {
+  const onWindow = (position: number): void => {
     let descriptor = bytes[position]!
     while (descriptor < WINDOW_DESCRIPTOR_MAX && windowOf(descriptor) < contentBytes) descriptor++
     copy[position] = descriptor
-  })
+  }
+  measureZstd(bytes, { onWindow })
   return copy
 }
 

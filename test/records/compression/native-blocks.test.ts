@@ -214,6 +214,21 @@ describe.runIf(loadNativeZstd())('native zstd', () => {
     })
   })
 
+  it('rejects a frame that declares more than it holds, although its last block is empty', () => {
+    const declaring = (size) => Buffer.from(`28b52ffd8058${size}0000` + '100000' + '6162' + '010000', 'hex')
+    const streamed = Buffer.from('28b52ffd0058' + '090000' + '63', 'hex')
+    for (const [before, expected] of [
+      [[], 'ab'],
+      [[declaring('0200')], 'abab'],
+      [[streamed], 'cab'],
+    ]) {
+      expect(verdict(native, Buffer.concat([...before, declaring('0200')]), 2000)).toBe(expected)
+      expect(verdict(native, Buffer.concat([...before, declaring('e803')]), 2000)).toMatch(
+        /^RECORDS_COMPRESSED_MALFORMED/,
+      )
+    }
+  })
+
   it('bounds the output of all frames together, and the number of calls', () => {
     const { compress, decompress } = loadNativeZstd()
     const frames = (count) => Buffer.concat(Array(count).fill(compress(events(10))))
