@@ -93,8 +93,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #isSettled = false
   #readyWaiters: { resolve: () => void; reject: (error: Error) => void }[] = []
   #failure: Error | null = null
-  /** What was in hand for too long, since when this member has left its group. */
-  #overdue: { readonly number: number; readonly isListener: boolean } | null = null
+  /** The records and listeners that took too long, by number. The member is out of its group until all have ended. */
+  readonly #overdue = new Map<number, 'record' | 'listener'>()
   #hasLeft = false
   #isTransforming = false
   #hasWarnedOfStream = false
@@ -155,7 +155,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       prepare: () => this.#autoCommit.commitDone(this.#progress.all()),
       leave: () => this.#leaveIdle(),
       rejoin: () => {
-        if (this.#overdue === null) this.#membership.resume()
+        if (this.#overdue.size === 0) this.#membership.resume()
       },
     })
     this.#rebalance = new Rebalance({
@@ -540,7 +540,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       started: () => this.#loopStarted(),
       iterated: () => this.#warnOfStream(),
       asked: () => {
-        if (this.#overdue?.isListener === false) this.#handled(this.#overdue.number)
+        if (this.#overdue.size > 0)
+          for (const [number, kind] of this.#overdue) if (kind === 'record') this.#handled(number)
         if (!this.isClosed) this.#checkSubscribed()
       },
       ended: () => {
@@ -635,14 +636,14 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       ...place,
       handlerTimeoutMs,
     })
-    this.#overdue = { number, isListener: owned === null }
+    this.#overdue.set(number, owned === null ? 'listener' : 'record')
     this.#rebalance.lose()
     void this.#membership.suspend()
   }
 
   /** Returns false if the member has already left because of an overdue record or listener, or `ready` is waiting for it to join. */
   #leaveIdle(): boolean {
-    if (this.#overdue !== null || this.#readyWaiters.length > 0) return false
+    if (this.#overdue.size > 0 || this.#readyWaiters.length > 0) return false
     const { handlerTimeoutMs, group } = this.#config
     this.#cluster.ports.logger.warn(
       'Cannot keep partitions: no loop has run for handlerTimeoutMs; leaving the group until a loop starts',
@@ -654,11 +655,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return true
   }
 
-  /** The application is done with something: if that was overdue, it may be a member again. */
+  /** A record or listener has ended. If it was the last overdue one, the member rejoins. */
   #handled(number: number): void {
-    if (number !== this.#overdue?.number) return
-    this.#overdue = null
-    this.#membership.resume()
+    if (this.#overdue.size > 0 && this.#overdue.delete(number) && this.#overdue.size === 0)
+      this.#membership.resume()
   }
 
   #taken(partitions: readonly Owned[]): void {

@@ -275,7 +275,9 @@ export class Progress {
           this.#overdue.set(`${owned.topic}-${owned.partition}`, owned)
         }
         this.#onTooSlow(number, owned)
-        this.#strays.clear() // The member is out of its group until that one is done.
+        // The member is out of its group until that one is done. `onLost`, which has just begun, must still be timed.
+        for (const [other, stray] of this.#strays)
+          if (other === number || stray.owned !== null) this.#strays.delete(other)
         return
       }
       leastMs = Math.min(leastMs, leftMs)

@@ -49,17 +49,20 @@ export class RunningHandlers {
     if (this.#onDrained === null) this.#draining = null
   }
 
-  /** Runs work that calls handlers, one at a time. */
-  async run<T>(work: () => T | Promise<T>): Promise<T> {
+  /** Runs work that calls handlers, one at a time. After a call of `abandon`, no stop waits for it. */
+  async run<T>(work: (abandon: () => void) => T | Promise<T>): Promise<T> {
     const runner = this.#idle.pop() ?? createRunner()
-    this.#busy.add(runner)
-    try {
-      return await runner(work)
-    } finally {
+    const forget = (): void => {
       this.#busy.delete(runner)
       this.#excused.delete(runner)
-      this.#idle.push(runner)
       this.#check()
+    }
+    this.#busy.add(runner)
+    try {
+      return await runner(() => work(forget))
+    } finally {
+      this.#idle.push(runner)
+      forget()
     }
   }
 

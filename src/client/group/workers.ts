@@ -136,14 +136,19 @@ export class Workers<K, V> {
       this.#onChange?.()
       onEnded()
     }
+    let stopWaiting: () => void
     const abandon = (): void => {
       this.#abandon(turn)
+      stopWaiting()
       end()
     }
     const turn: Turn<K, V> = { current, owned, hand: null, isAbandoned: false, dueMs: Infinity, abandon }
     if (this.#config.handlerGraceMs !== Infinity) deadlines.watch(turn)
     void handlers
-      .run(() => this.#work(turn, former))
+      .run((forget) => {
+        stopWaiting = forget
+        return this.#work(turn, former)
+      })
       .catch((thrown: unknown) => this.#fail(thrown))
       .finally(() => {
         deadlines.forget(turn)

@@ -244,6 +244,35 @@ it.each([undefined, 0, 20_000])(
   },
 )
 
+it('does not wait for an abandoned handler when it closes', async () => {
+  await using scene = await startScene({ t: 1, dead: 1 })
+  await scene.send(['hangs', 'next'])
+  const { handler, handled, onError } = hanging(scene.world)
+  const consumer = scene.member({ handlerTimeoutMs: 3_000 })
+  void consumer.run(handler, { deliveryLimit: 1, deadLetterTopic: 'dead', onError, drainTimeoutMs: 60_000 })
+  await scene.world.run(() => handled.length === 1, { limitMs: 60_000 })
+  await scene.world.run(consumer.close(), { limitMs: 5_000 })
+  expect(scene.events('client.drain_timeout')).toEqual([])
+})
+
+it('leaves its partitions to others while onLost waits for an abandoned handler', async () => {
+  await using scene = await startScene({ t: 2 })
+  const { world } = scene
+  await scene.send(['hangs'])
+  const { handler, handled, onError, calls } = hanging(world)
+  const lost = {}
+  const onLost = () => new Promise((resolve) => (lost.resolve = resolve))
+  const stuck = scene.member({ handlerTimeoutMs: 3_000, onLost })
+  void stuck.run(handler, { onError, handlerGraceMs: 300 })
+  await world.run(() => scene.events('client.handler_abandoned').length === 1)
+  void scene.member().run(({ value }) => handled.push(value))
+  await world.run(() => world.clock.now() > calls[0].atMs + 20_000)
+  for (const partition of [0, 1]) await scene.send(['later'], partition)
+  await world.run(() => handled.length === 3, { limitMs: 30_000 })
+  lost.resolve()
+  await world.run(() => stuck.assignment.length === 1, { limitMs: 30_000 })
+})
+
 it('does not commit the record of an abandoned handler that resolves during the retry', async () => {
   await using scene = await startScene({ t: 1 })
   const { world } = scene
