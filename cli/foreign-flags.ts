@@ -22,7 +22,8 @@ export function adviceOnForeignFlag(command: Command, path: string, message: str
   const value: unknown = short && command.getOptionValue(short.attributeName())
   const hasSwallowed =
     typeof value === 'string' &&
-    (value.startsWith('-') || (message.includes('missing required argument') && !value.includes('%')))
+    !value.includes('%') &&
+    (value.startsWith('-') || message.includes('missing required argument'))
   return short && (hasSwallowed || message.includes(`option '${short.flags}' argument missing`))
     ? `\`-f\` is short for \`${short.long!}\`; ${follows}`
     : null

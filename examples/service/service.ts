@@ -36,7 +36,7 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
   app.get('/dead-letters', async () => {
     const values: (string | null)[] = []
     const reader = client.consumer({ topics: [DEAD_LETTERS], from: 'beginning', untilEnd: true, value: text })
-    for await (const { value } of reader) values.push(value)
+    for await (const { value } of reader.records({ signal: AbortSignal.timeout(10_000) })) values.push(value)
     return values
   })
 

@@ -22,6 +22,7 @@ it.each([
   ['tail -f orders', 'tail follows the topic'],
   ['tail orders -f', 'tail follows the topic'],
   ['tail -f -n 5 orders', 'tail follows the topic'],
+  ['tail orders -f -%s --bogus', 'millrace tail --help'],
   ['tail -f %k', 'millrace tail --help'],
   ['tail', 'millrace tail --help'],
   ['topic list --topic orders', 'millrace topic list --help'],
