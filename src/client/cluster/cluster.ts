@@ -15,7 +15,9 @@ import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { Address } from './address.ts'
 import { brokerAddress } from './address.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable, pause, settledBy } from '../backoff.ts'
+import type { ProbeResult } from './bootstrap-probe.ts'
+import { BootstrapProbe } from './bootstrap-probe.ts'
 import { BrokerLink } from './broker-link.ts'
 import { brokerError, ClientError, throwIfAborted, toError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
@@ -91,6 +93,7 @@ export class Cluster {
   readonly #closing = new AbortController()
   readonly #watchers = new Set<() => void>()
   readonly #failoverPoll: FailoverPoll
+  readonly #probe: BootstrapProbe
 
   constructor(ports: ClientPorts, config: ClientConfig, bootstrap: readonly Address[]) {
     this.ports = ports
@@ -100,6 +103,10 @@ export class Cluster {
     this.closeTimer = new CloseTimer(ports.clock, closeTimeoutMs, () => this.monitor.responseCount)
     this.#bootstrap = bootstrap
     this.#via = bootstrap[0]!
+    this.#probe = new BootstrapProbe(
+      ports.clock,
+      (address) => new BrokerLink(ports, config, address, this.monitor),
+    )
     this.#failoverPoll = new FailoverPoll(ports, config, {
       awaitsFailover: (way) => this.#awaitsFailover(way),
       // The requests that wait for the broker report their own failures.
@@ -196,6 +203,9 @@ export class Cluster {
   /** Ways to all brokers, the most promising first. Not empty. */
   async links(signal?: AbortSignal): Promise<readonly BrokerLink[]> {
     if (this.#nodes.size === 0) await this.connect(signal)
+    // An admin that only reads gets no error that would cause a refresh.
+    if (this.#probe.isNeeded)
+      void this.#probeUnlisted([...this.#nodes.values()]).then((found) => this.#adopt(found))
     return this.#candidates()
   }
 
@@ -346,6 +356,7 @@ export class Cluster {
     if (this.isClosed) return
     this.#closing.abort()
     this.#failoverPoll.close()
+    this.#probe.stop()
     for (const { link } of this.#links.values()) link.close()
     this.#links.clear()
   }
@@ -395,15 +406,25 @@ export class Cluster {
         early.length === 0 ? outcome : await hedged(clock, early.map(attemptOf), HEDGE_PATIENCE_MS)
       if (second.kind === 'answered') outcome = second
     }
-    if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
+    this.#throwIfClosed()
     this.#denial = outcome.kind === 'failed' ? (outcome.errors.find(isDenial) ?? null) : null
     if (this.#denial !== null) throw this.#denial
     if (outcome.kind === 'answered') {
       const { link, answers } = outcome.value
+      const response = answers.at(-1)!
+      this.#probe.observe(response)
+      const probing = this.#probe.isNeeded ? this.#probeUnlisted(response.brokers) : null
+      if (probing !== null && !this.#hasConnected) {
+        // A command may make only one request, which should not go to the cut-off broker.
+        const waitMs = Math.min(HEDGE_PATIENCE_MS, this.config.connectTimeoutMs / 2)
+        await settledBy(clock, clock.monotonicMs() + waitMs, probing)
+        this.#throwIfClosed()
+      }
       this.#doubted = null
       this.#informant = link
       this.#learn(answers, link)
       this.#hasConnected = true
+      void probing?.then((found) => this.#adopt(found))
       return
     }
     const { errors } = outcome
@@ -414,6 +435,25 @@ export class Cluster {
       retriable,
       cause: errors[0]!,
     })
+  }
+
+  #throwIfClosed(): void {
+    if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
+  }
+
+  #probeUnlisted(listed: readonly Pick<Endpoint, 'host' | 'port'>[]): Promise<ProbeResult | null> {
+    const isListed = (address: Address): boolean =>
+      listed.some(({ host, port }) => brokerAddress(address, host, port).url === address.url)
+    return this.#probe.find(this.#bootstrap.filter((address) => !isListed(address)))
+  }
+
+  /** Replaces the brokers with those that a probe has found, and requests the topics from them. */
+  #adopt(found: ProbeResult | null): void {
+    if (found === null || !this.#probe.isNeeded) return
+    this.#via = found.address
+    this.#setNodes(found.response.brokers)
+    this.#controllerId = found.response.controllerId
+    this.refreshSoon()
   }
 
   /** Topics that may be created go by a request of their own: the permission is for all that a request names. */

@@ -1,0 +1,95 @@
+/** A broker that was cut off while the others were stopped lists only itself. Clients must find the others by the bootstrap list. */
+import { expect, it } from 'vitest'
+import { MirrorWorld } from '../support/mirror-world.ts'
+import { PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
+
+const RECORD = { topic: 'orders', value: 'a' }
+
+/** Stops a majority of the brokers, and cuts the rest off from them. Only the majority will know the topic `later`. */
+async function isolateMinority(brokers = 3) {
+  const cluster = await SimCluster.start({ seed: 'lists only itself', brokers })
+  const [minority, others] = [cluster.hosts.slice(0, brokers >> 1), cluster.hosts.slice(brokers >> 1)]
+  await cluster.createTopic(RECORD.topic, { assignments: [others.map(({ id }) => id)] })
+  for (const host of others) await cluster.run(cluster.end(host, 'close'))
+  cluster.simulation.network.partition(namesOf(minority), namesOf(others))
+  await cluster.pass(3 * SESSION_MS)
+  for (const { broker } of minority)
+    expect(others.filter(({ id }) => !broker.image.brokers.get(id).isFenced)).toEqual([])
+  const startOthers = async () => {
+    await cluster.run(Promise.all(others.map((host) => cluster.revive(host))))
+    await cluster.pass(3 * SESSION_MS)
+    const admin = cluster.client('creator', { bootstrap: `${others[0].name}:${PORT}` }).admin()
+    await cluster.run(admin.createTopics([{ name: 'later', partitions: 1 }]))
+  }
+  return { cluster, others, startOthers }
+}
+
+const namesOf = (items) => items.map(({ name }) => name).sort()
+const topicsOf = async (client) => namesOf(await client.admin().listTopics())
+
+it('sends the first request of a new client to the other brokers', async () => {
+  const { cluster, startOthers } = await isolateMinority()
+  await startOthers()
+  expect(await cluster.run(topicsOf(cluster.client('reader')))).toEqual(['later', 'orders'])
+  await cluster.run(
+    cluster
+      .client('admin')
+      .admin()
+      .createTopics([{ name: 'more' }]),
+  )
+  expect(await cluster.run(cluster.client('writer').producer().send(RECORD))).toMatchObject({ offset: 0 })
+})
+
+it.each([
+  [3, 1],
+  [3, 200],
+  [5, 1],
+])('moves a waiting producer to the majority of %i brokers, %i ms away', async (brokers, delayMs) => {
+  const { cluster, others, startOthers } = await isolateMinority(brokers)
+  const client = cluster.client('writer')
+  for (const { name } of others) cluster.simulation.network.delay('writer', name, [delayMs, delayMs])
+  // A request for a producer ID would hang on the cut-off broker, and that alone makes the client try another.
+  const sending = client.producer({ idempotent: false }).send(RECORD)
+  await cluster.pass(5000)
+  await startOthers()
+  expect(await cluster.run(sending)).toMatchObject({ offset: 0 })
+})
+
+it('moves an admin that only reads', async () => {
+  const { cluster, startOthers } = await isolateMinority()
+  const client = cluster.client('monitor')
+  expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
+  await startOthers()
+  await cluster.run(topicsOf(client))
+  await cluster.pass(100)
+  expect(await cluster.run(topicsOf(client))).toEqual(['later', 'orders'])
+})
+
+it('does not move to another cluster in the bootstrap list, and rarely connects to it', async () => {
+  const { cluster } = await isolateMinority()
+  const world = Object.assign(new MirrorWorld(), { east: cluster, simulation: cluster.simulation })
+  const foreign = await world.startNorth()
+  await foreign.createTopic('foreign', { partitions: 1, replicationFactor: 1 })
+  const client = cluster.client('monitor', { bootstrap: [`b1:${PORT}`, `${foreign.hosts[0].name}:${PORT}`] })
+  for (let count = 0; count < 30; count++) {
+    expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
+    await cluster.pass(500)
+  }
+  expect(client.stats().connections).toMatchObject({ open: 1, opened: 3 })
+})
+
+it('waits for silent bootstrap addresses only briefly, and only when it connects', async () => {
+  const { cluster, others } = await isolateMinority()
+  const { simulation } = cluster
+  const client = cluster.client('monitor')
+  simulation.network.partition(['monitor'], namesOf(others))
+  const timeRefresh = async () => {
+    const startMs = simulation.nowMs
+    await cluster.run(client.admin().describeLogDirs())
+    return simulation.nowMs - startMs
+  }
+  expect(await timeRefresh()).toBeLessThan(600)
+  await cluster.pass(60_000)
+  expect(client.stats().connections.failed).toBe(2)
+  expect(await timeRefresh()).toBeLessThan(100)
+})
