@@ -164,18 +164,32 @@ export function restoreOldLogs({ node: { disk } }: Host, backup: DirectoryInode)
 export async function repair(world: World, host: Host, damages: readonly Damage[]): Promise<void> {
   const { cluster, random, scene } = world
   const left = (): readonly Damage[] => damages.filter(({ isThere }) => isThere())
+  // The first start can miss rot that a later one reads.
+  const isStoppedByMetadata = (): boolean =>
+    scene.isOver &&
+    host.broker === null &&
+    refusalOf(host) !== null &&
+    left().some(({ name }) => name === METADATA_LOG) &&
+    scene.atlas.isMetadataSpare(host)
   if (damages.length === 0) return
   await scene.until(() => left().length === 0 || scene.isOver, random.between(1000, 5000))
   if (left().length === 0) scene.mark('rot: gone by itself')
   while (left().length > 0) {
-    if (!(await scene.until(() => scene.atlas.isDispensable(host), WHOLE_MS_MAX))) continue
-    await scene.endLife(host, 'crash')
-    if (await scene.until(() => scene.atlas.isSpare(host), SPARE_MS_MAX)) {
-      for (const { name } of left()) {
-        if (name === METADATA_LOG) cluster.wipe(host)
-        else remove(host, name)
+    const isDispensable = (): boolean => scene.atlas.isDispensable(host)
+    if (!(await scene.until(() => isDispensable() || isStoppedByMetadata(), WHOLE_MS_MAX))) continue
+    if (!isDispensable() && isStoppedByMetadata()) {
+      // A partition waits for this disk, so the operator removes only the metadata log (docs/operations/recovery.md).
+      cluster.kill(host, 'crash')
+      remove(host, METADATA_LOG)
+    } else {
+      await scene.endLife(host, 'crash')
+      if (await scene.until(() => scene.atlas.isSpare(host), SPARE_MS_MAX)) {
+        for (const { name } of left()) {
+          if (name === METADATA_LOG) cluster.wipe(host)
+          else remove(host, name)
+        }
+        scene.mark('rot: found by an operator')
       }
-      scene.mark('rot: found by an operator')
     }
     if (!host.node.isUp) void cluster.revive(host)
     await comeBack(scene, host)
@@ -183,16 +197,17 @@ export async function repair(world: World, host: Host, damages: readonly Damage[
   }
 }
 
+function refusalOf(host: Host): string | null {
+  const { code } = (host.failure ?? {}) as { code?: string }
+  return code !== undefined && REFUSALS.has(code) ? code : null
+}
+
 /** It serves again, and votes if it did; on another disk if this one cannot be believed. */
 export async function comeBack(scene: Scene, host: Host, backup?: DirectoryInode): Promise<void> {
   const { cluster } = scene
-  const refusal = (): string | null => {
-    const { code } = (host.failure ?? {}) as { code?: string }
-    return code !== undefined && REFUSALS.has(code) ? code : null
-  }
   for (;;) {
-    await scene.until(() => host.broker !== null || refusal() !== null, WHOLE_MS_MAX)
-    const code = refusal()
+    await scene.until(() => host.broker !== null || refusalOf(host) !== null, WHOLE_MS_MAX)
+    const code = refusalOf(host)
     if (host.broker !== null || code === null) break
     scene.mark(`refused to start: ${code}`)
     cluster.kill(host, 'crash')
