@@ -165,7 +165,14 @@ export class CalmLife {
   async #createTopics(): Promise<Place[]> {
     const { topics, partitions, replicationFactor } = this.#weather
     const names = Array.from({ length: topics }, (_, index) => `t${index}`)
-    for (const name of names) await this.#cluster.createTopic(name, { partitions, replicationFactor })
+    const { simulation } = this.#cluster
+    const lagMs = Number(this.#weather.settings['replica.lag.time.max.ms'])
+    for (const name of names) {
+      const startMs = simulation.nowMs
+      await this.#cluster.createTopic(name, { partitions, replicationFactor })
+      // A follower that needs more than a shortened lag time to create its logs rightly leaves the ISR. Load is not the cause.
+      if (simulation.nowMs - startMs > lagMs) await this.#cluster.pass(lagMs)
+    }
     return names.flatMap((topic) =>
       Array.from({ length: partitions }, (_, partition) => ({ topic, partition })),
     )
