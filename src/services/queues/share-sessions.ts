@@ -20,7 +20,8 @@ export const SESSION_PARTITIONS_MAX = 20_000
 const FORWARDED_IDLE_MS = 30_000
 
 const SESSION_BYTES = 1024
-const PARTITION_BYTES = 192
+/** Between the measured sizes on Node 26 and Node 20, which are about 105 and 160 bytes. */
+const PARTITION_BYTES = 152
 
 export type SessionConnection = RequestContext['channel']
 
