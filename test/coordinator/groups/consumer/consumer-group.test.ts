@@ -487,6 +487,24 @@ describe('target assignments that take long', () => {
   })
 })
 
+it('computes a few quick target assignments at once, and limits a flood of them', async () => {
+  // Each reading of the clock takes a millisecond, and so does an assignment.
+  let nowMs = 0
+  const clock = { ...new TestShard().clock, monotonicMs: () => ++nowMs, wallTimeMs: () => 5 }
+  const shard = new TestShard({
+    topics: { t: 2 },
+    clock: { ...clock, after: () => () => undefined, endOfTurn: () => undefined },
+  })
+  const wereComputed = []
+  for (let index = 0; index < 200; index++) {
+    await shard.join(`member-${index}`, ['t'])
+    wereComputed.push(shard.state.assignmentEpoch === shard.state.epoch)
+  }
+
+  expect(wereComputed.indexOf(false)).toBeGreaterThan(10)
+  expect(wereComputed.filter(Boolean).length).toBeLessThan(0.055 * nowMs + 30)
+})
+
 describe('offsets', () => {
   it('G3: may be committed and fetched by a member at its present epoch alone, once a partition has moved', async () => {
     const { shard, epoch } = await pair()

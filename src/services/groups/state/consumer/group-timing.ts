@@ -10,8 +10,10 @@ import type { ConsumerMember } from './consumer-member.ts'
 import type { GroupState } from './group-state.ts'
 import type { MemberDeadlines } from './member-deadlines.ts'
 
-/** The pause after computing a target assignment, as a multiple of its duration: assignments get at most 5 % of the time. */
+/** The pause after computing a target assignment, as a multiple of its duration: assignments get about 5 % of the time. */
 const PAUSE_PER_ASSIGNMENT = 19
+/** Pauses add up to this before one takes effect, so that a few quick assignments in a row are not deferred. */
+const PAUSE_ALLOWANCE_MS = 500
 /** How long a group keeps its target assignment after the next one exceeded the batch size limit. */
 const TOO_LARGE_PAUSE_MS = 10_000
 /**
@@ -25,7 +27,7 @@ export class GroupTiming {
   readonly #context: GroupContext
   readonly #groupId: string
   /** Both on the monotonic clock. */
-  #nextTargetMs = 0
+  #nextTargetMs = -Infinity
   #shortIntervalEndMs = 0
 
   constructor(context: GroupContext, groupId: string) {
@@ -38,7 +40,8 @@ export class GroupTiming {
   }
 
   targetComputed(durationMs: number): void {
-    this.#nextTargetMs = this.#context.clock.monotonicMs() + durationMs * PAUSE_PER_ASSIGNMENT
+    const startMs = Math.max(this.#nextTargetMs, this.#context.clock.monotonicMs() - PAUSE_ALLOWANCE_MS)
+    this.#nextTargetMs = startMs + durationMs * PAUSE_PER_ASSIGNMENT
   }
 
   targetTooLarge(): void {
