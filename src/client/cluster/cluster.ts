@@ -32,6 +32,9 @@ import { Monitor } from '../monitor.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const INVALID_TOPIC = errorCode('INVALID_TOPIC_EXCEPTION')
+/** The age at which the list of brokers is refreshed: in a client without topics, and if a cut-off broker supplied it. */
+const BROKERS_AGE_MS_MAX = 30_000
+const CUT_OFF_AGE_MS_MAX = 1000
 
 export interface NodeInfo {
   readonly id: number
@@ -172,6 +175,21 @@ export class Cluster {
     if (isOld && this.#topics.count > 0 && this.#refreshing === null) this.refreshSoon(this.#informant)
   }
 
+  /**
+   * As `keepFresh`, after a request that any broker handles. A cut-off broker responds to those without a failure that would cause a
+   * refresh, and a client without topics has no other reason for one.
+   *
+   * @internal
+   */
+  keepBrokersFresh(): void {
+    const ageMs = this.ports.clock.monotonicMs() - this.#refreshedAtMs
+    const isDue =
+      ageMs > this.config.metadataMaxAgeMs ||
+      (this.#topics.count === 0 && ageMs > BROKERS_AGE_MS_MAX) ||
+      (this.#probe.isNeeded && ageMs > CUT_OFF_AGE_MS_MAX)
+    if (isDue && this.#refreshing === null) this.refreshSoon()
+  }
+
   findPartition(topic: string, partition: number): PartitionInfo | null {
     return this.#topics.find(topic)?.info?.partitions[partition] ?? null
   }
@@ -203,9 +221,6 @@ export class Cluster {
   /** Ways to all brokers, the most promising first. Not empty. */
   async links(signal?: AbortSignal): Promise<readonly BrokerLink[]> {
     if (this.#nodes.size === 0) await this.connect(signal)
-    // An admin that only reads gets no error that would cause a refresh.
-    if (this.#probe.isNeeded)
-      void this.#probeUnlisted([...this.#nodes.values()]).then((found) => this.#adopt(found))
     return this.#candidates()
   }
 
@@ -441,8 +456,10 @@ export class Cluster {
     if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
   }
 
-  #probeUnlisted(listed: readonly Pick<Endpoint, 'host' | 'port'>[]): Promise<ProbeResult | null> {
+  #probeUnlisted(listed: readonly Endpoint[]): Promise<ProbeResult | null> {
+    // A listed WebSocket address can be a load balancer, which also leads to other brokers.
     const isListed = (address: Address): boolean =>
+      !address.url.startsWith('ws') &&
       listed.some(({ host, port }) => brokerAddress(address, host, port).url === address.url)
     return this.#probe.find(this.#bootstrap.filter((address) => !isListed(address)))
   }

@@ -1,16 +1,19 @@
 /** A broker that was cut off while the others were stopped lists only itself. Clients must find the others by the bootstrap list. */
 import { expect, it } from 'vitest'
+import { Client } from '../../../src/client/client.ts'
 import { MirrorWorld } from '../support/mirror-world.ts'
 import { PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
 const RECORD = { topic: 'orders', value: 'a' }
 
 /** Stops a majority of the brokers, and cuts the rest off from them. Only the majority will know the topic `later`. */
-async function isolateMinority(brokers = 3) {
-  const cluster = await SimCluster.start({ seed: 'lists only itself', brokers })
+async function isolateMinority({ brokers = 3, settings = {}, before = null } = {}) {
+  const cluster = await SimCluster.start({ seed: 'lists only itself', brokers, settings })
   const [minority, others] = [cluster.hosts.slice(0, brokers >> 1), cluster.hosts.slice(brokers >> 1)]
   await cluster.createTopic(RECORD.topic, { assignments: [others.map(({ id }) => id)] })
+  await cluster.run(cluster.client('keys').keys().put('key', ''))
   for (const host of others) await cluster.run(cluster.end(host, 'close'))
+  await before?.(cluster)
   cluster.simulation.network.partition(namesOf(minority), namesOf(others))
   await cluster.pass(3 * SESSION_MS)
   for (const { broker } of minority)
@@ -26,6 +29,14 @@ async function isolateMinority(brokers = 3) {
 
 const namesOf = (items) => items.map(({ name }) => name).sort()
 const topicsOf = async (client) => namesOf(await client.admin().listTopics())
+
+async function repeatUntilTrue(cluster, attempt) {
+  const deadlineMs = cluster.simulation.nowMs + 40_000
+  while (!(await cluster.run(attempt().catch(() => false)))) {
+    expect(cluster.simulation.nowMs).toBeLessThan(deadlineMs)
+    await cluster.pass(1000)
+  }
+}
 
 it('sends the first request of a new client to the other brokers', async () => {
   const { cluster, startOthers } = await isolateMinority()
@@ -45,7 +56,7 @@ it.each([
   [3, 200],
   [5, 1],
 ])('moves a waiting producer to the majority of %i brokers, %i ms away', async (brokers, delayMs) => {
-  const { cluster, others, startOthers } = await isolateMinority(brokers)
+  const { cluster, others, startOthers } = await isolateMinority({ brokers })
   const client = cluster.client('writer')
   for (const { name } of others) cluster.simulation.network.delay('writer', name, [delayMs, delayMs])
   // A request for a producer ID would hang on the cut-off broker, and that alone makes the client try another.
@@ -63,6 +74,43 @@ it('moves an admin that only reads', async () => {
   await cluster.run(topicsOf(client))
   await cluster.pass(100)
   expect(await cluster.run(topicsOf(client))).toEqual(['later', 'orders'])
+})
+
+it.each([
+  ['reads metadata', async (client) => (await topicsOf(client)).includes('later')],
+  ['writes keys', (client) => client.keys().put('key', 'value')],
+])('moves a client without topics that %s, and that connected before the cut', async (_, use) => {
+  let client
+  const before = (cluster) => cluster.run(topicsOf((client = cluster.client('early'))))
+  const { cluster, startOthers } = await isolateMinority({ before })
+  await startOthers()
+  await repeatUntilTrue(cluster, () => use(client))
+})
+
+it('moves a client behind the load balancer that all brokers advertise for WebSocket', async () => {
+  const settings = { 'websocket.advertised.address': `balancer:${PORT}` }
+  const { cluster, startOthers } = await isolateMinority({ settings })
+  const env = cluster.simulation.env('page')
+  let target = 'b1'
+  const network = { connect: (url, options) => env.network.connect(url.replace('balancer', target), options) }
+  const client = new Client({ ...env, network }, { bootstrap: `ws://balancer:${PORT}` })
+  expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
+  await startOthers()
+  target = 'b2'
+  await repeatUntilTrue(cluster, async () => (await topicsOf(client)).includes('later'))
+})
+
+it('stops probing when the broker has a session again', async () => {
+  const { cluster, startOthers } = await isolateMinority()
+  const client = cluster.client('monitor', { bootstrap: [`b1:${PORT}`, `b1:${PORT + 100}`] })
+  await cluster.run(topicsOf(client))
+  cluster.simulation.network.heal()
+  await startOthers()
+  for (let count = 0; count < 5; count++) {
+    await cluster.run(topicsOf(client))
+    await cluster.pass(2000)
+  }
+  expect(client.stats().connections.failed).toBe(1)
 })
 
 it('does not move to another cluster in the bootstrap list, and rarely connects to it', async () => {
