@@ -15,8 +15,11 @@ async function start() {
   cluster.addresses.set(2, url)
   const found = (callback) => callback(null, [{ address: '127.0.0.1', family: 4 }])
   const resolver = { answer: found, found }
-  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((_name, _options, callback) => {
-    setImmediate(() => resolver.answer(callback))
+  const original = dns.lookup
+  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((name, ...rest) => {
+    // A listener looks up its own address too, on Node 20 with other arguments.
+    if (name.endsWith('.invalid')) setImmediate(() => resolver.answer(rest.at(-1)))
+    else original(name, ...rest)
   })
   onTestFinished(() => lookup.mockRestore())
   return { cluster, one, two, url, resolver, lookup }
