@@ -129,7 +129,11 @@ describe.each(['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'])('a %s port', (
       const script = generateScript(random, login, requests)
       const received = await play(random, brokers[0].port, tls, script)
       const text = JSON.stringify(script.steps.map((step) => String(step).slice(0, 600)))
-      if (script.awaitsResponse) expect(received, text).toMatch(/^HTTP\/1\.1 \d{3} /)
+      if (script.awaitsResponse && script.upgrade !== null && received === '') {
+        // RFC 6455, 4.1: a client must wait for the response. Early frames after a rejection cause a reset, which can overtake it.
+        const alone = await play(random, brokers[0].port, tls, { ...script, steps: [script.upgrade] })
+        expect(alone, text).toMatch(/^HTTP\/1\.1 400 /)
+      } else if (script.awaitsResponse) expect(received, text).toMatch(/^HTTP\/1\.1 \d{3} /)
       statuses.add(received.slice(0, 12))
     })
     expect([...statuses]).toEqual(expect.arrayContaining(['HTTP/1.1 101', 'HTTP/1.1 200', 'HTTP/1.1 400']))

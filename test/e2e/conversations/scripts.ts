@@ -130,6 +130,7 @@ function partsOf(random, kind, login, requests, isBroken) {
 
 /**
  * @returns `steps`: bytes to write, or a pause in ms. `awaitsResponse`: it is one valid HTTP request, or begins with a valid upgrade, which must get a response.
+ *   `upgrade`: that upgrade request.
  */
 export function generateScript(random, login, requests) {
   const kind = random.pick(['http', 'http', 'http', 'websocket', 'kafka'])
@@ -148,6 +149,7 @@ export function generateScript(random, login, requests) {
     steps,
     awaitsResponse:
       !isBroken && (kind === 'http' ? parts.length === 2 : String(parts[0]).startsWith(UPGRADE_START)),
+    upgrade: kind === 'websocket' ? parts[0] : null,
     reads: random.chance(0.9),
     ending: random.pick(['half-close', 'half-close', 'close', 'reset']),
   }
