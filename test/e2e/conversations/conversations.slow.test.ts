@@ -27,6 +27,7 @@ const AT_ONCE = 16
 const RESPONSE_MS = 45_000
 /** For one that need not: a request may be a long poll, or have no response. */
 const POLL_MS = 100
+const RESET = 'reset'
 const SETTINGS = {
   'http.gateway.enable': 'true',
   'group.initial.rebalance.delay.ms': '0',
@@ -67,7 +68,7 @@ async function start(protocol, count) {
   return { brokers, tls, login, client }
 }
 
-/** @returns What the broker sent first. */
+/** @returns What the broker sent first, or `RESET` if the connection failed before that. */
 async function play(random, port, tls, { steps, awaitsResponse, reads, ending }) {
   const raw = connect({ port, host: '127.0.0.1', noDelay: true, allowHalfOpen: true }).on(
     'error',
@@ -75,7 +76,8 @@ async function play(random, port, tls, { steps, awaitsResponse, reads, ending })
   )
   const isEncrypted = tls !== undefined && (awaitsResponse || random.chance(0.95))
   const socket = isEncrypted ? connectTls({ socket: raw, servername: 'localhost', ...tls }) : raw
-  socket.on('error', () => undefined)
+  let wasReset = false
+  socket.on('error', ({ code }) => (wasReset ||= code === 'EPIPE' || code === 'ECONNRESET'))
   const ended = new Promise((resolve) => socket.once('end', resolve).once('close', resolve))
   await Promise.race([
     ended,
@@ -94,7 +96,7 @@ async function play(random, port, tls, { steps, awaitsResponse, reads, ending })
   }
   if (awaitsResponse) await Promise.race([first, ended, sleep(RESPONSE_MS, '', { ref: false })])
   await sleep(random.pick([0, 5, 30]))
-  const received = await Promise.race([first, ''])
+  const received = await Promise.race([first, wasReset ? RESET : ''])
   if (ending === 'half-close')
     await Promise.race([new Promise((resolve) => socket.end(resolve)).then(() => sleep(20)), ended])
   else if (ending === 'reset' && !raw.destroyed) raw.resetAndDestroy()
@@ -127,13 +129,12 @@ describe.each(['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'])('a %s port', (
     await runAll(brokers, 500 * ROUNDS, async (index) => {
       const random = new Prng(SEED, `${protocol} ${index}`)
       const script = generateScript(random, login, requests)
-      const received = await play(random, brokers[0].port, tls, script)
+      let received = await play(random, brokers[0].port, tls, script)
+      // Frames before the response violate RFC 6455, 4.1. They can cause a reset that overtakes it, so the upgrade is repeated alone.
+      if (received === RESET && script.awaitsResponse && script.upgrade !== null)
+        received = await play(random, brokers[0].port, tls, { ...script, steps: [script.upgrade] })
       const text = JSON.stringify(script.steps.map((step) => String(step).slice(0, 600)))
-      if (script.awaitsResponse && script.upgrade !== null && received === '') {
-        // RFC 6455, 4.1: a client must wait for the response. Early frames after a rejection cause a reset, which can overtake it.
-        const alone = await play(random, brokers[0].port, tls, { ...script, steps: [script.upgrade] })
-        expect(alone, text).toMatch(/^HTTP\/1\.1 400 /)
-      } else if (script.awaitsResponse) expect(received, text).toMatch(/^HTTP\/1\.1 \d{3} /)
+      if (script.awaitsResponse) expect(received, text).toMatch(/^HTTP\/1\.1 \d{3} /)
       statuses.add(received.slice(0, 12))
     })
     expect([...statuses]).toEqual(expect.arrayContaining(['HTTP/1.1 101', 'HTTP/1.1 200', 'HTTP/1.1 400']))
