@@ -95,7 +95,9 @@ it('J7: runs every job and tick once in 400 days, with restarts and a restore, a
       Math.max(...sizes.slice(startWeek, endWeek).map((size) => size[name]))
     const early = peak(0, 2 * CYCLE_WEEKS)
     expect(early, name).toBeGreaterThan(0)
-    expect(peak(2 * CYCLE_WEEKS, WEEK_COUNT), name).toBeLessThanOrEqual(1.5 * early)
+    // A compacted log may double before it is cleaned again (min.cleanable.dirty.ratio), and the early weeks can miss that peak.
+    const factor = name === 'internalBytes' ? 2 : 1.5
+    expect(peak(2 * CYCLE_WEEKS, WEEK_COUNT), name).toBeLessThanOrEqual(factor * early)
   }
   expect(sizes.at(-1).rangeCount).toBe(0)
 }, 180_000)
