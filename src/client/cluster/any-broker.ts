@@ -23,12 +23,12 @@ export async function askAnyBroker<A extends ApiName>(
   const { signal } = options
   const links = await cluster.links(signal)
   try {
-    const response = await firstOf(cluster, links, async (link) => {
+    return await firstOf(cluster, links, async (link) => {
       const ready = await link.unthrottled(`Cannot send ${api}`, signal)
-      return ready.request(api, bodyFor(ready), options)
+      const response = await ready.request(api, bodyFor(ready), options)
+      cluster.checkForCutOff(link)
+      return response
     })
-    cluster.keepBrokersFresh()
-    return response
   } catch (error) {
     // Every known address may be stale, and only a refresh falls back to the bootstrap list.
     if (error instanceof ClientError && error.retriable) cluster.refreshSoon()

@@ -44,7 +44,7 @@ export class BootstrapProbe {
     return response.brokers.length === 1 || this.#clock.monotonicMs() - sinceMs >= LISTED_BROKERS_WAIT_MS
   }
 
-  /** Takes the response of each refresh. */
+  /** Takes the response of each refresh and check. */
   observe(response: MetadataResponse): void {
     if (response.cutOffNodeId < 0) this.stop()
     else this.#stale = { response, sinceMs: this.#stale?.sinceMs ?? this.#clock.monotonicMs() }

@@ -32,9 +32,9 @@ import { Monitor } from '../monitor.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 const INVALID_TOPIC = errorCode('INVALID_TOPIC_EXCEPTION')
-/** The age at which the list of brokers is refreshed: in a client without topics, and if a cut-off broker supplied it. */
-const BROKERS_AGE_MS_MAX = 30_000
-const CUT_OFF_AGE_MS_MAX = 1000
+/** The least time between checks for a cut-off broker: in a client without topics, and while the client probes for another. */
+const CHECK_INTERVAL_MS = 30_000
+const CUT_OFF_CHECK_INTERVAL_MS = 1000
 
 export interface NodeInfo {
   readonly id: number
@@ -84,6 +84,7 @@ export class Cluster {
   #refreshing: Promise<void> | null = null
   #nextRefresh: Promise<void> | null = null
   #refreshedAtMs = -Infinity
+  #checkedAtMs = -Infinity
   #hasConnected = false
   /** Set if the last refresh failed because of credentials or certificates. */
   #denial: ClientError | null = null
@@ -176,18 +177,25 @@ export class Cluster {
   }
 
   /**
-   * As `keepFresh`, after a request that any broker handles. A cut-off broker responds to those without a failure that would cause a
-   * refresh, and a client without topics has no other reason for one.
+   * Checks in the background whether a broker that has just responded is cut off. Such a broker handles some requests without a failure
+   * that would cause a refresh, and a client without topics has no other reason for one.
+   *
+   * Nothing changes unless a probe finds a live broker. A refresh would forget the brokers that are stopped now, and this client
+   * might not refresh again before it needs them.
    *
    * @internal
    */
-  keepBrokersFresh(): void {
-    const ageMs = this.ports.clock.monotonicMs() - this.#refreshedAtMs
+  checkForCutOff(link: BrokerLink): void {
+    const nowMs = this.ports.clock.monotonicMs()
+    const ageMs = nowMs - Math.max(this.#refreshedAtMs, this.#checkedAtMs)
     const isDue =
       ageMs > this.config.metadataMaxAgeMs ||
-      (this.#topics.count === 0 && ageMs > BROKERS_AGE_MS_MAX) ||
-      (this.#probe.isNeeded && ageMs > CUT_OFF_AGE_MS_MAX)
-    if (isDue && this.#refreshing === null) this.refreshSoon()
+      (this.#topics.count === 0 && ageMs > CHECK_INTERVAL_MS) ||
+      (this.#probe.isNeeded && ageMs > CUT_OFF_CHECK_INTERVAL_MS)
+    if (!isDue || this.#refreshing !== null) return
+    this.#checkedAtMs = nowMs
+    // The application's requests report their own failures.
+    this.#leaveIfCutOff(link).catch(() => undefined)
   }
 
   findPartition(topic: string, partition: number): PartitionInfo | null {
@@ -428,7 +436,7 @@ export class Cluster {
       const { link, answers } = outcome.value
       const response = answers.at(-1)!
       this.#probe.observe(response)
-      const probing = this.#probe.isNeeded ? this.#probeUnlisted(response.brokers) : null
+      const probing = this.#probe.isNeeded ? this.#probeExcept(response.brokers) : null
       if (probing !== null && !this.#hasConnected) {
         // A command may make only one request, which should not go to the cut-off broker.
         const waitMs = Math.min(HEDGE_PATIENCE_MS, this.config.connectTimeoutMs / 2)
@@ -456,7 +464,16 @@ export class Cluster {
     if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
   }
 
-  #probeUnlisted(listed: readonly Endpoint[]): Promise<ProbeResult | null> {
+  async #leaveIfCutOff(link: BrokerLink): Promise<void> {
+    const response = await this.#askFor(link, [], false)
+    if (this.isClosed) return
+    this.#probe.observe(response)
+    if (!this.#probe.isNeeded) return
+    const cutOff = response.brokers.filter(({ nodeId }) => nodeId === response.cutOffNodeId)
+    this.#adopt(await this.#probeExcept(cutOff))
+  }
+
+  #probeExcept(listed: readonly Endpoint[]): Promise<ProbeResult | null> {
     // A listed WebSocket address can be a load balancer, which also leads to other brokers.
     const isListed = (address: Address): boolean =>
       !address.url.startsWith('ws') &&

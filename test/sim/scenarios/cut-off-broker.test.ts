@@ -87,6 +87,38 @@ it.each([
   await repeatUntilTrue(cluster, () => use(client))
 })
 
+it('moves an admin that only reads from a cut-off broker that lists the others', async () => {
+  const cluster = await SimCluster.start({ seed: 'lists the others', brokers: 3 })
+  const client = cluster.client('monitor')
+  await cluster.run(topicsOf(client))
+  cluster.simulation.network.partition(['b1'], ['b2', 'b3'])
+  await cluster.pass(30_000)
+  const admin = cluster.client('creator', { bootstrap: `b2:${PORT}` }).admin()
+  await cluster.run(admin.createTopics([{ name: 'later', partitions: 1 }]))
+  expect(await cluster.run(topicsOf(client))).toEqual([])
+  await repeatUntilTrue(cluster, async () => (await topicsOf(client)).includes('later'))
+})
+
+it.each([{}, { metadataMaxAgeMs: 1000 }])(
+  'lets an admin with one bootstrap address and %o fail over to brokers that were stopped for a while',
+  async (options) => {
+    const cluster = await SimCluster.start({ seed: 'keeps stopped brokers', brokers: 3 })
+    const [first, ...others] = cluster.hosts
+    await cluster.createTopic(RECORD.topic, { partitions: 1, replicationFactor: 3 })
+    const client = cluster.client('monitor', { bootstrap: `${first.name}:${PORT}`, ...options })
+    await cluster.run(topicsOf(client))
+    for (const host of others) await cluster.run(cluster.end(host, 'close'))
+    for (let count = 0; count < 40; count++) {
+      await cluster.run(topicsOf(client))
+      await cluster.pass(1000)
+    }
+    await cluster.run(Promise.all(others.map((host) => cluster.revive(host))))
+    await cluster.pass(3 * SESSION_MS)
+    await cluster.run(cluster.end(first, 'close'))
+    expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
+  },
+)
+
 it('moves a client behind the load balancer that all brokers advertise for WebSocket', async () => {
   const settings = { 'websocket.advertised.address': `balancer:${PORT}` }
   const { cluster, startOthers } = await isolateMinority({ settings })
