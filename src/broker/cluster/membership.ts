@@ -231,6 +231,9 @@ export class Membership {
         { ...registration, ...logs, previousBrokerEpoch },
         this.#options.sessionMs,
       )
+      // A controller does not count its own pauses toward a session, so only the time in which it responds counts here.
+      const nowMs = this.#clock.monotonicMs()
+      taken.sinceMs = typeof found === 'string' ? nowMs + pauseMs : taken.sinceMs + nowMs - sentMs
       if (typeof found !== 'string') {
         const { name, retriable } = errorByCode(found.errorCode)
         if (name === 'NONE') {
@@ -241,7 +244,6 @@ export class Membership {
         }
         // The session of a dead process with this ID must expire first, by the controller's setting. Every new controller restarts it.
         const isTaken = name === 'DUPLICATE_BROKER_REGISTRATION'
-        const nowMs = this.#clock.monotonicMs()
         const controllerEpoch = this.#options.controllerEpoch()
         if (isTaken && controllerEpoch !== taken.controllerEpoch) taken = { controllerEpoch, sinceMs: nowMs }
         const longestSessionMs = Math.max(sessionMs, found.sessionTimeoutMs)

@@ -123,7 +123,9 @@ describe('Membership.join()', () => {
   const joined = async (error: ErrorName, cluster = { hasHeirs: true }, sessionTimeoutMs = 0) => {
     const clock = new ManualClock()
     const refusal = { throttleTimeMs: 0, errorCode: errorCode(error), brokerEpoch: -1, sessionTimeoutMs }
-    const gateway = { call: () => Promise.resolve(refusal) } as unknown as MembershipGateway
+    const gateway = {
+      call: () => Promise.resolve(cluster.stall?.()).then(() => refusal),
+    } as unknown as MembershipGateway
     const membership = new Membership({ clock, logger: silentLogger }, gateway, optionsOf(cluster))
     let outcome: string | null = null
     membership.join().catch((failure: unknown) => (outcome = (failure as Error).message))
@@ -154,6 +156,24 @@ describe('Membership.join()', () => {
     await clock.pass(4000, 10)
     expect(outcomeOf()).toContain('another process runs under this node.id')
   })
+
+  it.each(['times out', 'responds late'])(
+    'does not take a paused controller that %s for a second process',
+    async (how) => {
+      const cluster = { hasHeirs: true, stall: null }
+      const { clock, outcomeOf } = await joined('DUPLICATE_BROKER_REGISTRATION', cluster)
+      cluster.stall = async () => {
+        await new Promise((resolve) => clock.after(900, resolve))
+        if (how === 'times out') throw new Error('The request timed out')
+      }
+      await clock.pass(how === 'times out' ? 20_000 : 2500, 10)
+      cluster.stall = null
+      await clock.pass(1900, 10)
+      expect(outcomeOf()).toBeNull()
+      await clock.pass(5000, 10)
+      expect(outcomeOf()).toContain('another process runs under this node.id')
+    },
+  )
 
   it("waits for the controller's session timeout if that is longer than its own", async () => {
     const { clock, outcomeOf } = await joined('DUPLICATE_BROKER_REGISTRATION', undefined, 10_000)
