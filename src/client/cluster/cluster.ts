@@ -193,6 +193,8 @@ export class Cluster {
       (this.#topics.count === 0 && ageMs > CHECK_INTERVAL_MS) ||
       (this.#probe.isNeeded && ageMs > CUT_OFF_CHECK_INTERVAL_MS)
     if (!isDue || this.#refreshing !== null) return
+    // Behind a longer request the check would time out, which closes their connection.
+    if ((link.ready?.channel.remainingMs ?? 0) > this.config.requestTimeoutMs) return
     this.#checkedAtMs = nowMs
     // The application's requests report their own failures.
     this.#leaveIfCutOff(link).catch(() => undefined)

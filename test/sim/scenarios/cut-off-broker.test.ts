@@ -1,6 +1,9 @@
 /** A broker that was cut off while the others were stopped lists only itself. Clients must find the others by the bootstrap list. */
 import { expect, it } from 'vitest'
 import { Client } from '../../../src/client/client.ts'
+import { clientConfig } from '../../../src/client/client-options.ts'
+import { parseBootstrap } from '../../../src/client/cluster/address.ts'
+import { Cluster } from '../../../src/client/cluster/cluster.ts'
 import { MirrorWorld } from '../support/mirror-world.ts'
 import { PORT, SESSION_MS, SimCluster } from '../support/sim-cluster.ts'
 
@@ -118,6 +121,23 @@ it.each([{}, { metadataMaxAgeMs: 1000 }])(
     expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
   },
 )
+
+it('does not time out a long request by a check that waits behind it', async () => {
+  const cluster = await SimCluster.start({ seed: 'long request', brokers: 1 })
+  await cluster.createTopic(RECORD.topic, { partitions: 1, replicationFactor: 1 })
+  const bootstrap = `b1:${PORT}`
+  const config = clientConfig({ bootstrap, requestTimeoutMs: 2000, metadataMaxAgeMs: 1 })
+  const view = new Cluster(cluster.simulation.env('admin'), config, parseBootstrap(bootstrap))
+  const link = await cluster.run(view.anyLink())
+  const topics = [
+    { topic: RECORD.topic, partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] },
+  ]
+  const options = { versionMax: 12, timeoutMs: 10_000, expectedMs: 5000 }
+  const waiting = link.request('Fetch', { maxWaitMs: 5000, minBytes: 1, topics }, options)
+  await cluster.pass(100)
+  view.checkForCutOff(link)
+  expect(await cluster.run(waiting)).toMatchObject({ errorCode: 0 })
+})
 
 it('moves a client behind the load balancer that all brokers advertise for WebSocket', async () => {
   const settings = { 'websocket.advertised.address': `balancer:${PORT}` }
