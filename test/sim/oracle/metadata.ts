@@ -25,7 +25,7 @@ import { fail } from './violation.ts'
 
 export interface MetadataEvents {
   /** A broker has an epoch that it did not have before. */
-  registered(id: number): void
+  registered(id: number, brokerEpoch: number): void
   /** Whether a fault has damaged the broker's disk, and it has not caught up since. */
   isDamaged(id: number): boolean
   /** The least `min.insync.replicas` that may be in force. */
@@ -90,7 +90,7 @@ export class MetadataRules {
     for (const [id, broker] of image.brokers) {
       const old = before?.brokers.get(id)
       if (old !== undefined) this.#compareBroker(old, broker)
-      if (old?.epoch !== broker.epoch) this.#events.registered(id)
+      if (old?.epoch !== broker.epoch) this.#events.registered(id, broker.epoch)
     }
     if (before !== null)
       for (const topic of before.topicsByName.values())

@@ -86,7 +86,12 @@ export class Oracle {
     this.#cluster = cluster
     this.#ledger = ledger
     this.#metadata = new MetadataRules(this.truths, {
-      registered: (id) => this.#volumes.set(id, cluster.host(id).node.disk.image.root),
+      registered: (id, brokerEpoch) => {
+        const host = cluster.host(id)
+        this.#volumes.set(id, host.node.disk.image.root)
+        // A broker already fetches while it starts, and can die before it is ever seen running.
+        this.#watch(host).registered = { generation: host.node.generation, brokerEpoch }
+      },
       isDamaged: (id) => cluster.damaged?.id === id,
       minIsr: (truth) => this.#minIsr(truth),
       changed: (truth, joined, leaderEpoch) => this.#changed(truth, joined, leaderEpoch),

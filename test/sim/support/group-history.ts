@@ -29,6 +29,8 @@ export interface Suspect {
 /** The time that a member has a partition, as it believes. */
 export interface Ownership {
   readonly member: Suspect
+  /** Its ID when it got the partition. It takes another after it has left. */
+  readonly memberId: string
   readonly log: string
   readonly sinceMs: number
   /** Offset that is begun next; null before the first. */
@@ -86,7 +88,7 @@ export class GroupHistory {
         state.owners.delete(other)
         continue
       }
-      if (!this.#wasRemoved(other))
+      if (!this.#wasRemoved(other) && !this.#hasLeftWhileClosing(other))
         this.#fault(`G1: ${member.name} got ${log}, which ${other.member.name} has`)
       other.isUsurped = true
       this.count('taken from one that did not know')
@@ -96,7 +98,7 @@ export class GroupHistory {
     if (position !== null && position > state.doneEnd)
       this.#fault(`G4: ${member.name} begins in ${log} at ${position}, handled is ${state.doneEnd}`)
     const { nowMs } = this.#cluster.simulation
-    const ownership = { member, log, sinceMs: nowMs, next: null, isUsurped: false }
+    const ownership = { member, memberId: member.memberId, log, sinceMs: nowMs, next: null, isUsurped: false }
     state.owners.add(ownership)
     this.count('assigned')
     return ownership
@@ -181,6 +183,18 @@ export class GroupHistory {
         ((fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId) ||
           (['group.session_expired', 'group.rejoin_timeout'].includes(fields['event'] as string) &&
             fields['memberId'] === member.memberId)),
+    )
+  }
+
+  /** A handler that times out during `close()` makes its member leave, and a closed consumer does not call `onLost`. */
+  #hasLeftWhileClosing({ member, memberId, sinceMs }: Ownership): boolean {
+    const events = this.#cluster.said.filter(({ atMs }) => atMs >= sinceMs)
+    return (
+      member.isClosed &&
+      events.some(
+        ({ node, fields }) => node === member.name && fields['event'] === 'client.handler_timeout',
+      ) &&
+      events.some(({ fields }) => fields['event'] === 'group.member_left' && fields['memberId'] === memberId)
     )
   }
 
