@@ -13,35 +13,10 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
 )
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
-const MOVED: Record<string, string> = { "'oauth2-mock-server'": "'../support/identity-provider.ts'" }
+const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
-  {
-    file: 'test/client/browser-bundle.test.ts',
-    title: /imports nothing but itself/,
-    reason:
-      "The bundle has outgrown the test's fixed 460,000 bytes. bundle-sizes.slow.test.ts limits its growth.",
-  },
-  {
-    file: 'test/node/test-cluster.test.ts',
-    title: /F-EIO: a broker whose disk fails/,
-    reason: "The test reads the broker's state without waiting for it to stop, which is a race under load.",
-    mayPass: true,
-  },
-  {
-    file: 'test/cli/queue/queue.test.ts',
-    title: /explains wrong arguments/,
-    reason: 'The test expects a delivery limit of 1 to be refused, which is now allowed.',
-  },
-  {
-    file: 'test/cli/backup/backup.test.ts',
-    title:
-      /a newer format|a path as a name|an escape in a name|an internal topic|a repeated name|a wrong count|an unknown config|a position in no partition|an invalid delivery state|a forged record size/,
-    reason:
-      'The first expects backup format 5 to be refused. It is now restored, and the others find its topic.',
-  },
-]
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {

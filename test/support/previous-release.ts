@@ -23,7 +23,14 @@ import { REPOSITORY } from './repository.ts'
 import { temporaryDirectory } from './temp-directory.ts'
 
 /** The commit of each release, by the highest feature level that it supports. */
-export const RELEASES = { 1: '82460a9', 2: '1c2432e', 3: '30c6139c', 4: '1d916909', 5: '841124e6' }
+export const RELEASES = {
+  1: '82460a9',
+  2: '1c2432e',
+  3: '30c6139c',
+  4: '1d916909',
+  5: '841124e6',
+  6: '3eda55bd',
+}
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
 export const LAST_RELEASE = RELEASES[RELEASE_LEVELS.at(-1)!]

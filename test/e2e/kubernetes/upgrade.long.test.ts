@@ -1,6 +1,7 @@
 /** Releases that were installed from earlier charts and images are upgraded in place. */
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { PACKAGE_VERSION } from '../../../src/base/build-info.ts'
+import { LATEST_VERSION_LEVEL } from '../../../src/metadata/features.ts'
 import { LAST_RELEASE, RELEASES } from '../../support/previous-release.ts'
 import { Ledger } from './ledger.ts'
 import { CHART, Release, SECURED, SMALL } from './release.ts'
@@ -61,7 +62,11 @@ for (const mode of ['plain', 'secured']) {
     else
       it('is finalized by the manual’s command', async () => {
         const command = sampleWith('upgrade.md', '"$ADMIN_PASSWORD" millrace cluster upgrade')
-        expect(await release.follow(command)).toContain('Upgraded millrace.version')
+        expect(await release.follow(command)).toContain(
+          LATEST_VERSION_LEVEL in RELEASES
+            ? `millrace.version is already at level ${LATEST_VERSION_LEVEL}`
+            : 'Upgraded millrace.version',
+        )
         await ledger.untilFlowing()
       })
 
@@ -80,6 +85,7 @@ describeOn('kubernetes', 'The API server', () => {
     [RELEASES[3], '--reuse-values', { heapMiB: 2048 }],
     [RELEASES[4], '--reuse-values', { heapMiB: 2048 }],
     [RELEASES[5], '--reuse-values', { heapMiB: 2048 }],
+    [RELEASES[6], '--reuse-values', { heapMiB: 2048 }],
   ])('admits the pods of chart %s after an upgrade with %s', async (commit, how, given) => {
     const release = await Release.prepare(`earlier-${serial++}`)
     onTestFinished(() => release.remove())

@@ -10,7 +10,7 @@ claim_tools
 # buildah's mounts end with this script.
 [ -n "${HAS_OWN_MOUNTS:-}" ] || HAS_OWN_MOUNTS=yes exec unshare --mount bash "$0" "$@"
 repository=$(cd "$here/../../../.." && pwd)
-released=$(sed -n "s/^export const RELEASES = .*'\([0-9a-f]*\)' }$/\1/p" "$repository/test/support/previous-release.ts")
+released=$(sed -n "s/^  [0-9]*: '\([0-9a-f]*\)',$/\1/p" "$repository/test/support/previous-release.ts" | tail -n 1)
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 mkdir -p "$TOOLS/images"
