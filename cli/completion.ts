@@ -24,9 +24,9 @@ export function completionCommand(context: Context): Command {
   return new Command('completion')
     .description(
       'Print a completion script. Commands, flags and the names of topics and groups are completed.\n\n' +
-        '  bash   eval "$(millrace completion bash)"      in ~/.bashrc\n' +
-        '  zsh    eval "$(millrace completion zsh)"       in ~/.zshrc, after compinit\n' +
-        '  fish   millrace completion fish | source       in ~/.config/fish/config.fish',
+        'In ~/.bashrc:\n  eval "$(millrace completion bash)"\n' +
+        'In ~/.zshrc, after compinit:\n  eval "$(millrace completion zsh)"\n' +
+        'In ~/.config/fish/config.fish:\n  millrace completion fish | source',
     )
     .addArgument(new Argument('<shell>', 'the shell').choices([...completionScripts.keys()]))
     .action((shell: Shell) => context.out.write(completionScripts.get(shell)!))

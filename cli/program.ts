@@ -17,11 +17,12 @@ const HARMLESS_CODES: ReadonlySet<string> = new Set(['commander.helpDisplayed', 
 
 const EXAMPLES = `
 Examples:
-  millrace start                                   run a broker on localhost:9092
+  millrace start
   millrace topic create events --partitions 3
   echo hello | millrace produce events
   millrace consume events --exit-at-end
 
+The first runs a broker on localhost:9092, which the others use by default.
 Select a cluster with -b HOST:PORT (or --bootstrap-server) or --profile NAME,
 before or after the command.
 

@@ -1,7 +1,8 @@
 // An event-sourced account that cannot be overdrawn, however many processes change it at once. It needs no lock: an event is
 // appended only at the offset up to which its writer has read.
 //
-//   node examples/account.mjs AMOUNT [HOST:PORT]
+// Arguments: AMOUNT [HOST:PORT]
+//
 //   node examples/account.mjs 100
 //   for n in 1 2 3 4; do node examples/account.mjs -30 & done; wait
 import { Client, json, OffsetConflictError } from 'millrace'

@@ -2,7 +2,9 @@
 // is overdrawn and no command counts twice, because an event is appended only if its account has not changed since the teller read
 // it. Tellers hold no lock, and conflict only when they change one account at the same time.
 //
-//   node examples/bank.mjs [HOST:PORT] &
+// Arguments: [HOST:PORT]
+//
+//   node examples/bank.mjs &
 //   echo '{"id":"c-1","account":"ada","amount":100}' | npx millrace produce bank-commands
 import { Client, ClientError, json, KeyConflictError } from 'millrace'
 

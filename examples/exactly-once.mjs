@@ -1,6 +1,8 @@
 // Writes exactly one invoice per order, even if workers or brokers crash. Start several, each with its own name.
 //
-//   node examples/exactly-once.mjs [HOST:PORT] [NAME]
+// Arguments: [HOST:PORT] [NAME]
+//
+//   node examples/exactly-once.mjs
 //   echo 'order-1:{"quantity":2,"price":25}' | npx millrace produce orders -k :
 //   npx millrace consume invoices --isolation read_committed
 import { Client, json } from 'millrace'

@@ -1,6 +1,8 @@
 // A worker in a consumer group. Start several, and they share the partitions of the topic `orders`.
 //
-//   node examples/group-worker.mjs [HOST:PORT]
+// Arguments: [HOST:PORT]
+//
+//   node examples/group-worker.mjs
 //   echo 'order-1:{"amount":25}' | npx millrace produce orders -k :
 import { Client, json } from 'millrace'
 

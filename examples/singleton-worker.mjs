@@ -1,7 +1,9 @@
 // A worker of which only one instance writes at a time. Start three. Suspend the leader with Ctrl-Z until another takes over,
 // and resume it with `fg`: the topic refuses its next write.
 //
-//   node examples/singleton-worker.mjs [HOST:PORT] [NAME] [TTL_MS]
+// Arguments: [HOST:PORT] [NAME] [TTL_MS]
+//
+//   node examples/singleton-worker.mjs
 //   npx millrace tail ticks
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, FencedError } from 'millrace'

@@ -1,6 +1,8 @@
 // A work queue with retries and dead letters. It sends four jobs, runs them, prints the one that kept failing, and exits.
 //
-//   node examples/work-queue.mjs [HOST:PORT]
+// Arguments: [HOST:PORT]
+//
+//   node examples/work-queue.mjs
 //   npx millrace queue list
 //   npx millrace queue redrive mailer
 import { setTimeout as sleep } from 'node:timers/promises'

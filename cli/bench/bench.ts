@@ -25,9 +25,10 @@ const LOCAL_BROKERS_MAX = 9
 
 const EXAMPLES = `
 Without --duration and --records, each test stops after 10 s or 1 GiB of values.
+The first example runs all tests on three temporary brokers.
 
 Examples:
-  millrace bench --local                           all tests on three temporary brokers
+  millrace bench --local
   millrace bench produce -b kafka:9092 --partitions 128 --values json -z lz4
   millrace bench end-to-end --rate 2000 --groups 3 --html report.html`
 

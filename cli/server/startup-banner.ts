@@ -91,7 +91,7 @@ function securityRows(access: ClientAccess | undefined, bootstrap: string): (rea
     ['kcat', `kcat -F ${shellWord(access.kcatFile)} -L`],
     [
       'Java',
-      `kafka-topics.sh --bootstrap-server ${bootstrap} --command-config ${shellWord(access.javaFile)} --list`,
+      `kafka-topics.sh --bootstrap-server ${shellWord(bootstrap)} --command-config ${shellWord(access.javaFile)} --list`,
     ],
   ]
 }
@@ -131,7 +131,7 @@ export async function printPlace(
   const [first] = place.listeners
   const address = first?.bootstrap ?? first?.url ?? null
   const where =
-    profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${address}`)
+    profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${shellWord(address)}`)
   if (place.isDedicatedController === true) await row('Role', 'controller; clients connect to the brokers')
   else if (access === undefined && place.isSecured === true)
     await row('Try it', 'save the address, CA and login in a profile: npx millrace profile set --help')
@@ -172,10 +172,11 @@ export async function printClusterPlace(
   await row('Cluster', `${brokers[0]!.clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
   for (const [title, value] of securityRows(access, bootstrap)) await row(title, value)
   await out.line()
-  const where = profileFlag(access) ?? (listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${bootstrap}`)
+  const where =
+    profileFlag(access) ?? (listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${shellWord(bootstrap)}`)
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `npx millrace topic describe events${where}`)
-  await row('', `kill -9 one broker, then describe the topic again`)
+  await row('', 'Then kill one of the processes, and describe the topic again')
   await row('Stop it', 'Ctrl-C')
   await out.line()
 }

@@ -55,5 +55,5 @@ export function isoTime(timestampMs: number): string {
 
 /** Quotes text for a POSIX shell, if it needs that. */
 export function shellWord(text: string): string {
-  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+  return /^[\w./:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }

@@ -1,7 +1,7 @@
 // Runs the order service. It needs `npm install fastify zod`, and Node 22.18 or later to run TypeScript.
 //
 //   DATABASE_URL=http://localhost:5984 node examples/service/main.ts
-//   curl localhost:3000/orders --json '{"id":"1","customer":"ada","total":12}'
+//   curl localhost:3000/orders -H 'Content-Type: application/json' -d '{"id":"1","customer":"ada","total":12}'
 import Fastify from 'fastify'
 import { Client } from 'millrace'
 import { addOrderService } from './service.ts'

@@ -21,6 +21,8 @@ export const kcat = (): Program => probe('kcat', 'kcat', ['-V'], 'kcat is not in
 
 export const nginx = (): Program => probe('nginx', 'nginx', ['-v'], 'nginx is not in the PATH')
 
+export const zsh = (): Program => probe('zsh', 'zsh', ['--version'], 'zsh is not in the PATH')
+
 export const minio = (): Program => probe('minio', 'minio', ['--version'], 'minio is not in the PATH')
 
 /** Version 3, unlike the LibreSSL of macOS, has providers. */
