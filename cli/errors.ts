@@ -4,6 +4,7 @@
  *
  * An error without a code that is known here is a fault of ours: its stack is shown, since a report needs it.
  */
+import { FILE_BUSY_HINT } from '../src/internal.ts'
 import { EXIT } from './exit-codes.ts'
 import type { ExitCode } from './exit-codes.ts'
 import { printable } from './terminal/terminal.ts'
@@ -372,9 +373,18 @@ function adviceForCause(error: Error): string | null {
     return 'A broker accepts connections but does not respond; it may be waiting for a majority of the voters. See its log and its /readyz'
   if (error.message.includes('the certificate is for another host name'))
     return "Add this address to the broker's certificate, or connect by a name that it has"
+  if (isCausedByBusyFile(error))
+    return 'Close that program, or exclude the directory from virus scans and syncing, then start again'
   if (CORRUPT_CODES.includes(code) && /^Cannot (?!recover).*__cluster_metadata-0/.test(error.message))
     return 'If the other voters have a controller, move __cluster_metadata-0 out of the data directory and start again. Otherwise see `millrace cluster quorum recover --help`'
   return null
+}
+
+function isCausedByBusyFile(error: Error): boolean {
+  let cause: unknown = error
+  for (let depth = 0; cause instanceof Error && depth < CAUSES_MAX; cause = cause.cause, depth++)
+    if (cause.message.includes(FILE_BUSY_HINT)) return true
+  return false
 }
 
 /** A failed log or quorum suggests a disk fault. A removed directory or a newer feature level is reported in its place. */

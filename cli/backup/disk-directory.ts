@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import type { Transform } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createGunzip, createGzip } from 'node:zlib'
+import { BusyFiles } from '../../src/internal.ts'
 import type { BackupDirectory, Chunks } from '../../src/transfer/backup/backup-directory.ts'
 import { codeOf } from '../errors.ts'
 
@@ -45,8 +46,10 @@ export function diskDirectory(path: string): BackupDirectory {
       if (hasCreated) await syncDirectory(dirname(path))
     },
     async discard() {
-      for (const name of written.splice(0).reverse()) await rm(join(path, name), { force: true })
-      if (hasCreated) await rmdir(path)
+      const busy = new BusyFiles()
+      for (const name of written.splice(0).reverse())
+        await busy.remove(join(path, name), () => rm(join(path, name), { force: true }))
+      if (hasCreated) await busy.remove(path, () => rmdir(path))
     },
     gzip: (chunks) => through(chunks, createGzip(GZIP_OPTIONS)),
     gunzip: (chunks) => through(chunks, createGunzip({ chunkSize: CHUNK_BYTES })),

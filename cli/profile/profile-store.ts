@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { BusyFiles } from '../../src/internal.ts'
 import { SASL_MECHANISMS } from '../connect-options.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -118,12 +119,13 @@ export class ProfileStore {
     const path = await realpath(named).catch(() => named)
     const document = { ...this.#document, current: this.current, profiles: Object.fromEntries(this.profiles) }
     const temporary = `${path}.${process.pid}.tmp`
+    const busy = new BusyFiles()
     await mkdir(dirname(path), { recursive: true, mode: 0o700 })
     try {
       await writeFile(temporary, `${JSON.stringify(document, null, 2)}\n`, { mode: 0o600, flush: true })
-      await rename(temporary, path)
+      await busy.rename(temporary, path, () => rename(temporary, path))
     } finally {
-      await rm(temporary, { force: true })
+      await busy.remove(temporary, () => rm(temporary, { force: true }))
     }
   }
 

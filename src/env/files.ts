@@ -87,7 +87,8 @@ export interface FileSystem {
   /**
    * Renames a file or directory; replaces a file that has the new name, atomically.
    *
-   * @throws {FileError} `FILE_NO_ACCESS` on Windows if the replaced file, or a file in the renamed directory, is open.
+   * @throws {FileError} `FILE_NO_ACCESS` on Windows if the replaced file, or a file in the renamed directory, stays open
+   *   for 30 s.
    */
   rename(from: string, to: string): Promise<void>
 
@@ -145,6 +146,10 @@ export type FileErrorCode =
   | 'FILE_CLOSED'
   | 'FILE_UNREADABLE'
   | 'FILE_IO'
+
+/** @internal Ends the message of an operation that Windows kept rejecting. The command chooses its advice by it. */
+export const FILE_BUSY_HINT =
+  'another program, such as a virus scanner or a sync client, probably has it open'
 
 /** What a file operation fails with, in every adapter. */
 export class FileError extends Error {

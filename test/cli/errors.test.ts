@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { CommandError, describeError } from '../../cli/errors.ts'
 import { EXIT } from '../../cli/exit-codes.ts'
 import { nearestName } from '../../cli/nearest.ts'
+import { FILE_BUSY_HINT } from '../../src/env/files.ts'
 import { runCommand } from '../support/run-command.ts'
 
 class CodedError extends Error {
@@ -44,6 +45,14 @@ describe('describeError()', () => {
     ],
   ])('advises by the cause of %s: %s', (code, message, advice) => {
     expect(describeError(new CodedError(code, message)).advice).toContain(advice)
+  })
+
+  it('does not blame the disk for a file that another program has open', () => {
+    const cause = new CodedError('FILE_NO_ACCESS', `Cannot rename a.tmp: EPERM: ${FILE_BUSY_HINT}`)
+    const { advice, exitCode } = describeError(
+      Object.assign(new CodedError('LOG_DIRECTORY_FAILED'), { cause }),
+    )
+    expect([advice, exitCode]).toEqual([expect.stringContaining('virus scans'), EXIT.failed])
   })
 
   it('does not blame the TLS flags for a certificate that lacks the address', () => {

@@ -282,7 +282,7 @@ export const LAYERS: readonly Layer[] = [
     level: 10,
     folders: ['internal.ts'],
     purpose: 'what the command needs and the package does not export',
-    mayImport: ['records'],
+    mayImport: ['records', 'env', 'env/node'],
   },
   {
     level: 11,

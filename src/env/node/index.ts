@@ -2,6 +2,7 @@
  * The real environment: this machine's clock, randomness, disk, network and standard error.
  */
 import type { Env } from '../index.ts'
+import { BusyFiles } from './busy-files.ts'
 import { NodeClock } from './node-clock.ts'
 import { NodeFileSystem } from './node-file-system.ts'
 import type { LogFormat, LogLevel } from './node-logger.ts'
@@ -31,7 +32,7 @@ export function nodeEnv(options: NodeEnvOptions = {}): Env & Required<Pick<Env, 
   const clock = new NodeClock({ isGuest })
   const write = options.logTo ?? writeToStandardError
   const logger = lineLogger(options.logLevel ?? 'info', write, options.logFormat)
-  const files = new NodeFileSystem()
+  const files = new NodeFileSystem(new BusyFiles({ logger }))
   const random = new NodeRandom()
   return {
     clock,

@@ -6,7 +6,8 @@
  * Bytes: see `node-file.ts`. Files are made with mode 0600 and directories with 0700 (faults.md X33).
  *
  * Windows has no fsync for directories and refuses to open them; NTFS journals names itself, so there
- * `syncDirectory` only checks that the directory is there.
+ * `syncDirectory` only checks that the directory is there. Windows also rejects operations on a file that another program has open:
+ * see `busy-files.ts`.
  */
 import * as fs from 'node:fs/promises'
 import * as nodeFs from 'node:fs'
@@ -17,6 +18,7 @@ import { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { File, FileStat, FileSystem, OpenMode } from '../files.ts'
 import { FileError } from '../files.ts'
 import { pathParts } from '../paths.ts'
+import { BusyFiles } from './busy-files.ts'
 import type { DirectoryLock } from './directory-lock.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DiskGauge } from './disk-gauge.ts'
@@ -63,6 +65,11 @@ export class NodeFileSystem implements FileSystem {
     lookups: this.#lookups,
   }
   readonly #held = new HeldDirectories()
+  readonly #busy: BusyFiles
+
+  constructor(busy = new BusyFiles()) {
+    this.#busy = busy
+  }
 
   get openFilesMax(): number {
     return openFileLimit()
@@ -75,7 +82,7 @@ export class NodeFileSystem implements FileSystem {
   async open(path: string, mode: OpenMode): Promise<File> {
     this.#check(path)
     try {
-      const fd = await (mode === 'read' ? this.#openForReading(path) : open(path, FLAGS[mode], FILE_MODE))
+      const fd = await (mode === 'read' ? this.#openForReading(path) : this.#openForWriting(path, mode))
       if (mode === 'create') return new NodeFile(fd, path, mode, 0, this.#gauges)
       try {
         const stat = await this.#lookups.runCached(
@@ -99,7 +106,8 @@ export class NodeFileSystem implements FileSystem {
   async stat(path: string): Promise<FileStat | null> {
     this.#check(path)
     try {
-      const stat = await this.#lookups.run(
+      const stat = await this.#lookUp(
+        path,
         () => nodeFs.statSync(path, { throwIfNoEntry: false }),
         () => fs.stat(path),
       )
@@ -121,7 +129,8 @@ export class NodeFileSystem implements FileSystem {
     this.#check(directory)
     try {
       return (
-        await this.#lookups.run(
+        await this.#lookUp(
+          directory,
           () => nodeFs.readdirSync(directory),
           () => fs.readdir(directory),
         )
@@ -136,7 +145,10 @@ export class NodeFileSystem implements FileSystem {
     this.#check(to)
     await this.#attempt('Cannot rename', from, async () => {
       try {
-        await fs.rename(from, to)
+        await this.#busy.rename(from, to, () => {
+          this.#held.check(to) // A repeated attempt may come long after the first check.
+          return fs.rename(from, to)
+        })
       } catch (error) {
         if (errnoOf(error) !== 'EISDIR') throw error
         throw new FileError('FILE_NOT_EMPTY', `Cannot rename ${from}: a directory is at ${to}`, to, {
@@ -149,8 +161,11 @@ export class NodeFileSystem implements FileSystem {
   remove(path: string): Promise<void> {
     return this.#attempt('Cannot remove', path, async () => {
       try {
-        const stat = await fs.lstat(path)
-        await (stat.isDirectory() ? fs.rmdir(path) : fs.unlink(path))
+        await this.#busy.remove(path, async () => {
+          this.#held.check(path)
+          const stat = await fs.lstat(path)
+          await (stat.isDirectory() ? fs.rmdir(path) : fs.unlink(path))
+        })
       } catch (error) {
         if (toFileError(error, 'Cannot remove', path).code !== 'FILE_NOT_FOUND') throw error
       }
@@ -158,13 +173,15 @@ export class NodeFileSystem implements FileSystem {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await this.#attempt('Cannot create the directory', path, () => makeDirectories(path))
+    await this.#attempt('Cannot create the directory', path, () =>
+      this.#busy.create(path, () => makeDirectories(path)),
+    )
   }
 
   syncDirectory(directory: string): Promise<void> {
     return this.#attempt('Cannot sync the directory', directory, async () => {
       if (process.platform === 'win32') {
-        await fs.access(directory)
+        await this.#busy.read(directory, () => fs.access(directory))
         return
       }
       const fd = await this.#lookups.runCached(
@@ -195,10 +212,19 @@ export class NodeFileSystem implements FileSystem {
   }
 
   #openForReading(path: string): number | Promise<number> {
-    return this.#lookups.run(
+    return this.#lookUp(
+      path,
       () => nodeFs.openSync(path, FLAGS.read),
       () => open(path, FLAGS.read),
     )
+  }
+
+  #openForWriting(path: string, mode: OpenMode): Promise<number> {
+    return this.#busy.create(path, () => open(path, FLAGS[mode], FILE_MODE))
+  }
+
+  #lookUp<T>(path: string, inline: () => T, pooled: () => Promise<T>): T | Promise<T> {
+    return this.#busy.read(path, () => this.#lookups.run(inline, pooled))
   }
 
   async #attempt<T>(prefix: string, path: string, body: () => Promise<T>): Promise<T> {

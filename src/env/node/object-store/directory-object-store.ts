@@ -11,9 +11,11 @@ import * as fs from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { FILE_BUSY_HINT } from '../../files.ts'
 import { checkDirectory, checkKey, describeRemoval, isValidName, storeError } from '../../object-names.ts'
 import { ObjectStoreError } from '../../object-store.ts'
 import type { ByteRange, ListedObject, ObjectStore } from '../../object-store.ts'
+import { BusyFiles } from '../busy-files.ts'
 import { errnoOf } from '../file-errors.ts'
 import { onMountThread } from './mount-threads.ts'
 import { allocate, SLICE_BYTES, slices } from './slices.ts'
@@ -37,6 +39,7 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #ports: StorePorts
   readonly #calls: StoreCalls
   readonly #root: string
+  readonly #busy: BusyFiles
   #hasSeenRoot = false
   #nextCollectionMs = -Infinity
 
@@ -44,6 +47,7 @@ export class DirectoryObjectStore implements ObjectStore {
     this.url = url
     this.#ports = ports
     this.#calls = calls
+    this.#busy = new BusyFiles({ clock: ports.clock })
     try {
       this.#root = fileURLToPath(url)
     } catch (error) {
@@ -122,8 +126,7 @@ export class DirectoryObjectStore implements ObjectStore {
     if (keys.length === 0) return
     const action = describeRemoval(this.url, keys)
     await this.#run(action, async (call) => {
-      for (const key of keys)
-        await this.#attempt(call, [...MISSING, 'EISDIR'], () => fs.unlink(join(this.#root, key)))
+      for (const key of keys) await this.#removeFile(call, join(this.#root, key))
       if (!(await this.#checkRoot(call, action))) return
       const directories = new Set(keys.flatMap((key) => this.#directoriesOf(key)))
       for (const directory of [...directories].sort((a, b) => b.length - a.length)) {
@@ -189,7 +192,8 @@ export class DirectoryObjectStore implements ObjectStore {
     const path = join(this.#root, key)
     for (let attempt = 1; ; attempt++) {
       try {
-        await this.#do(call, () => (ifAbsent ? fs.link(temporary, path) : fs.rename(temporary, path)))
+        if (ifAbsent) await this.#busy.create(path, () => this.#do(call, () => fs.link(temporary, path)))
+        else await this.#busy.rename(temporary, path, () => this.#do(call, () => fs.rename(temporary, path)))
         return true
       } catch (error) {
         const errno = errnoOf(error)
@@ -200,6 +204,15 @@ export class DirectoryObjectStore implements ObjectStore {
       for (const directory of this.#directoriesOf(key))
         await this.#attempt(call, ['EEXIST', 'ENOENT', 'ESTALE'], () => fs.mkdir(directory, MODE.directory))
     }
+  }
+
+  /** A directory is not an object, and stays. Linux reports one as EISDIR, but macOS and Windows as EPERM. */
+  async #removeFile(call: StoreCall, path: string): Promise<void> {
+    const unlink = (): Promise<void> =>
+      fs.unlink(path).catch(async (error: unknown) => {
+        if (errnoOf(error) !== 'EPERM' || !(await fs.lstat(path)).isDirectory()) throw error
+      })
+    await this.#busy.remove(path, () => this.#attempt(call, [...MISSING, 'EISDIR'], unlink))
   }
 
   /** @param fresh - A file just written. Its time is that of the file server, whose clock may differ from ours. */
@@ -305,7 +318,8 @@ export class DirectoryObjectStore implements ObjectStore {
       } catch (error) {
         if (error instanceof ObjectStoreError) throw error
         const reason = error instanceof Error ? error.message : String(error)
-        if (!DENIED.includes(errnoOf(error))) throw storeError('STORE_UNAVAILABLE', action, reason, error)
+        if (!DENIED.includes(errnoOf(error)) || reason.endsWith(FILE_BUSY_HINT))
+          throw storeError('STORE_UNAVAILABLE', action, reason, error)
         const remedy = `This user needs read and write access to ${this.#root}, on a file system with hard links`
         throw storeError('STORE_DENIED', action, `${reason}. ${remedy}`, error)
       }
