@@ -73,8 +73,8 @@ export interface ControllerSettings {
   }
   /** What the voters and the connected nodes support. Default: there are no nodes but the registered brokers. */
   readonly nodes?: () => readonly NodeFeatures[]
-  /** Default 1. @internal */
-  readonly voterCount?: () => number
+  /** Default true. @internal */
+  readonly startsProducerIdsAtRandom?: boolean
 }
 
 /** Fails one item of a request with a protocol error and a message. */

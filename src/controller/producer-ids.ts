@@ -38,7 +38,7 @@ export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock
         `Stale broker epoch: broker ${brokerId} has epoch ${broker.epoch}, the request has ${brokerEpoch}`,
       )
     }
-    const startsAtRandom = image.nextProducerId === 0 && (settings.voterCount?.() ?? 1) > 1
+    const startsAtRandom = image.nextProducerId === 0 && settings.startsProducerIdsAtRandom !== false
     const firstId = startsAtRandom ? randomFirstId(broker.incarnationId) : image.nextProducerId
     const nextProducerId = firstId + PRODUCER_ID_BLOCK_COUNT
     if (!Number.isSafeInteger(nextProducerId))
@@ -53,8 +53,9 @@ export const allocateProducerIds: Operation<AllocateProducerIds, ProducerIdBlock
 }
 
 /**
- * Voters that boot without their volumes can found a second cluster, and a producer keeps the ID that it gets there. If both
- * clusters began at 0, the first would acknowledge its batches as duplicates of another producer's, without storing them.
+ * A producer keeps its ID when its cluster is replaced: when a broker restarts with an empty disk, or voters that boot without their
+ * volumes found a second cluster. If both clusters began at 0, one would acknowledge its batches as duplicates of another producer's,
+ * without storing them. The cluster ID cannot select the block, because `cluster.id` may be the same for both.
  */
 function randomFirstId(incarnationId: string): number {
   const hash = crc32c(new TextEncoder().encode(incarnationId)) >>> 0

@@ -125,7 +125,7 @@ export class BrokerComponents {
       isCaseInsensitive: logs.isCaseInsensitive,
       staticEntries: config.given,
       nodes: () => features.nodes(),
-      voterCount: () => quorum.describe().voters.length,
+      startsProducerIdsAtRandom: config.startsProducerIdsAtRandom,
       internalTopicGoal: (name) =>
         internalTopics.find((spec) => spec.name === name) ?? { replicationFactor: 3 },
     })

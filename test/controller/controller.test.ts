@@ -125,7 +125,8 @@ describe('Controller', () => {
     const blocks = await Promise.all(
       [1, 2, 3].map(() => controller.allocateProducerIds({ brokerId: 1, brokerEpoch: epoch })),
     )
-    expect(blocks.map(({ firstId, count }) => [firstId, count])).toEqual([
+    const start = blocks[0]!.firstId
+    expect(blocks.map(({ firstId, count }) => [firstId - start, count])).toEqual([
       [0, 1000],
       [1000, 1000],
       [2000, 1000],
@@ -136,7 +137,7 @@ describe('Controller', () => {
     expect((await controller.allocateProducerIds({ brokerId: 9, brokerEpoch: 0 })).error).toBe(
       'BROKER_ID_NOT_REGISTERED',
     )
-    expect(controller.image.nextProducerId).toBe(3000)
+    expect(controller.image.nextProducerId).toBe(start + 3000)
   })
 
   it('raises features only to levels that are known, and never lowers one', async () => {

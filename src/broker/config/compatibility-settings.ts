@@ -16,6 +16,13 @@ export const compatibilitySettingsShape = {
     documentation:
       'Whether a follower also serves consumers that name no rack, as in Kafka. They may then see an older end of the log.',
   }),
+  startsProducerIdsAtRandom: booleanConfig({
+    name: 'producer.id.random.start.enable',
+    fallback: 'true',
+    update: 'read-only',
+    documentation:
+      'Whether a new cluster issues producer IDs from a random number. With false they start at 0, as in Kafka, and a producer that outlives an earlier cluster can lose acknowledged records.',
+  }),
   rebalanceProtocols: defineConfig(
     {
       name: 'group.coordinator.rebalance.protocols',
