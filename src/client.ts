@@ -101,6 +101,7 @@ export type { Deserializer, JsonOptions, Payload, Serde, Serializer } from './cl
 export type { StandardIssue, StandardResult, StandardSchema } from './client/standard-schema.ts'
 export type { SetUserOptions, UserDescription, UserOptions } from './client/admin/admin-users.ts'
 export type {
+  ClientCertificate,
   LowerCaseSaslOptions,
   SaslOptions,
   SaslPasswordOptions,

@@ -3,8 +3,14 @@ import type { Env, TlsOptions } from '../env/index.ts'
 import type { BackoffOptions } from '../base/backoff.ts'
 import { checkOptions, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
-import { checkSasl, checkTls } from './security-options.ts'
-import type { LowerCaseSaslOptions, SaslOptions } from './security-options.ts'
+import { checkCertificateFunction, checkSasl, checkSaslFunction, checkTls } from './security-options.ts'
+import type {
+  ClientCertificate,
+  LowerCaseSaslOptions,
+  SaslFunction,
+  SaslOptions,
+  SaslPasswordOptions,
+} from './security-options.ts'
 
 /** The clock, randomness, network and logger that the portable client runs on. */
 export type ClientPorts = Pick<Env, 'clock' | 'random' | 'network' | 'logger' | 'cryptography' | 'sendHttp'>
@@ -22,6 +28,16 @@ export interface ClientOptions {
   readonly tls?: boolean | TlsOptions | undefined
   /** Authenticates every connection. Sessions are renewed automatically. */
   readonly sasl?: SaslOptions | undefined
+  /**
+   * Returns the current user name and password, in place of `sasl`. It is called for new connections and before a session expires, and
+   * has `connectTimeoutMs`. If it throws, the client retries, unless the error has `retriable: false`.
+   */
+  readonly getSasl?: (() => SaslPasswordOptions | Promise<SaslPasswordOptions>) | undefined
+  /**
+   * Returns the current client certificate, in place of one in `tls`, and turns TLS on. It is called for new connections, and has
+   * `connectTimeoutMs`. If it throws, the client retries, unless the error has `retriable: false`.
+   */
+  readonly getCertificate?: (() => ClientCertificate | Promise<ClientCertificate>) | undefined
   /** Connection timeout, in ms. Default 10,000. */
   readonly connectTimeoutMs?: number | undefined
   /** Request timeout, in ms. A timeout closes the connection. Default 30,000. */
@@ -49,7 +65,9 @@ export type ClientArguments<Options> = Omit<Options, 'sasl'> & {
 export interface ClientConfig {
   readonly clientId: string
   readonly tls: TlsOptions | null
-  readonly sasl: SaslOptions | null
+  readonly sasl: SaslOptions | SaslFunction | null
+  /** @internal */
+  readonly getCertificate?: ClientOptions['getCertificate']
   readonly connectTimeoutMs: number
   readonly requestTimeoutMs: number
   /** Null if it was not given. */
@@ -98,16 +116,23 @@ const OPTIONS = {
   retryBackoffMaxMs: true,
   tls: true,
   sasl: true,
+  getSasl: true,
+  getCertificate: true,
 } as const satisfies Record<keyof ClientOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function clientConfig(options: ClientArguments<ClientOptions>): ClientConfig {
   checkOptions('the options of a client', options, OPTIONS)
   const retryBackoffMs = wholeNumber('retryBackoffMs', options.retryBackoffMs ?? 50, 0)
+  const { getSasl, getCertificate } = options
   return {
     clientId: options.clientId ?? 'millrace',
-    tls: checkTls(options.tls),
-    sasl: checkSasl(options.sasl),
+    tls:
+      getCertificate === undefined
+        ? checkTls(options.tls)
+        : checkCertificateFunction(getCertificate, options.tls),
+    sasl: getSasl === undefined ? checkSasl(options.sasl) : checkSaslFunction(getSasl, options.sasl),
+    getCertificate,
     connectTimeoutMs: wholeNumber('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1),
     requestTimeoutMs: wholeNumber('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1),
     closeTimeoutMs:

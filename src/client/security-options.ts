@@ -34,6 +34,15 @@ export type LowerCaseSaslOptions =
     })
   | (Omit<SaslTokenOptions, 'mechanism'> & { readonly mechanism: 'oauthbearer' })
 
+/** What `getCertificate` returns: `cert` and `key` as PEM, or a PKCS#12 keystore in `pfx`. */
+export type ClientCertificate = Pick<TlsOptions, 'cert' | 'key' | 'pfx' | 'passphrase'>
+
+/** The `getSasl` option. Its mechanism is not known until it has been called. */
+export interface SaslFunction {
+  readonly mechanism: null
+  readonly get: () => SaslPasswordOptions | Promise<SaslPasswordOptions>
+}
+
 const TLS_OPTIONS = {
   ca: true,
   cert: true,
@@ -82,9 +91,47 @@ export function checkSasl(given: SaslOptions | LowerCaseSaslOptions | undefined)
   return sasl
 }
 
+/** Checks the `getSasl` option, which replaces `sasl`. */
+export function checkSaslFunction(get: SaslFunction['get'], sasl: unknown): SaslFunction {
+  if (typeof get !== 'function') throw invalid('getSasl', 'a function')
+  if (sasl !== undefined) throw invalid('getSasl', 'either it or sasl, not both')
+  return { mechanism: null, get }
+}
+
+/** Checks a result of `getSasl`. Its error is not a `ClientError`, so that the function is called again. */
+export function checkPassword(result: SaslPasswordOptions): SaslPasswordOptions {
+  const { mechanism: given, username, password } = Object(result) as Partial<SaslPasswordOptions>
+  const mechanism = SASL_MECHANISMS.find((name) => name === given || name.toLowerCase() === given)
+  if (mechanism === undefined || mechanism === 'OAUTHBEARER')
+    throw new Error('expected an object whose mechanism is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512')
+  if (!isCredential(username) || !isCredential(password))
+    throw new Error('expected a username and a password that are non-empty strings without NUL characters')
+  return { mechanism, username, password }
+}
+
+/** Checks the `getCertificate` option, and returns the TLS options to which its results are added. */
+export function checkCertificateFunction(get: unknown, given: boolean | TlsOptions = true): TlsOptions {
+  if (typeof get !== 'function') throw invalid('getCertificate', 'a function')
+  const tls = checkTls(given)
+  if (tls === null || tls.cert !== undefined || tls.pfx !== undefined)
+    throw invalid('getCertificate', 'a tls option that is not false and has no certificate of its own')
+  return tls
+}
+
+/** Checks a result of `getCertificate`. Its error is not a `ClientError`, so that the function is called again. */
+export function checkCertificate(result: ClientCertificate): ClientCertificate {
+  const { cert, key, pfx, passphrase } = Object(result) as ClientCertificate
+  if (pfx === undefined && (cert === undefined || key === undefined))
+    throw new Error('expected an object with cert and key, or with pfx')
+  return { cert, key, pfx, ...(passphrase !== undefined && { passphrase }) }
+}
+
+function isCredential(value: unknown): value is string {
+  return typeof value === 'string' && value !== '' && !value.includes('\0')
+}
+
 export function checkCredential(name: string, value: unknown): void {
-  if (typeof value !== 'string' || value === '' || value.includes('\0'))
-    throw invalid(name, 'a non-empty string without NUL characters')
+  if (!isCredential(value)) throw invalid(name, 'a non-empty string without NUL characters')
 }
 
 /** Returns the token without surrounding whitespace. */

@@ -110,3 +110,6 @@ export const CERTIFICATE_HINT = '; the server may not trust the CA of the client
 export function isTlsFailure(reason: string): boolean {
   return reason.includes(TLS_FAILURE)
 }
+
+/** Part of the message of a connection that failed before it was opened, because of the client's own certificate or key. */
+export const CERTIFICATE_UNUSABLE = 'the client certificate is unusable'

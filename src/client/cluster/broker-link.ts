@@ -21,6 +21,7 @@ import { abortable, pause } from '../backoff.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
+import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
 import { IDLE_MS, IdleCheck } from './idle-check.ts'
@@ -203,7 +204,7 @@ export class BrokerLink {
   }
 
   #dial(): Promise<Connection> {
-    return this.#ports.network.connect(this.address.url, {
+    return connectWithCertificate(this.#ports, this.#config.getCertificate, this.address, {
       timeoutMs: this.#config.connectTimeoutMs,
       messageBytesMax: RESPONSE_BYTES_MAX,
       sendHighWaterBytes: SEND_HIGH_WATER_BYTES,

@@ -7,11 +7,11 @@ import { bearerClient, plainClient, scramClient } from '../../security/sasl/clie
 import type { ClientMechanism } from '../../security/sasl/client-mechanisms.ts'
 import { SaslError } from '../../security/sasl/mechanism.ts'
 import { SCRAM } from '../../security/sasl/scram.ts'
-import { abortable } from '../backoff.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ClientPorts } from '../client-options.ts'
-import { checkToken } from '../security-options.ts'
-import type { SaslOptions, SaslTokenOptions } from '../security-options.ts'
+import { callForCredential } from '../credential-functions.ts'
+import { checkPassword, checkToken } from '../security-options.ts'
+import type { SaslFunction, SaslOptions, SaslTokenOptions } from '../security-options.ts'
 
 /** The version after which SASL messages travel in SaslAuthenticate. */
 const HANDSHAKE_VERSION = 1
@@ -23,7 +23,7 @@ const RENEWAL_SHARE = 0.7
 const RENEWAL_MS_MIN = 1000
 
 export interface LoginOptions {
-  readonly sasl: SaslOptions
+  readonly sasl: SaslOptions | SaslFunction
   /** The broker's address, for messages. */
   readonly label: string
   /** Of SaslAuthenticate. */
@@ -35,7 +35,8 @@ export class SaslLogin {
   readonly #ports: ClientPorts
   readonly #channel: ClientChannel
   readonly #options: LoginOptions
-  readonly #attempted: string
+  /** Null until `getSasl` has returned one. */
+  #mechanismName: SaslOptions['mechanism'] | null
   readonly #stopping = new AbortController()
   #expiresAtMs = Infinity
   #renewing: Promise<void> | null = null
@@ -45,7 +46,12 @@ export class SaslLogin {
     this.#ports = ports
     this.#channel = channel
     this.#options = options
-    this.#attempted = `Cannot authenticate to ${options.label} with ${options.sasl.mechanism}`
+    this.#mechanismName = options.sasl.mechanism
+  }
+
+  get #attempted(): string {
+    const method = this.#mechanismName === null ? '' : ` with ${this.#mechanismName}`
+    return `Cannot authenticate to ${this.#options.label}${method}`
   }
 
   /** @throws {ClientError | ChannelError} The caller must close the channel. */
@@ -87,7 +93,7 @@ export class SaslLogin {
   }
 
   async #handshake(): Promise<void> {
-    const { mechanism } = this.#options.sasl
+    const mechanism = this.#mechanismName!
     // The response follows those of the requests in flight, which may be long polls.
     const timeoutMs = this.#channel.remainingMs + this.#options.timeoutMs
     const { errorCode, mechanisms } = await this.#channel.call(
@@ -128,7 +134,7 @@ export class SaslLogin {
       if (channel.isClosed) return
       const error = toError(thrown)
       this.#ports.logger.warn('Cannot re-authenticate', { event: 'client.reauthentication_failed', error })
-      // If only the token function failed, the session is still usable. Otherwise the next connection reports the cause.
+      // If only the application's function failed, the session is still usable. Otherwise the next connection reports the cause.
       if (mechanism === undefined && this.#ports.clock.monotonicMs() < this.#expiresAtMs) {
         channel.release()
         this.#scheduleRenewal()
@@ -137,7 +143,9 @@ export class SaslLogin {
   }
 
   async #mechanism(): Promise<ClientMechanism> {
-    const { sasl } = this.#options
+    const given = this.#options.sasl
+    const sasl = given.mechanism === null ? await this.#call('getSasl', given.get, checkPassword) : given
+    this.#mechanismName = sasl.mechanism
     if (sasl.mechanism === 'OAUTHBEARER') return bearerClient(await this.#token(sasl), sasl.extensions ?? {})
     if (sasl.mechanism === 'PLAIN') return plainClient(sasl)
     if (!hasWebCrypto())
@@ -155,23 +163,21 @@ export class SaslLogin {
 
   async #token({ token }: SaslTokenOptions): Promise<string> {
     if (typeof token === 'string') return token.trim()
-    const { timeoutMs } = this.#options
-    let cancel: Cancel = () => undefined
-    const pending = new Promise<string>((resolve, reject) => {
-      cancel = this.#ports.clock.after(timeoutMs, () => reject(new Error(`no result in ${timeoutMs} ms`)))
-      Promise.resolve(token()).then(resolve, reject)
+    return this.#call('the token function', token, checkToken)
+  }
+
+  #call<T, Checked>(
+    name: string,
+    get: () => T | Promise<T>,
+    check: (result: T) => Checked,
+  ): Promise<Checked> {
+    return callForCredential(get, check, {
+      clock: this.#ports.clock,
+      timeoutMs: this.#options.timeoutMs,
+      signal: this.#stopping.signal,
+      failure: `${this.#attempted}: ${name} failed`,
+      finalCode: 'SASL_AUTHENTICATION_FAILED',
     })
-    try {
-      return checkToken(await abortable(pending, 'the connection closed', this.#stopping.signal))
-    } catch (thrown) {
-      const cause = toError(thrown)
-      const message = `${this.#attempted}: the token function failed: ${cause.message}`
-      if (!this.#stopping.signal.aborted && 'retriable' in cause && cause.retriable === false)
-        throw new ClientError('SASL_AUTHENTICATION_FAILED', message, { cause })
-      throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true, cause })
-    } finally {
-      cancel()
-    }
   }
 }
 

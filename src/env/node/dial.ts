@@ -10,7 +10,7 @@ import type { Clock } from '../clock.ts'
 import { ConnectionRefusedError } from '../connection-refused.ts'
 import type { Connection, ConnectOptions, Subprotocol } from '../network.ts'
 import { NetworkError } from '../network.ts'
-import { CERTIFICATE_HINT, TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
+import { CERTIFICATE_HINT, CERTIFICATE_UNUSABLE, TLS_FAILURE, TLS_REQUIRED } from '../tls.ts'
 import type { Deadlines } from './deadlines.ts'
 import { DirectReads } from './direct-reads.ts'
 import { fallbackLookup } from './fallback-lookup.ts'
@@ -163,7 +163,7 @@ function socketOpener(target: URL, connect: ConnectOptions, clock: Clock): OpenS
       return reads
     }
   } catch (error) {
-    throw tlsFailed(target, `${TLS_FAILURE}the client certificate is unusable: ${tlsCause(error)}`)
+    throw tlsFailed(target, `${TLS_FAILURE}${CERTIFICATE_UNUSABLE}: ${tlsCause(error)}`)
   }
 }
 
