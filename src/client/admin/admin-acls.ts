@@ -15,7 +15,6 @@ import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { failuresOf } from './admin-answers.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
-import { isRequested } from './validate-only.ts'
 
 /** The kind of resource that an ACL protects. */
 export type AclResourceType = 'TOPIC' | 'GROUP' | 'CLUSTER' | 'TRANSACTIONAL_ID' | 'DELEGATION_TOKEN' | 'USER'
@@ -78,7 +77,6 @@ export async function createAcls(
   options: AdminOptions,
 ): Promise<void> {
   const attempted = 'Cannot create ACLs'
-  rejectValidateOnly(attempted, options)
   checkList(attempted, acls, EXAMPLE)
   const creations = acls.map((acl) => {
     checkFields('ACL', acl)
@@ -116,7 +114,6 @@ export async function deleteAcls(
   options: AdminOptions,
 ): Promise<Required<AclBinding>[]> {
   const attempted = 'Cannot delete ACLs'
-  rejectValidateOnly(attempted, options)
   checkList(attempted, filters, {})
   const request = { filters: filters.map(matcherOf) }
   const { filterResults } = await requests.change('DeleteAcls', attempted, options, () => request)
@@ -125,12 +122,6 @@ export async function deleteAcls(
   )
   throwItemFailures(attempted, 'Cannot delete ACLs matching', filters, results)
   return bindingsOf(filterResults.flatMap(({ matchingAcls }) => matchingAcls))
-}
-
-/** Other admin calls take this option, and ignoring it here would apply the change. */
-function rejectValidateOnly(attempted: string, options: AdminOptions): void {
-  if (isRequested(options))
-    throw new ClientError('CLIENT_BAD_ARGUMENT', `${attempted}: the ACL APIs have no validateOnly`)
 }
 
 function throwItemFailures(

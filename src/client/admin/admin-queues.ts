@@ -38,7 +38,6 @@ type QueuePosition = QueueOffset & { readonly delivery?: QueueDelivery }
 const RANGES_PER_REQUEST = 10_000
 const RANGES_PER_PARTITION = 5
 
-/** A call without a dry run must not ignore `validateOnly`. */
 export const ADMIN_OPTIONS = { timeoutMs: true, signal: true } as const satisfies Record<
   keyof AdminOptions,
   true

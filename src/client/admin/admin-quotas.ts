@@ -14,7 +14,7 @@ import { checkOptions, show } from '../check-options.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
-import { isRequested } from './validate-only.ts'
+import { isRequested } from '../validate-only.ts'
 
 /** A user, a client id, or both. Null stands for the default, which applies to each one that has no quota of its own. */
 export interface QuotaEntity {

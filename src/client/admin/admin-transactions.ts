@@ -17,7 +17,7 @@ import type {
   TransactionListing,
 } from './admin-transaction-types.ts'
 import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
-import { isRequested } from './validate-only.ts'
+import { isRequested } from '../validate-only.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { findListingGap, reportListingGap } from './listing-gap.ts'
 

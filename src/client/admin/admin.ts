@@ -86,7 +86,8 @@ import type {
   TransactionDescription,
   TransactionListing,
 } from './admin-transaction-types.ts'
-import { isRequested } from './validate-only.ts'
+import { OptionChecker } from './option-checker.ts'
+import { isRequested } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
@@ -106,14 +107,16 @@ const loadAcls = () => loadModule(() => import('./admin-acls.ts'))
 /**
  * Manages topics, configurations, groups and brokers. Get it from `client.admin()`. A call with several items attempts
  * all of them; if some fail, it throws one `ClientError` whose `failures` lists them and whose `code` is that of the
- * first.
+ * first. With `validateOnly: true` a call changes nothing: if it has no dry run, it throws `CLIENT_BAD_ARGUMENT`.
  */
 export class Admin {
   readonly #requests: AdminRequests
+  readonly #options: OptionChecker
 
   /** @hidden */
   constructor(cluster: Cluster) {
     this.#requests = new AdminRequests(cluster)
+    this.#options = new OptionChecker(cluster.ports.logger)
   }
 
   /** @hidden */
@@ -127,7 +130,7 @@ export class Admin {
     options: CreateTopicsOptions = {},
   ): Promise<CreatedTopic[]> {
     const validateOnly = isRequested(options)
-    return topics.createTopics(this.#requests, wanted, { ...options, validateOnly })
+    return topics.createTopics(this.#checked('createTopics', options), wanted, { ...options, validateOnly })
   }
 
   /**
@@ -137,14 +140,14 @@ export class Admin {
    */
   async deleteTopics(names: readonly string[], options: ValidatingOptions = {}): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : topics
-    return calls.deleteTopics(this.#requests, names, options)
+    return calls.deleteTopics(this.#checked('deleteTopics', options), names, options)
   }
 
   /** Lists the topics, sorted by name. */
-  listTopics(
+  async listTopics(
     options: AdminOptions & { readonly includeInternal?: boolean | undefined } = {},
   ): Promise<TopicListing[]> {
-    return topics.listTopics(this.#requests, options)
+    return topics.listTopics(this.#checked('listTopics', options), options)
   }
 
   /**
@@ -152,22 +155,28 @@ export class Admin {
    *
    * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  describeTopics(names: readonly string[] | null, options: AdminOptions = {}): Promise<TopicDescription[]> {
-    return topics.describeTopics(this.#requests, names, options)
+  async describeTopics(
+    names: readonly string[] | null,
+    options: AdminOptions = {},
+  ): Promise<TopicDescription[]> {
+    return topics.describeTopics(this.#checked('describeTopics', options), names, options)
   }
 
   /** Adds partitions to topics. @throws {ClientError} `INVALID_PARTITIONS` and others. */
   async createPartitions(wanted: readonly NewPartitions[], options: ValidatingOptions = {}): Promise<void> {
     const validateOnly = isRequested(options)
-    return topics.createPartitions(this.#requests, wanted, { ...options, validateOnly })
+    return topics.createPartitions(this.#checked('createPartitions', options), wanted, {
+      ...options,
+      validateOnly,
+    })
   }
 
   /** Describes configurations in the order given. */
-  describeConfigs(
+  async describeConfigs(
     resources: readonly ConfigResource[],
     options: DescribeConfigsOptions = {},
   ): Promise<ConfigDescription[]> {
-    return configs.describeConfigs(this.#requests, resources, options)
+    return configs.describeConfigs(this.#checked('describeConfigs', options), resources, options)
   }
 
   /**
@@ -177,7 +186,7 @@ export class Admin {
    */
   async alterConfigs(changes: readonly ConfigChange[], options: ValidatingOptions = {}): Promise<void> {
     const validateOnly = isRequested(options)
-    return configs.alterConfigs(this.#requests, changes, { ...options, validateOnly })
+    return configs.alterConfigs(this.#checked('alterConfigs', options), changes, { ...options, validateOnly })
   }
 
   /** Deletes records from the beginning of partitions, in the order given. */
@@ -186,13 +195,13 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<RemainingRecords[]> {
     const calls = isRequested(options) ? await loadValidation() : records
-    return calls.deleteRecords(this.#requests, deletions, options)
+    return calls.deleteRecords(this.#checked('deleteRecords', options), deletions, options)
   }
 
   /** Lists the transactional IDs of all running coordinators, sorted by ID. `onIncomplete` is told if some have none. */
   async listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).listTransactions(
-      this.#requests,
+      this.#checked('listTransactions', options),
       options,
     )
   }
@@ -207,7 +216,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<TransactionDescription[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).describeTransactions(
-      this.#requests,
+      this.#checked('describeTransactions', options),
       transactionalIds,
       options,
     )
@@ -219,7 +228,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<ProducerDescription[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).describeProducers(
-      this.#requests,
+      this.#checked('describeProducers', options),
       partitions,
       options,
     )
@@ -228,7 +237,7 @@ export class Admin {
   /** Fences the producers of these transactional IDs and aborts their open transactions. An unknown ID is created. */
   async fenceProducers(transactionalIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
     return (await loadModule(() => import('./admin-transactions.ts'))).fenceProducers(
-      this.#requests,
+      this.#checked('fenceProducers', options),
       transactionalIds,
       options,
     )
@@ -242,29 +251,29 @@ export class Admin {
    */
   async abortTransaction(producer: ProducerDescription, options: ValidatingOptions = {}): Promise<void> {
     return (await loadModule(() => import('./admin-transactions.ts'))).abortTransaction(
-      this.#requests,
+      this.#checked('abortTransaction', options),
       producer,
       options,
     )
   }
 
   /** Looks up offsets in the order given. */
-  listOffsets(
+  async listOffsets(
     queries: readonly ListOffsetsQuery[],
     options: ListOffsetsOptions = {},
   ): Promise<ListedOffset[]> {
-    return records.listOffsets(this.#requests, queries, options)
+    return records.listOffsets(this.#checked('listOffsets', options), queries, options)
   }
 
   /**
    * Looks up the start and end offsets of partitions, in the order given. An offset is null if its leader does not respond
    * in time.
    */
-  listOffsetRanges(
+  async listOffsetRanges(
     partitions: readonly TopicPartition[],
     options: ListOffsetsOptions = {},
   ): Promise<OffsetRange[]> {
-    return records.listOffsetRanges(this.#requests, partitions, options)
+    return records.listOffsetRanges(this.#checked('listOffsetRanges', options), partitions, options)
   }
 
   /**
@@ -277,7 +286,11 @@ export class Admin {
     described: readonly TopicDescription[],
     options: AdminOptions = {},
   ): Promise<ReplicaDescription[]> {
-    return (await loadReplicas()).describeReplicas(this.#requests, described, options)
+    return (await loadReplicas()).describeReplicas(
+      this.#checked('describeReplicas', options),
+      described,
+      options,
+    )
   }
 
   /**
@@ -292,7 +305,7 @@ export class Admin {
     options: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
     const calls = isRequested(options) ? await loadValidation() : await loadReplicas()
-    return calls.electLeaders(this.#requests, partitions, options)
+    return calls.electLeaders(this.#checked('electLeaders', options), partitions, options)
   }
 
   /**
@@ -307,7 +320,11 @@ export class Admin {
     options: ReassignOptions = {},
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : await loadReplicas()
-    return calls.alterPartitionReassignments(this.#requests, moves, options)
+    return calls.alterPartitionReassignments(
+      this.#checked('alterPartitionReassignments', options),
+      moves,
+      options,
+    )
   }
 
   /**
@@ -319,7 +336,11 @@ export class Admin {
     partitions: readonly TopicPartition[] | null = null,
     options: AdminOptions = {},
   ): Promise<Reassignment[]> {
-    return (await loadReplicas()).listPartitionReassignments(this.#requests, partitions, options)
+    return (await loadReplicas()).listPartitionReassignments(
+      this.#checked('listPartitionReassignments', options),
+      partitions,
+      options,
+    )
   }
 
   /**
@@ -328,8 +349,8 @@ export class Admin {
    *
    * @throws {ClientError} `COORDINATOR_LOAD_IN_PROGRESS` and others; `failures` names the brokers.
    */
-  listGroups(options: ListGroupsOptions = {}): Promise<GroupListing[]> {
-    return groups.listGroups(this.#requests, options)
+  async listGroups(options: ListGroupsOptions = {}): Promise<GroupListing[]> {
+    return groups.listGroups(this.#checked('listGroups', options), options)
   }
 
   /**
@@ -337,8 +358,8 @@ export class Admin {
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND` and others.
    */
-  describeGroups(groupIds: readonly string[], options: AdminOptions = {}): Promise<GroupDescription[]> {
-    return groups.describeGroups(this.#requests, groupIds, options)
+  async describeGroups(groupIds: readonly string[], options: AdminOptions = {}): Promise<GroupDescription[]> {
+    return groups.describeGroups(this.#checked('describeGroups', options), groupIds, options)
   }
 
   /**
@@ -348,15 +369,15 @@ export class Admin {
    */
   async deleteGroups(groupIds: readonly string[], options: ValidatingOptions = {}): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : groups
-    return calls.deleteGroups(this.#requests, groupIds, options)
+    return calls.deleteGroups(this.#checked('deleteGroups', options), groupIds, options)
   }
 
   /** Lists the committed offsets of groups in the order given, each sorted by topic and partition. */
-  listGroupOffsets(
+  async listGroupOffsets(
     groupIds: readonly string[],
     options: ListGroupOffsetsOptions = {},
   ): Promise<GroupOffsets[]> {
-    return groupOffsets.listGroupOffsets(this.#requests, groupIds, options)
+    return groupOffsets.listGroupOffsets(this.#checked('listGroupOffsets', options), groupIds, options)
   }
 
   /**
@@ -372,7 +393,7 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : groupOffsets
-    return calls.alterGroupOffsets(this.#requests, groupId, offsets, options)
+    return calls.alterGroupOffsets(this.#checked('alterGroupOffsets', options), groupId, offsets, options)
   }
 
   /**
@@ -386,7 +407,12 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : groupOffsets
-    return calls.deleteGroupOffsets(this.#requests, groupId, partitions, options)
+    return calls.deleteGroupOffsets(
+      this.#checked('deleteGroupOffsets', options),
+      groupId,
+      partitions,
+      options,
+    )
   }
 
   /**
@@ -401,7 +427,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<CreatedQueue> {
     const { createQueue } = await loadModule(() => import('./create-queue.ts'))
-    return createQueue(this.#requests, groupId, queue, options)
+    return createQueue(this.#checked('createQueue', options), groupId, queue, options)
   }
 
   /**
@@ -410,11 +436,11 @@ export class Admin {
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`, also for a group of another type, and others.
    */
-  describeQueues(
+  async describeQueues(
     groupIds: readonly string[] | null,
     options: ListingOptions = {},
   ): Promise<QueueDescription[]> {
-    return queues.describeQueues(this.#requests, groupIds, options)
+    return queues.describeQueues(this.#checked('describeQueues', options), groupIds, options)
   }
 
   /**
@@ -428,7 +454,10 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const validateOnly = isRequested(options)
-    return queues.configureQueue(this.#requests, groupId, change, { ...options, validateOnly })
+    return queues.configureQueue(this.#checked('configureQueue', options), groupId, change, {
+      ...options,
+      validateOnly,
+    })
   }
 
   /**
@@ -437,13 +466,13 @@ export class Admin {
    *
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`; `INVALID_CONFIG` below feature level 6; and others.
    */
-  pauseQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
-    return queues.setPaused(this.#requests, groupId, true, options)
+  async pauseQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
+    return queues.setPaused(this.#checked('pauseQueue', options), groupId, true, options)
   }
 
   /** Ends `pauseQueue`. @throws {ClientError} `GROUP_ID_NOT_FOUND` and others. */
-  resumeQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
-    return queues.setPaused(this.#requests, groupId, false, options)
+  async resumeQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
+    return queues.setPaused(this.#checked('resumeQueue', options), groupId, false, options)
   }
 
   /**
@@ -451,12 +480,12 @@ export class Admin {
    *
    * @throws {ClientError} `NON_EMPTY_GROUP`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  alterQueueOffsets(
+  async alterQueueOffsets(
     groupId: string,
     offsets: readonly QueueOffset[],
     options: AdminOptions = {},
   ): Promise<void> {
-    return queues.alterQueueOffsets(this.#requests, groupId, offsets, options)
+    return queues.alterQueueOffsets(this.#checked('alterQueueOffsets', options), groupId, offsets, options)
   }
 
   /**
@@ -464,12 +493,17 @@ export class Admin {
    *
    * @throws {ClientError} `NON_EMPTY_GROUP`, `GROUP_ID_NOT_FOUND`, `UNKNOWN_TOPIC_OR_PARTITION` and others.
    */
-  deleteQueueOffsets(
+  async deleteQueueOffsets(
     groupId: string,
     topicNames: readonly string[],
     options: AdminOptions = {},
   ): Promise<void> {
-    return queues.deleteQueueOffsets(this.#requests, groupId, topicNames, options)
+    return queues.deleteQueueOffsets(
+      this.#checked('deleteQueueOffsets', options),
+      groupId,
+      topicNames,
+      options,
+    )
   }
 
   /**
@@ -478,7 +512,11 @@ export class Admin {
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`, `CLIENT_UNSUPPORTED_BY_BROKER` and others.
    */
   async listJobs(groupId: string, options: ListJobsOptions = {}): Promise<Job[]> {
-    return (await loadModule(() => import('./admin-jobs.ts'))).listJobs(this.#requests, groupId, options)
+    return (await loadModule(() => import('./admin-jobs.ts'))).listJobs(
+      this.#checked('listJobs', options),
+      groupId,
+      options,
+    )
   }
 
   /**
@@ -490,7 +528,7 @@ export class Admin {
    */
   async cancelJob(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).cancelJob(
-      this.#requests,
+      this.#checked('cancelJob', options),
       groupId,
       job,
       options,
@@ -509,7 +547,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<CancelledJobs> {
     return (await loadModule(() => import('./admin-jobs.ts'))).cancelJobs(
-      this.#requests,
+      this.#checked('cancelJobs', options),
       groupId,
       jobs,
       options,
@@ -524,7 +562,7 @@ export class Admin {
    */
   async runJobNow(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
-      this.#requests,
+      this.#checked('runJobNow', options),
       groupId,
       job,
       null,
@@ -546,7 +584,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
-      this.#requests,
+      this.#checked('rescheduleJob', options),
       groupId,
       job,
       { time: notBefore },
@@ -562,7 +600,7 @@ export class Admin {
    */
   async listDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<DeadLetter[]> {
     return (await loadModule(() => import('./admin-dead-letters.ts'))).listDeadLetters(
-      this.#requests,
+      this.#checked('listDeadLetters', options),
       groupId,
       options,
     )
@@ -577,7 +615,7 @@ export class Admin {
    */
   async redriveDeadLetters(groupId: string, options: RedriveOptions = {}): Promise<number> {
     return (await loadModule(() => import('./admin-dead-letters.ts'))).redriveDeadLetters(
-      this.#requests,
+      this.#checked('redriveDeadLetters', options),
       groupId,
       options,
     )
@@ -590,7 +628,7 @@ export class Admin {
    */
   async discardDeadLetters(groupId: string, options: DeadLetterOptions = {}): Promise<number> {
     return (await loadModule(() => import('./admin-dead-letters.ts'))).discardDeadLetters(
-      this.#requests,
+      this.#checked('discardDeadLetters', options),
       groupId,
       options,
     )
@@ -598,12 +636,12 @@ export class Admin {
 
   /** Lists the users that have SCRAM credentials, sorted by name. */
   async listUsers(options: AdminOptions = {}): Promise<UserDescription[]> {
-    return (await loadUsers()).listUsers(this.#requests, options)
+    return (await loadUsers()).listUsers(this.#checked('listUsers', options), options)
   }
 
   /** Creates a user or replaces its password. Each mechanism takes one request; after a failure, repeat the call. */
   async setUser(name: string, options: SetUserOptions): Promise<void> {
-    return (await loadUsers()).setUser(this.#requests, name, options)
+    return (await loadUsers()).setUser(this.#checked('setUser', options), name, options)
   }
 
   /**
@@ -612,7 +650,7 @@ export class Admin {
    * @throws {ClientError} `RESOURCE_NOT_FOUND`.
    */
   async deleteUser(name: string, options: UserOptions = {}): Promise<void> {
-    return (await loadUsers()).deleteUser(this.#requests, name, options)
+    return (await loadUsers()).deleteUser(this.#checked('deleteUser', options), name, options)
   }
 
   /**
@@ -621,7 +659,7 @@ export class Admin {
    * @throws {ClientError} `UNSUPPORTED_VERSION` below `millrace.version` 3.
    */
   async revokeTokens(name: string, options: AdminOptions = {}): Promise<void> {
-    return (await loadUsers()).revokeTokens(this.#requests, name, options)
+    return (await loadUsers()).revokeTokens(this.#checked('revokeTokens', options), name, options)
   }
 
   /**
@@ -630,12 +668,12 @@ export class Admin {
    * @throws {ClientError} `SECURITY_DISABLED` if the broker has no authorizer.
    */
   async createAcls(bindings: readonly AclBinding[], options: AdminOptions = {}): Promise<void> {
-    return (await loadAcls()).createAcls(this.#requests, bindings, options)
+    return (await loadAcls()).createAcls(this.#checked('createAcls', options), bindings, options)
   }
 
   /** Lists the ACLs that match the filter; by default all. */
   async describeAcls(filter: AclFilter = {}, options: AdminOptions = {}): Promise<Required<AclBinding>[]> {
-    return (await loadAcls()).describeAcls(this.#requests, filter, options)
+    return (await loadAcls()).describeAcls(this.#checked('describeAcls', options), filter, options)
   }
 
   /** Deletes the ACLs that match any of the filters, and returns them. The filter `{}` matches all. */
@@ -643,24 +681,27 @@ export class Admin {
     filters: readonly AclFilter[],
     options: AdminOptions = {},
   ): Promise<Required<AclBinding>[]> {
-    return (await loadAcls()).deleteAcls(this.#requests, filters, options)
+    return (await loadAcls()).deleteAcls(this.#checked('deleteAcls', options), filters, options)
   }
 
   /** Whether this client's user has each permission. Needs none itself, and audits no denial. Kafka does not support it. */
-  checkPermissions(queries: readonly PermissionQuery[], options: AdminOptions = {}): Promise<boolean[]> {
-    return checkPermissions(this.#requests, queries, options)
+  async checkPermissions(
+    queries: readonly PermissionQuery[],
+    options: AdminOptions = {},
+  ): Promise<boolean[]> {
+    return checkPermissions(this.#checked('checkPermissions', options), queries, options)
   }
 
   /** Lists the quotas of the entities that include the given user and client id; by default all. */
   async describeQuotas(filter: QuotaTarget = {}, options: AdminOptions = {}): Promise<QuotaDescription[]> {
-    return (await loadQuotas()).describeQuotas(this.#requests, filter, options)
+    return (await loadQuotas()).describeQuotas(this.#checked('describeQuotas', options), filter, options)
   }
 
   /** Lists the quotas of all IP addresses, which `describeQuotas` omits unless its filter has an `ip`. */
   async describeIpQuotas(options: AdminOptions = {}): Promise<QuotaDescription[]> {
-    return (await (await loadQuotas()).describeQuotas(this.#requests, {}, options, true)).filter(
-      ({ ip }) => ip !== undefined,
-    )
+    return (
+      await (await loadQuotas()).describeQuotas(this.#checked('describeIpQuotas', options), {}, options, true)
+    ).filter(({ ip }) => ip !== undefined)
   }
 
   /** Sets the given quotas of an entity, and removes those that are null. */
@@ -669,12 +710,12 @@ export class Admin {
     limits: { readonly [Name in keyof QuotaLimits]?: QuotaLimits[Name] | undefined },
     options: ValidatingOptions = {},
   ): Promise<void> {
-    return (await loadQuotas()).alterQuotas(this.#requests, entity, limits, options)
+    return (await loadQuotas()).alterQuotas(this.#checked('alterQuotas', options), entity, limits, options)
   }
 
   /** Lists the features that a broker supports, with the levels finalized in the cluster. */
-  describeFeatures(options: DescribeFeaturesOptions = {}): Promise<FeatureDescription[]> {
-    return features.describeFeatures(this.#requests, options)
+  async describeFeatures(options: DescribeFeaturesOptions = {}): Promise<FeatureDescription[]> {
+    return features.describeFeatures(this.#checked('describeFeatures', options), options)
   }
 
   /**
@@ -687,12 +728,15 @@ export class Admin {
     options: UpdateFeaturesOptions = {},
   ): Promise<void> {
     const validateOnly = isRequested(options)
-    return features.updateFeatures(this.#requests, levels, { ...options, validateOnly })
+    return features.updateFeatures(this.#checked('updateFeatures', options), levels, {
+      ...options,
+      validateOnly,
+    })
   }
 
   /** Describes the brokers and the controller. */
-  describeCluster(options: AdminOptions = {}): Promise<ClusterDescription> {
-    return nodes.describeCluster(this.#requests, options)
+  async describeCluster(options: AdminOptions = {}): Promise<ClusterDescription> {
+    return nodes.describeCluster(this.#checked('describeCluster', options), options)
   }
 
   /**
@@ -700,8 +744,8 @@ export class Admin {
    *
    * @throws {ClientError} `NOT_CONTROLLER` or `CLIENT_TIMED_OUT` if no leader responds in time.
    */
-  describeQuorum(options: AdminOptions = {}): Promise<QuorumDescription> {
-    return nodes.describeQuorum(this.#requests, options)
+  async describeQuorum(options: AdminOptions = {}): Promise<QuorumDescription> {
+    return nodes.describeQuorum(this.#checked('describeQuorum', options), options)
   }
 
   /**
@@ -710,11 +754,11 @@ export class Admin {
    * @param brokerIds - Default: all live brokers.
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a broker that is not live.
    */
-  describeLogDirs(
+  async describeLogDirs(
     brokerIds: readonly number[] | null = null,
     options: AdminOptions = {},
   ): Promise<LogDirDescription[]> {
-    return nodes.describeLogDirs(this.#requests, brokerIds, options)
+    return nodes.describeLogDirs(this.#checked('describeLogDirs', options), brokerIds, options)
   }
 
   /**
@@ -724,32 +768,43 @@ export class Admin {
    * @throws {ClientError} `REQUEST_TIMED_OUT` with the cause; `INVALID_CONFIG` without tiered storage.
    */
   async createRestorePoint(options: AdminOptions = {}): Promise<{ readonly timestampMs: number }> {
-    return (await loadBucket()).createRestorePoint(this.#requests, options)
+    return (await loadBucket()).createRestorePoint(this.#checked('createRestorePoint', options), options)
   }
 
   /** The restore points in the brokers' bucket, oldest first. It and the next four need feature level 4. */
   async listRestorePoints(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
-    return (await loadBucket()).manageBucket(this.#requests, 'LIST', '', options)
+    return (await loadBucket()).manageBucket(this.#checked('listRestorePoints', options), 'LIST', '', options)
   }
 
   /** Keeps a restore point, by default the newest, until it is unpinned. @throws {ClientError} `RESOURCE_NOT_FOUND` */
   async pinRestorePoint(id = '', options: AdminOptions = {}): Promise<RestorePointDescription> {
-    return (await (await loadBucket()).manageBucket(this.#requests, 'PIN', id, options))[0]!
+    return (
+      await (await loadBucket()).manageBucket(this.#checked('pinRestorePoint', options), 'PIN', id, options)
+    )[0]!
   }
 
   /** @throws {ClientError} `RESOURCE_NOT_FOUND` */
   async unpinRestorePoint(id: string, options: AdminOptions = {}): Promise<RestorePointDescription> {
-    return (await (await loadBucket()).manageBucket(this.#requests, 'UNPIN', id, options))[0]!
+    return (
+      await (
+        await loadBucket()
+      ).manageBucket(this.#checked('unpinRestorePoint', options), 'UNPIN', id, options)
+    )[0]!
   }
 
   /** Ends a conflict between copies of one cluster in favour of this one. The others never write to the bucket again. */
   async claimBucket(options: AdminOptions = {}): Promise<void> {
-    await (await loadBucket()).manageBucket(this.#requests, 'CLAIM', '', options)
+    await (await loadBucket()).manageBucket(this.#checked('claimBucket', options), 'CLAIM', '', options)
   }
 
   /** Deletes what earlier generations have left in the bucket: other histories, and topics that were not restored. @returns Their points. */
   async releaseBucketHistory(options: AdminOptions = {}): Promise<RestorePointDescription[]> {
-    return (await loadBucket()).manageBucket(this.#requests, 'RELEASE', '', options)
+    return (await loadBucket()).manageBucket(
+      this.#checked('releaseBucketHistory', options),
+      'RELEASE',
+      '',
+      options,
+    )
   }
 
   /**
@@ -759,7 +814,7 @@ export class Admin {
    */
   async restoreFromBucket(options: BucketRestoreOptions = {}): Promise<BucketRestoreResult> {
     const { restoreWithSchemas } = await loadModule(() => import('./admin-bucket-schemas.ts'))
-    return restoreWithSchemas(this.#requests, options)
+    return restoreWithSchemas(this.#checked('restoreFromBucket', options), options)
   }
 
   /**
@@ -770,7 +825,7 @@ export class Admin {
    */
   async drainBroker(brokerId: number, options: ValidatingOptions = {}): Promise<DrainProgress> {
     const calls = isRequested(options) ? await loadValidation() : nodes
-    return calls.drainBroker(this.#requests, brokerId, options)
+    return calls.drainBroker(this.#checked('drainBroker', options), brokerId, options)
   }
 
   /**
@@ -780,22 +835,30 @@ export class Admin {
    *   (too few racks), `KAFKA_STORAGE_ERROR` (a full target disk) and others.
    */
   async planBalance(options: BalanceOptions = {}): Promise<BalancePlan> {
-    return (await loadBalance()).plan(this.#requests, 'PLAN', options)
+    return (await loadBalance()).plan(this.#checked('planBalance', options), 'PLAN', options)
   }
 
   /** Starts a run, or replans the current one. The controller carries it out. @throws {ClientError} As `planBalance`. */
   async startBalance(options: BalanceOptions & ValidatingOptions = {}): Promise<BalancePlan> {
-    return (await loadBalance()).plan(this.#requests, isRequested(options) ? 'PLAN' : 'START', options)
+    return (await loadBalance()).plan(
+      this.#checked('startBalance', options),
+      isRequested(options) ? 'PLAN' : 'START',
+      options,
+    )
   }
 
   /** The progress of the current run, or the outcome of the latest. */
   async describeBalance(options: AdminOptions = {}): Promise<BalanceStatus> {
-    return (await loadBalance()).status(this.#requests, 'DESCRIBE', options)
+    return (await loadBalance()).status(this.#checked('describeBalance', options), 'DESCRIBE', options)
   }
 
   /** Reverts the moves in progress of the current run, if there is one, and then turns continuous balancing off. */
   async cancelBalance(options: ValidatingOptions = {}): Promise<BalanceStatus> {
-    return (await loadBalance()).status(this.#requests, isRequested(options) ? 'DESCRIBE' : 'CANCEL', options)
+    return (await loadBalance()).status(
+      this.#checked('cancelBalance', options),
+      isRequested(options) ? 'DESCRIBE' : 'CANCEL',
+      options,
+    )
   }
 
   /**
@@ -805,7 +868,7 @@ export class Admin {
    */
   async unregisterBroker(brokerId: number, options: ValidatingOptions = {}): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : nodes
-    return calls.unregisterBroker(this.#requests, brokerId, options)
+    return calls.unregisterBroker(this.#checked('unregisterBroker', options), brokerId, options)
   }
 
   /**
@@ -817,7 +880,7 @@ export class Admin {
    */
   async addVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : await loadQuorum()
-    return calls.addVoter(this.#requests, nodeId, options)
+    return calls.addVoter(this.#checked('addVoter', options), nodeId, options)
   }
 
   /**
@@ -829,6 +892,12 @@ export class Admin {
    */
   async removeVoter(nodeId: number, options: VoterOptions = {}): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : await loadQuorum()
-    return calls.removeVoter(this.#requests, nodeId, options)
+    return calls.removeVoter(this.#checked('removeVoter', options), nodeId, options)
+  }
+
+  /** Every method gets its requests from here, so that none can skip the check of its options. */
+  #checked(method: keyof Admin, options: unknown): AdminRequests {
+    this.#options.check(method, options)
+    return this.#requests
   }
 }

@@ -3,6 +3,7 @@ import { loadModule } from '../../base/module-loads.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
+import { isRequested, rejectDryRun } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { RegistryRequests } from './registry-requests.ts'
 import {
@@ -87,6 +88,7 @@ export class SchemaRegistry {
     definition: SchemaDefinition,
     options: SchemaCallOptions = {},
   ): Promise<number> {
+    rejectDryRun('register', options)
     const body = toBody(definition)
     const target = `/subjects/${subjectPath(subject)}/versions${query({ normalize: definition.normalize })}`
     return (await this.#requests.send('POST', target, body, options, hasId)).id
@@ -197,6 +199,7 @@ export class SchemaRegistry {
       readonly permanent?: boolean | undefined
     } = {},
   ): Promise<number[]> {
+    rejectDryRun('delete', options)
     const { version, permanent } = options
     if (version === undefined)
       return this.#requests.send(
@@ -231,6 +234,7 @@ export class SchemaRegistry {
     settings: SchemaSettings,
     options: SchemaCallOptions = {},
   ): Promise<void> {
+    rejectDryRun('setSettings', options)
     const { mode, ...config } = settings
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     const setMode = (): Promise<unknown> =>
@@ -249,6 +253,7 @@ export class SchemaRegistry {
     part: 'config' | 'mode',
     options: SchemaCallOptions,
   ): Promise<void> {
+    rejectDryRun('removeSettings', options)
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     await orNull(this.#requests.send('DELETE', `/${part}${scope}`, null, options, isObject))
   }
@@ -269,12 +274,15 @@ export class SchemaRegistry {
     contents: SchemaExport,
     options: SchemaCallOptions & { readonly validateOnly?: boolean | undefined } = {},
   ): Promise<number> {
-    return (await this.#loadImport(contents, options)).all(options.validateOnly ?? false)
+    return (await this.#loadImport(contents, options)).all(isRequested(options))
   }
 
   /** As `import`, but a version that cannot be imported stops only those that reference it. Returns a report on each subject. */
   async importSubjects(contents: SchemaExport, options: SchemaImportOptions = {}): Promise<SubjectImport[]> {
-    return (await this.#loadImport(contents, options)).bySubject(options)
+    return (await this.#loadImport(contents, options)).bySubject({
+      ...options,
+      validateOnly: isRequested(options),
+    })
   }
 
   async #loadImport(contents: SchemaExport, options: SchemaCallOptions): Promise<SchemaImport> {
