@@ -14,6 +14,8 @@ interface Runtime {
   streams: NodeStreams | null
   /** The leases of the locks in whose work the current code runs. */
   heldLocks: CallContext<readonly object[]> | null
+  /** The turn of a group's handler in which the current code runs. */
+  handlerTurn: CallContext<object> | null
 }
 
 export const runtime: Runtime = {
@@ -21,4 +23,5 @@ export const runtime: Runtime = {
   diagnostics: null,
   streams: null,
   heldLocks: null,
+  handlerTurn: null,
 }

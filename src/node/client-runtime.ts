@@ -16,3 +16,4 @@ runtime.Bytes = RecordBuffer
 runtime.diagnostics = nodeDiagnostics
 runtime.streams = nodeStreams
 runtime.heldLocks = new NodeCallContext()
+runtime.handlerTurn = new NodeCallContext()

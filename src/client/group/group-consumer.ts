@@ -26,6 +26,7 @@ import { groupConfig, subscriptionFields } from './group-options.ts'
 import type { GroupConfig, GroupConsumerOptions, GroupListener, Subscription } from './group-options.ts'
 import { HandlerDeadlines } from './handler-deadlines.ts'
 import { IdleTimer } from './idle-timer.ts'
+import { LateCommits } from './late-commits.ts'
 import { Membership } from './membership.ts'
 import { GroupOffsets, notAMember } from './offsets.ts'
 import type { CommittedOffset, OffsetOptions } from './offsets.ts'
@@ -79,6 +80,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
   readonly #deadlines: HandlerDeadlines
+  readonly #lateCommits: LateCommits
   readonly #hasDeserializePolicy: boolean
   /** Calls of `run` that have not ended. */
   #runCount = 0
@@ -115,6 +117,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#slice = new TimeSlice(cluster.ports.clock)
     this.#handlers = new RunningHandlers(cluster, config.group)
     this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
+    this.#lateCommits = new LateCommits(cluster.ports.logger, config.group, !config.isAuto)
     this.#hasDeserializePolicy = options.onDeserializeError !== undefined
     this.#engine = new Consumer<K, V>(cluster, engineOptions, () => undefined, {
       group: config.group,
@@ -273,6 +276,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       progress: this.#progress,
       handlers: this.#handlers,
       deadlines: this.#deadlines,
+      lateCommits: this.#lateCommits,
       handlerTimeoutMs: this.#config.handlerTimeoutMs,
       retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
       signals: [options.signal, this.#closing.signal],
@@ -379,7 +383,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Commits offsets, after all earlier commits.
+   * Commits offsets, after all earlier commits. A handler of `run` that has lost its partition cannot move the group back: its offset is
+   * left out, with a warning.
    *
    * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned partitions.
    * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the member was removed from the group; `CLIENT_BAD_ARGUMENT` for an
@@ -387,11 +392,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   async commit(offsets?: readonly OffsetToCommit[], options: OffsetOptions = {}): Promise<void> {
     if (this.#hasLeft) this.#checkOpen() // a listener may commit until the end
-    const wanted =
+    const given =
       offsets === undefined
         ? this.#autoCommit.doneOf(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
-    for (const { offset } of wanted) wholeNumber('an offset', offset, 0, INT64_MAX)
+    for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
+    const wanted = this.#lateCommits.withoutLate(given)
     if (offsets !== undefined) this.#progress.noteDone(wanted)
     await this.#offsets.commit(wanted, options)
     this.#progress.noteCommitted(wanted)

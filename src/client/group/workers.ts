@@ -21,6 +21,7 @@ import type { TimeSlice } from '../time-slice.ts'
 import type { Unchecked } from '../unchecked.ts'
 import type { Deadline, HandlerDeadlines } from './handler-deadlines.ts'
 import { HandlerSignals, isCausedByAbort } from './handler-signals.ts'
+import type { HandlerTurn, LateCommits } from './late-commits.ts'
 import type { Hand, Owned, Progress } from './progress.ts'
 import type { NextStep, RetryPolicy } from './retry-policy.ts'
 import type { GroupRunConfig } from './run-options.ts'
@@ -42,6 +43,7 @@ export interface WorkerPorts<K, V> {
   readonly progress: Progress
   readonly handlers: RunningHandlers
   readonly deadlines: HandlerDeadlines
+  readonly lateCommits: LateCommits
   readonly handlerTimeoutMs: number
   readonly retries: RetryPolicy<K, V> | null
   /** Each of them stops the run. */
@@ -55,9 +57,8 @@ export interface WorkerPorts<K, V> {
 }
 
 /** One worker's time with a partition. */
-interface Turn<K, V> extends Deadline {
+interface Turn<K, V> extends Deadline, HandlerTurn {
   readonly current: Current<K, V>
-  readonly owned: Owned
   /** Of the last call of the handler. */
   hand: Hand | null
   isAbandoned: boolean
@@ -121,7 +122,7 @@ export class Workers<K, V> {
   }
 
   readonly #start = (current: Current<K, V>): true => {
-    const { source, progress, handlers, deadlines } = this.#ports
+    const { source, progress, handlers, deadlines, lateCommits } = this.#ports
     const owned = progress.get(current.batch)
     if (owned === null) return true
     current.partition.isLent = true
@@ -142,16 +143,26 @@ export class Workers<K, V> {
       stopWaiting()
       end()
     }
-    const turn: Turn<K, V> = { current, owned, hand: null, isAbandoned: false, dueMs: Infinity, abandon }
-    if (this.#config.handlerGraceMs !== Infinity) deadlines.watch(turn)
+    const turn: Turn<K, V> = {
+      current,
+      owned,
+      offset: -1,
+      hand: null,
+      isAbandoned: false,
+      dueMs: Infinity,
+      abandon,
+    }
+    const mayBeAbandoned = this.#config.handlerGraceMs !== Infinity
+    if (mayBeAbandoned) deadlines.watch(turn)
     void handlers
       .run((forget) => {
         stopWaiting = forget
-        return this.#work(turn, former)
+        return lateCommits.watch(turn, mayBeAbandoned, () => this.#work(turn, former))
       })
       .catch((thrown: unknown) => this.#fail(thrown))
       .finally(() => {
         deadlines.forget(turn)
+        lateCommits.forget(turn)
         if (!turn.isAbandoned) end()
       })
     this.#lastWorkers.set(place, worker)
@@ -193,6 +204,7 @@ export class Workers<K, V> {
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {
         turn.hand = hand
+        turn.offset = record.offset
         turn.dueMs = owned.handSinceMs + limitMs
         try {
           const handled: unknown = handler(record, { signal })

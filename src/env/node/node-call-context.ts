@@ -10,10 +10,14 @@ export class NodeCallContext<T> implements CallContext<T> {
   readonly #storage = new AsyncLocalStorage<T>()
   #runningCount = 0
 
-  async run<R>(value: T, work: () => R | Promise<R>): Promise<R> {
+  run<R>(value: T, work: () => R | Promise<R>): Promise<R> {
+    return this.runUnmarked(value, () => this.awaitContextWork(work))
+  }
+
+  async runUnmarked<R>(value: T, work: () => Promise<R>): Promise<R> {
     this.#runningCount++
     try {
-      return await this.#storage.run(value, () => this.awaitContextWork(work))
+      return await this.#storage.run(value, work)
     } finally {
       // Before Node 24, an enabled storage adds a hook to every promise of the process. Other runtimes may lack `disable`.
       if (--this.#runningCount === 0) (this.#storage as { disable?: () => void }).disable?.()
