@@ -1,5 +1,6 @@
 /** `millrace lock NAME -- command`: runs a command while holding a lock, and stops it when the lock is lost. */
 import { spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { constants, hostname } from 'node:os'
 import { Command } from 'commander'
 import type { HeldLock } from '../../src/index.ts'
@@ -11,6 +12,8 @@ import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { ExitCode } from '../exit-codes.ts'
 import { untilGroupEnds } from './process-group.ts'
+import { killTree, windowsCommand } from './windows-command.ts'
+import type { Invocation } from './windows-command.ts'
 
 interface SignalRelay {
   send: (signal: NodeJS.Signals) => void
@@ -33,6 +36,7 @@ const NOTICE_MS = 2000
 const CANNOT_EXECUTE = 126
 const NOT_FOUND = 127
 const SIGNALLED = 128
+const IS_WINDOWS = process.platform === 'win32'
 
 export function lockCommand(context: Context): Command {
   const command = new Command('lock')
@@ -84,31 +88,31 @@ async function runChild(
   relay: SignalRelay,
 ): Promise<number> {
   if (program === '') throw new CommandError(EXIT.usage, 'Cannot run the command: its name is empty')
-  // A process group of its own, so that a lost lock also stops what a script has started. That costs the controlling terminal.
-  const detached = process.platform !== 'win32'
   const env = { ...environment, MILLRACE_LOCK_NAME: name, MILLRACE_LOCK_TOKEN: String(token) }
-  const child = spawn(program, args, { stdio: 'inherit', env, detached })
+  const child = start({ program, args, env })
   const send = (what: NodeJS.Signals): void => {
     try {
-      if (child.pid !== undefined) process.kill(detached ? -child.pid : child.pid, what)
+      if (child.pid !== undefined) process.kill(-child.pid, what)
     } catch {
       // The group has ended already.
     }
   }
-  relay.send = send
+  // Windows sends Ctrl+C to every process of the console. Forwarding it would kill cmd.exe and leave its program without the lock.
+  relay.send = IS_WINDOWS ? () => undefined : send
+  let killing: Promise<unknown> | undefined
   let killTimer: NodeJS.Timeout | undefined
   const stop = (): void => {
+    if (IS_WINDOWS) {
+      killing = killTree(child, env)
+      return
+    }
     send('SIGTERM')
     killTimer = setTimeout(() => send('SIGKILL'), graceMs)
   }
   signal.addEventListener('abort', stop)
   const exited = new Promise<number>((resolve, reject) => {
     child.on('exit', (code, cause) => resolve(code ?? SIGNALLED + constants.signals[cause!]))
-    child.on('error', (error: NodeJS.ErrnoException) => {
-      const isMissing = error.code === 'ENOENT'
-      const message = `Cannot run ${JSON.stringify(program)}: ${isMissing ? 'it was not found' : error.message}`
-      reject(new CommandError((isMissing ? NOT_FOUND : CANNOT_EXECUTE) as ExitCode, message))
-    })
+    child.on('error', (error) => reject(cannotRun(program, error)))
   })
   let hasNoticed = false
   const notice = (waitedMs: number): void => {
@@ -119,11 +123,29 @@ async function runChild(
   try {
     const code = await exited
     // A shell dies of SIGTERM at once, while the program that it started is still stopping.
-    if (detached) await untilGroupEnds(child.pid!, notice)
+    await (IS_WINDOWS ? killing : untilGroupEnds(child.pid!, notice))
     return code
   } finally {
     signal.removeEventListener('abort', stop)
     clearTimeout(killTimer)
     relay.send = () => undefined
   }
+}
+
+function start(command: Invocation): ChildProcess {
+  // A process group of its own, so that a lost lock also stops what a script has started. That costs the controlling terminal.
+  if (!IS_WINDOWS)
+    return spawn(command.program, command.args, { stdio: 'inherit', env: command.env, detached: true })
+  try {
+    const { program, args, ...options } = windowsCommand(command)
+    return spawn(program, args, { stdio: 'inherit', ...options })
+  } catch (error) {
+    throw cannotRun(command.program, error as Error)
+  }
+}
+
+function cannotRun(program: string, error: NodeJS.ErrnoException): CommandError {
+  const isMissing = error.code === 'ENOENT'
+  const message = `Cannot run ${JSON.stringify(program)}: ${isMissing ? 'it was not found' : error.message}`
+  return new CommandError((isMissing ? NOT_FOUND : CANNOT_EXECUTE) as ExitCode, message)
 }
