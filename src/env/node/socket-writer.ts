@@ -8,6 +8,9 @@
  * - A frame is always given to the socket whole within one synchronous stretch, so control frames that `ws` writes on
  *   its own (pong, close) can only come between frames.
  * - `bufferedBytes` counts what is gathered and what the socket has not handed to the operating system.
+ * - On Windows, libuv passes a whole write to one overlapped `WSASend`, and lowers its queue size only when all of it has completed
+ *   (`uv__tcp_write` and `uv__process_tcp_write_req` in src/win/tcp.c). A slow reader would look stalled. There, large pieces are
+ *   sliced and the socket writes one piece at a time, so that each completed slice counts as progress.
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '../clock.ts'
@@ -21,6 +24,8 @@ const BLOCK_BYTES = 16 * 1024
  * all requests that are under way go round in step, and each side rests while the other works (`cluster-requests`).
  */
 const GATHERED_MAX = 64
+/** The largest write on Windows. A reader must take this much within the stall timeout. */
+const SLICE_BYTES = 256 * 1024
 /** The longest frame header: a masked WebSocket frame with a 64-bit length. */
 export const HEADER_BYTES_MAX = 14
 
@@ -35,6 +40,7 @@ export class SocketWriter {
   readonly #highWaterBytes: number
   readonly #onDrain: () => void
   readonly #writeHeader: WriteHeader
+  readonly #isSlicing: boolean
   #gathered: Uint8Array[] = []
   /** Small pieces that are not in `#gathered` yet lie in `[#blockStart, #blockEnd)` of the block. */
   #block = EMPTY
@@ -56,12 +62,16 @@ export class SocketWriter {
     highWaterBytes: number,
     writeHeader: WriteHeader,
     onDrain: () => void,
+    isSlicing = process.platform === 'win32',
   ) {
     this.#socket = socket
     this.#clock = clock
     this.#highWaterBytes = highWaterBytes
     this.#writeHeader = writeHeader
     this.#onDrain = onDrain
+    this.#isSlicing = isSlicing
+    // Without `_writev` a stream does not merge its queued writes. Queuing them here instead would let `ws` write into a frame.
+    if (isSlicing) Object.assign(socket, { _writev: null })
   }
 
   get bufferedBytes(): number {
@@ -99,7 +109,7 @@ export class SocketWriter {
     this.#gathered = []
     this.#gatheredCount = 0
     this.#gatheredBytes = 0
-    if (!this.#socket.destroyed) this.#writeAll(gathered)
+    if (!this.#socket.destroyed) this.#writeAll(this.#isSlicing ? gathered.flatMap(slice) : gathered)
     this.#endsAfterFlush?.()
   }
 
@@ -167,6 +177,12 @@ export class SocketWriter {
     this.#isOverHighWater = false
     this.#onDrain()
   }
+}
+
+function slice(piece: Uint8Array): Uint8Array[] {
+  return Array.from({ length: Math.ceil(piece.length / SLICE_BYTES) }, (_, index) =>
+    piece.subarray(index * SLICE_BYTES, (index + 1) * SLICE_BYTES),
+  )
 }
 
 interface StreamHandle {
