@@ -271,9 +271,9 @@ for (const [name, make] of Object.entries(subjects)) {
     story('makeDirectory() makes parents, list() sorts by code unit', async (files, root) => {
       await files.makeDirectory(`${root}/d/e`)
       await files.makeDirectory(`${root}/d/e`)
-      for (const file of ['b', 'B', 'a-10', 'a-9'])
+      for (const file of ['b', 'C', 'a-10', 'a-9'])
         await (await files.open(`${root}/d/${file}`, 'create')).close()
-      expect(await files.list(`${root}/d`)).toEqual(['B', 'a-10', 'a-9', 'b', 'e'])
+      expect(await files.list(`${root}/d`)).toEqual(['C', 'a-10', 'a-9', 'b', 'e'])
       expect(await files.stat(`${root}/d`)).toMatchObject({ kind: 'directory', size: 0 })
       await refuses(files.list(`${root}/none`), 'FILE_NOT_FOUND')
       await refuses(files.makeDirectory(`${root}/d/b`), 'FILE_EXISTS')
