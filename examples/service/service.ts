@@ -63,9 +63,13 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
       try {
         await client
           .admin()
-          .createTopics([{ name: ORDERS, partitions: 12 }, { name: DEAD_LETTERS }], { ifNotExists: true })
+          .createTopics([{ name: ORDERS, partitions: 12 }, { name: DEAD_LETTERS }], {
+            ifNotExists: true,
+            signal: shutdown,
+          })
         return await consumer.run(({ value }, { signal }) => value && store(value, signal), {
           signal: shutdown,
+          drainTimeoutMs: 5000,
           // An outage of the database may last, so only a RejectError or an invalid record makes a dead letter.
           deliveryLimit: Infinity,
           retryBackoffMs: 100,
@@ -73,6 +77,7 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
           deadLetterTopic: DEAD_LETTERS,
         })
       } catch (error) {
+        if (error instanceof ClientError && error.code === 'CLIENT_ABORTED') return
         if (!(error instanceof ClientError && error.retriable)) throw error
         app.log.warn(error, 'No broker is available; trying again')
       }

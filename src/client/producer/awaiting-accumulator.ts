@@ -33,8 +33,8 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   readonly #timeoutMs: number
   readonly #keyTwin: AsyncSerializer<K> | null
   readonly #valueTwin: AsyncSerializer<V> | null
-  /** Rejects the sends that wait for a validation, their own or an earlier one. */
-  readonly #waiting = new Set<(error: Error) => void>()
+  /** Rejects the sends that wait for a validation, their own or an earlier one. The values count their records. */
+  readonly #waiting = new Map<(error: Error) => void, number>()
   /** Resolves when the last of them has entered the accumulator or has failed. */
   #tail: Promise<unknown> = Promise.resolve()
 
@@ -59,6 +59,10 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
     return this.#waiting.size > 0 || super.isBackedUp
   }
 
+  override countRecords(): number {
+    return [...this.#waiting.values()].reduce((sum, count) => sum + count, super.countRecords())
+  }
+
   override add(
     record: SendableRecord<K, V>,
     signal: AbortSignal | undefined,
@@ -81,7 +85,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   override close(error: ClientError): void {
-    for (const fail of this.#waiting) fail(error)
+    for (const fail of this.#waiting.keys()) fail(error)
     super.close(error)
   }
 
@@ -116,7 +120,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
         const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${this.#timeoutMs} ms)`
         fail(new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
       })
-      this.#waiting.add(fail)
+      this.#waiting.set(fail, records.length)
       void Promise.all([previous, ...pending]).then(() => {
         if (signal?.aborted === true) fail(abortedError('Cannot send', signal))
         else if (stopWaiting()) resolve(enter(records))

@@ -31,6 +31,17 @@ export class WaitingLine<K, V> {
     return this.#line.count
   }
 
+  /** The records that have not entered a batch. It walks along the line. */
+  countRecords(): number {
+    let count = 0
+    for (let left = this.#line.count; left > 0; left--) {
+      const waiting = this.#line.shift()!
+      this.#line.push(waiting)
+      count += waiting.records.length - waiting.nextIndex
+    }
+    return count
+  }
+
   /** When the first in line gives up; Infinity without one. */
   get deadlineMs(): number {
     return this.#line.peek()?.deadlineMs ?? Infinity

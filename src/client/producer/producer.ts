@@ -208,7 +208,7 @@ export class Producer<K = Payload, V = Payload> {
   }
 
   /**
-   * Rejects new records, waits up to `closeTimeoutMs` for pending ones, and fails the rest with `CLIENT_CLOSED`.
+   * Rejects new records, waits up to `closeTimeoutMs` for pending ones, and fails the rest with `CLIENT_CLOSED` and logs their count.
    * It aborts an open transaction. A second call waits for the first.
    */
   close(): Promise<void> {
@@ -237,6 +237,13 @@ export class Producer<K = Payload, V = Payload> {
 
   async #close(): Promise<void> {
     if (!this.#activity.isSuspended) await this.#finishWork()
+    // The sends reject too, but a handler that a shutdown has left behind reports nothing.
+    const count = this.#isClosed ? 0 : this.#accumulator.countRecords()
+    if (count > 0)
+      this.#cluster.ports.logger.warn(
+        'Cannot send all records within closeTimeoutMs; the rest fail, although some may have been written',
+        { event: 'client.records_unsent', count },
+      )
     this.#shut(
       new ClientError(
         'CLIENT_CLOSED',

@@ -105,6 +105,11 @@ export class RecordAccumulator<K, V> {
     return this.#bufferedBytes
   }
 
+  /** The records that are neither acknowledged nor failed. */
+  countRecords(): number {
+    return [...this.#slots.values()].reduce((count, slot) => count + slot.countRecords(), 0)
+  }
+
   /** Set when the compression codec failed to load: no record can be sent. */
   get codecError(): ClientError | null {
     return this.#codecError

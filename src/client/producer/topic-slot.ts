@@ -30,6 +30,13 @@ export class TopicSlot<K, V> {
     return this.line.count === 0 && !this.isLookingUp && this.queues.every(isSettled)
   }
 
+  /** The records that are neither acknowledged nor failed. */
+  countRecords(): number {
+    let count = this.line.countRecords()
+    for (const queue of this.queues) for (const batch of queue.batches()) count += batch.recordCount
+    return count
+  }
+
   /** Whether a record names a partition beyond the cached count. */
   lacks(partition: number | undefined): partition is number {
     return partition !== undefined && partition >= this.partitionCount
