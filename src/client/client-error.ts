@@ -105,17 +105,38 @@ export function brokerError(
 ): ClientError {
   const { name, retriable, description } = errorByCode(errorCode)
   const told = detail === null || detail === '' ? description : withoutAttempt(detail, attempted)
-  const hint =
-    name === 'INVALID_CONFIG' && UNKNOWN_OWN_CONFIG.test(told) ? '. This setting needs Millrace' : ''
+  const hint = name === 'INVALID_CONFIG' && isUnknownOwnConfig(told) ? '. This setting needs Millrace' : ''
   return new ClientError(name, `${attempted}: ${told} (${name})${hint}`, {
     retriable,
     ...locationOf(location),
   })
 }
 
-/** How Kafka refuses the topic configs of conditions and fencing. */
-const UNKNOWN_OWN_CONFIG =
-  /^Unknown topic config name: (conditional\.append\.enable|key\.condition\.enable|fencing\.lock)$/
+/** The topic and group configs that Kafka 4.3 lacks. */
+const OWN_CONFIGS: ReadonlySet<string> = new Set([
+  'durability',
+  'conditional.append.enable',
+  'key.condition.enable',
+  'fencing.lock',
+  'key.placement',
+  'deduplication.window.ms',
+  'retention.share.groups',
+  'share.retry.backoff.ms',
+  'share.retry.backoff.max.ms',
+  'share.not.before.enable',
+  'share.key.order.enable',
+  'share.adaptive.prefetch.enable',
+  'share.paused',
+  'share.rate.limit.records',
+  'share.rate.limit.interval.ms',
+  'errors.deadletterqueue.topic.name',
+  'errors.deadletterqueue.copy.record.enable',
+])
+
+/** Recognizes the words in which Kafka rejects one of them. */
+function isUnknownOwnConfig(message: string): boolean {
+  return OWN_CONFIGS.has(/^Unknown (?:topic|group) config name: (.*)$/.exec(message)?.[1] ?? '')
+}
 
 /** A broker's message may name the same attempt, with double quotes. */
 function withoutAttempt(detail: string, attempted: string): string {

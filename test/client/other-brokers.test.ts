@@ -64,7 +64,12 @@ it.each([true, false])('createQueue names what Kafka lacks (share groups: %s)', 
     IncrementalAlterConfigs: ({ resources }) => ({
       responses: resources.map((one) => ({
         ...one,
-        errorCode: errorCode('INVALID_CONFIG'),
+        // Kafka has the operations 0 to 3.
+        errorCode: errorCode(
+          one.configs.some(({ configOperation }) => configOperation > 3)
+            ? 'UNKNOWN_SERVER_ERROR'
+            : 'INVALID_CONFIG',
+        ),
         errorMessage: 'Unknown',
       })),
     }),

@@ -114,10 +114,19 @@ export async function revokeTokens(
 ): Promise<void> {
   checkCredential('the user name', name)
   checkOptions('the options of revokeTokens', options, { timeoutMs: true, signal: true })
-  await alter(requests, `Cannot revoke the tokens of user '${name}'`, options, {
-    deletions: [{ name, mechanism: TOKENS_MECHANISM }],
-    upsertions: [],
-  })
+  const attempted = `Cannot revoke the tokens of user '${name}'`
+  try {
+    await alter(requests, attempted, options, {
+      deletions: [{ name, mechanism: TOKENS_MECHANISM }],
+      upsertions: [],
+    })
+  } catch (error) {
+    // The request names a SCRAM mechanism that only Millrace has.
+    if (!(error instanceof ClientError) || error.code !== 'UNSUPPORTED_SASL_MECHANISM') throw error
+    const cause =
+      'this feature needs Millrace, and the broker is Apache Kafka, another product or an older release'
+    throw new ClientError(error.code, `${attempted}: ${cause}`, { cause: error })
+  }
 }
 
 function variantsOf({ mechanism }: UserOptions): readonly ScramVariant[] {

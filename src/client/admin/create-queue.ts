@@ -2,6 +2,7 @@
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
+import type { ReadyLink } from '../cluster/broker-link.ts'
 import { groupConfigsOf, settingsOf } from '../queue-settings.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import { failuresOf } from './admin-answers.ts'
@@ -212,9 +213,8 @@ async function explainRefusal({ requests, options, attempted }: Call, error: unk
   const features = await describeFeatures(requests, options)
   const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel
   if (level !== undefined && level >= FEATURE_LEVEL) throw error
-  const isMillrace =
-    level !== undefined || (await (await requests.cluster.anyLink()).connect()).serves('DrainBroker')
-  const cause = isMillrace
+  const needsUpgrade = level !== undefined || isMillrace(await (await requests.cluster.anyLink()).connect())
+  const cause = needsUpgrade
     ? `it needs feature level ${FEATURE_LEVEL}. Upgrade every node to Millrace 0.4.0, then run millrace cluster upgrade`
     : "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"
   throw new ClientError(error.code, `${attempted}: ${cause}`, { cause: error })
@@ -267,7 +267,7 @@ async function change(
   try {
     await alter(call, resource, operations)
   } catch (error) {
-    // Controllers before 0.5.0, and Kafka, do not know the operation.
+    // Controllers before 0.5.0 do not know the operation.
     if (!hasCode(error, 'INVALID_REQUEST')) throw error
     await alter(call, resource, operationsWith(OPERATIONS.set))
   }
@@ -279,14 +279,30 @@ async function alter(
   { type, name }: Resource,
   configs: readonly Operation[],
 ): Promise<void> {
-  const { responses } = await requests.change('IncrementalAlterConfigs', attempted, options, () => ({
-    resources: [{ resourceType: RESOURCE_TYPES[type], resourceName: name, configs: [...configs] }],
+  const { responses } = await requests.change('IncrementalAlterConfigs', attempted, options, (_, ready) => ({
+    resources: [
+      {
+        resourceType: RESOURCE_TYPES[type],
+        resourceName: name,
+        configs: configs.map((one) => (isMillrace(ready) ? one : forKafka(one))),
+      },
+    ],
     validateOnly: options.validateOnly ?? false,
   }))
   throwFailures(
     attempted,
     failuresOf(responses, () => [name, attempted, type === 'topic' ? { topic: name } : {}]),
   )
+}
+
+/** Kafka responds to an operation that it does not know with UNKNOWN_SERVER_ERROR, which would hide the configs that it lacks. */
+function forKafka(operation: Operation): Operation {
+  const isOwn = operation.configOperation === OPERATIONS.setIfAbsent
+  return isOwn ? { ...operation, configOperation: OPERATIONS.set } : operation
+}
+
+function isMillrace(ready: ReadyLink): boolean {
+  return ready.serves('DrainBroker')
 }
 
 /** @returns The topic's own configs. */

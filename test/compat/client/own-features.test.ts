@@ -1,6 +1,7 @@
 /** What Millrace's own features tell a user whose broker is Apache Kafka, and the table, which works there. */
 import { expect, it, onTestFinished } from 'vitest'
 import { Client, silentLogger, text } from '../../../src/index.ts'
+import { QUEUE_SETTINGS } from '../../client/queue/suite.ts'
 import { kafkaMissing, startKafka } from '../kafka/kafka.ts'
 
 it.skipIf(kafkaMissing !== null)('keys, locks and conditions say that they need Millrace', async () => {
@@ -36,3 +37,55 @@ it.skipIf(kafkaMissing !== null)('keys, locks and conditions say that they need 
   await table.ready()
   expect(table.row('k')).toEqual({ value: 'v', partition: 0, nextOffset: 1 })
 })
+
+it.skipIf(kafkaMissing !== null)(
+  'createQueue and the other admin calls of Millrace name what Kafka lacks',
+  async () => {
+    const kafka = await startKafka({ settings: QUEUE_SETTINGS })
+    onTestFinished(() => kafka.stop())
+    await using client = new Client({ bootstrap: kafka.bootstrap, logger: silentLogger })
+    const admin = client.admin()
+    await expect(admin.createQueue('emails')).rejects.toMatchObject({
+      code: 'INVALID_CONFIG',
+      message: expect.stringMatching(
+        /is Apache Kafka or another product, which lacks Millrace's queue settings(?!.*upgrade)/,
+      ),
+    })
+    expect((await admin.listTopics()).map(({ name }) => name)).toEqual([])
+
+    const job = { topic: 't', partition: 0, offset: 0 }
+    await admin.createTopics([{ name: 't', partitions: 1 }])
+    await client.producer().send({ topic: 't', value: 'v' })
+    await admin.alterQueueOffsets('q', [job])
+    const queueSettings = {
+      ...{ retryBackoffMs: 5, retryBackoffMaxMs: 5, delays: true, orderByKey: true, adaptivePrefetch: true },
+      ...{ paused: true, rateLimit: 5, rateLimitIntervalMs: 1000, deadLetterTopic: 'dead' },
+    }
+    const topicConfigs = {
+      durability: 'x',
+      'key.placement': 'x',
+      'deduplication.window.ms': 1000,
+      'retention.share.groups': 'q',
+    }
+    const calls = [
+      ...Object.entries(queueSettings).map(([name, value]) => ['configureQueue', 'q', { [name]: value }]),
+      ...Object.entries(topicConfigs).map(([name, value]) => [
+        'createTopics',
+        [{ name: 'c', configs: { [name]: value } }],
+      ]),
+      ['pauseQueue', 'q'],
+      ['listJobs', 'q'],
+      ['cancelJob', 'q', job],
+      ['cancelJobs', 'q', [job]],
+      ['runJobNow', 'q', job],
+      ['revokeTokens', 'alice'],
+      ['checkPermissions', [{ resourceType: 'TOPIC', resourceName: 't', operation: 'READ' }]],
+      ['drainBroker', 1],
+      ...['createRestorePoint', 'listRestorePoints', 'restoreFromBucket', 'planBalance'].map((name) => [
+        name,
+      ]),
+    ]
+    for (const [method, ...args] of calls)
+      await expect(admin[method](...args), JSON.stringify([method, args])).rejects.toThrow('needs Millrace')
+  },
+)
