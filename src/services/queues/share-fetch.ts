@@ -11,6 +11,7 @@ import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
 import { RecordError } from '../../records/record-error.ts'
+import type { Partition } from '../../replication/partition.ts'
 import type { RequestContext } from '../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from './acquisition.ts'
 import type { Loaded } from './share-coordination.ts'
@@ -31,6 +32,7 @@ import {
   SUCCESS,
 } from './share-acknowledge.ts'
 import type { PartitionId, ShareCall } from './share-acknowledge.ts'
+import { takeReplacementHints } from '../../broker/partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import type { QueueServices } from './parts.ts'
 
@@ -70,6 +72,8 @@ export async function handleShareFetch(
   const targets = wantsRecords ? await fetchRecords(call, request, deadlineMs, () => void commit()) : []
   const acknowledged = await commit()
   for (const target of targets) deliver(call, target)
+  if (request.maxWaitMs > 0 && clock.monotonicMs() >= deadlineMs && acknowledged.length === 0)
+    addReplacementHints(call, targets)
   shares.sessions.keepAlive(session, 0)
   const response = respond(call, targets, acknowledged, request.batchSize)
   if (request.workerState === WORKER_STATES.unknown) return response
@@ -84,6 +88,22 @@ export async function handleShareFetch(
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
   }
+}
+
+/** For a fetch that has waited to its deadline. A hint is an error of its partition, so the session and the member's locks stay. */
+function addReplacementHints({ services, context }: ShareCall, targets: readonly Target[]): void {
+  if (targets.some(({ delivered }) => delivered.length > 0)) return
+  // A share partition cannot be loaded while its coordinator is out of reach, so `source` may be null.
+  const partitionOf = ({ wanted, failure }: Target): Partition | null => {
+    const found = failure === SUCCESS ? findLedPartition(services, null, wanted) : failure
+    return 'error' in found ? null : found
+  }
+  const hinted = takeReplacementHints(services, context, () =>
+    targets.flatMap((target) => partitionOf(target) ?? []),
+  )
+  if (hinted === null) return
+  for (const target of targets)
+    if (hinted.has(partitionOf(target)!)) target.failure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
 }
 
 function isAwaited({ memberId }: ShareSession, targets: readonly Target[]): boolean {

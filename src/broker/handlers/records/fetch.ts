@@ -13,7 +13,8 @@
  *   make it read behind.
  *   Where WebSocket clients are told one address for all brokers they read from whatever replica they come to.
  * - Records that are only in the bucket: see remote-waits.ts.
- * - Hints (KIP-951): whoever asks the wrong broker is told the right one.
+ * - Hints (KIP-951): a consumer that asks the wrong broker learns the right one.
+ * - A leader that may have been replaced: see replacement-hint.ts.
  * - The replica id of a request is ignored: every fetch that comes this way is a consumer's (faults.md X4). Followers come
  *   by another way (replica-sessions.ts).
  */
@@ -32,6 +33,7 @@ import type { OpenedFetch, Wanted } from './consumer-session.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { findCloserReplica } from './read-replica.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
+import { takeReplacementHints } from '../../partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../storage-error.ts'
 import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
@@ -59,6 +61,8 @@ const RACKS_SINCE_VERSION = 11
 /** Versions from which an answer has room for the leader, and for its address (KIP-951). */
 const LEADERS_SINCE_VERSION = 12
 const ENDPOINTS_SINCE_VERSION = 16
+/** kafkajs, which stops at version 11, rejoins its group after a hint. Without a quorum it cannot, and its consumer crashes. */
+const REPLACEMENT_HINTS_SINCE_VERSION = 12
 
 /** Waits of this length and above, in ms, end at multiples of `COMMON_END_MS`: a little early, by a tenth at most. */
 const LONG_WAIT_MS = 500
@@ -155,7 +159,11 @@ async function handleFetch(
     }
     if (exchange !== undefined && lease?.isEmpty === false) exchange.onSent = lease.release.bind(lease)
     services.counters.fetchedBytes += results.bytes
-    return answer(services, opened, targets, results.slices, request.isolationLevel, context)
+    const hasWaitedInVain = results.bytes === 0 && !results.hasError && request.maxWaitMs > 0 && !mayWait()
+    const slices = hasWaitedInVain
+      ? withReplacementHints(services, targets, results.slices, context)
+      : results.slices
+    return answer(services, opened, targets, slices, request.isolationLevel, context)
   }
   // A function of its own, so that a waiting request keeps none of the records that were too few.
   const attempt = (
@@ -191,6 +199,22 @@ async function handleFetch(
     const turn = Turns.of(clock).next(user === null ? 'delayed Fetch' : `delayed Fetch ${user}`)
     if (turn !== undefined) await turn
   }
+}
+
+function withReplacementHints(
+  services: BrokerServices,
+  targets: readonly Target[],
+  slices: ReadResults['slices'],
+  context: RequestContext,
+): ReadResults['slices'] {
+  if (context.apiVersion < REPLACEMENT_HINTS_SINCE_VERSION) return slices
+  const hinted = takeReplacementHints(services, context, () =>
+    targets.flatMap(({ partition }) => partition ?? []),
+  )
+  if (hinted === null) return slices
+  return slices.map((slice, index) =>
+    hinted.has(targets[index]!.partition!) ? 'NOT_LEADER_OR_FOLLOWER' : slice,
+  )
 }
 
 /** On the monotonic clock. Long waits end together, so that a thousand idle consumers do not wake the broker one by one. */
