@@ -5,6 +5,19 @@ interface Timers {
   after(delayMs: number, task: () => void): () => void
 }
 
+interface Clock extends Timers {
+  monotonicMs(): number
+  afterInBackground?: Timers['after']
+}
+
+/** A view of a clock whose timers do not keep the process alive. */
+export function backgroundClock(clock: Clock): Clock {
+  return {
+    monotonicMs: () => clock.monotonicMs(),
+    after: (delayMs, task) => clock.afterInBackground?.(delayMs, task) ?? clock.after(delayMs, task),
+  }
+}
+
 /**
  * Resolves after `delayMs`, or as soon as one of the signals fires. If one has fired already, it still waits for a timer of 0 ms,
  * so that a loop around it cannot block the event loop.

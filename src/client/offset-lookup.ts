@@ -61,7 +61,7 @@ export async function lookUpOffsets(
     send: (link, some) => ask(link, some, options),
     onRetry(attempt, error) {
       cluster.monitor.retrying('listOffsets', attempt, error)
-      cluster.ports.logger.warn('Cannot look up offsets; retrying', {
+      cluster.outageLog.warn('Cannot look up offsets; retrying', {
         event: 'client.list_offsets_retry',
         attempt,
         error,

@@ -24,6 +24,9 @@ export interface Clock {
    */
   after(delayMs: number, task: () => void): Cancel
 
+  /** As `after`, but the timer does not keep the process alive. An adapter for which that makes no difference may omit it. */
+  afterInBackground?(delayMs: number, task: () => void): Cancel
+
   /**
    * Runs `task` after the input that is ready in this turn of the event loop has been handled, before the loop
    * sleeps. This is the place to gather what one turn produced: one write, one cork, one sync.

@@ -16,7 +16,18 @@ const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e
 const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
+  {
+    file: 'test/client/cluster/leaders.test.ts',
+    title: /without asking for metadata \(KIP-951\)/,
+    reason: 'Each new connection checks the ID of its cluster with a Metadata request without topics.',
+  },
+  {
+    file: 'test/client/consumer/consumer.test.ts',
+    title: /tells the logger when it loses its broker while it finds out where to begin/,
+    reason: 'A failure that repeats during an outage is logged once.',
+  },
+]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {

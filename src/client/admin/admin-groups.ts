@@ -7,7 +7,6 @@
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
-import { backoffMs } from '../../base/backoff.ts'
 import type {
   GroupDescription,
   GroupKind,
@@ -19,7 +18,8 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { askCoordinators } from './ask-coordinators.ts'
 import { findListingGap, reportListingGap } from './listing-gap.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
 import { checkList } from '../check-options.ts'
 import { brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
 import type { ItemFailure } from '../client-error.ts'
@@ -52,11 +52,15 @@ export async function listGroups(
   options: ListGroupsOptions,
 ): Promise<GroupListing[]> {
   const { cluster } = requests
-  const { clock, random } = cluster.ports
+  const { clock } = cluster.ports
   const attempted = 'Cannot list groups'
   await requests.refresh(options)
   const deadlineMs = clock.monotonicMs() + requests.timeoutMs(options)
-  for (let attempt = 1; ; attempt++) {
+  const { signal } = options
+  // The next attempt reports a failed update.
+  const beforeRetry = (): Promise<void> =>
+    abortable(cluster.metadata.update('request failed'), attempted, signal).catch(() => undefined)
+  return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async () => {
     const timeoutMs = requests.attemptMs(Math.max(1, deadlineMs - clock.monotonicMs()))
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       groupsOf(requests, brokerId, options, timeoutMs),
@@ -72,9 +76,8 @@ export async function listGroups(
     }
     const mayPass = failures.every(({ error }) => error.retriable)
     if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)
-    await pause(clock, backoffMs(cluster.config.backoff, attempt, random), attempted, options.signal)
-    await abortable(cluster.refresh(), attempted, options.signal).catch(() => undefined) // seen in the next attempt
-  }
+    return RETRY
+  })
 }
 
 export async function groupsOf(

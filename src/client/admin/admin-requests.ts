@@ -3,12 +3,13 @@
  * nothing was done: the broker could not be reached, or answered that it is not the controller. Requests that only read are
  * also asked again, of another broker, when a connection breaks. Control plane.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { wasSentToWrongBroker } from './admin-answers.ts'
 import type { AdminOptions } from './admin-types.ts'
 import { askAnyBroker, firstOf } from '../cluster/any-broker.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
+import type { RetryPolicy } from '../retry.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -137,24 +138,25 @@ export class AdminRequests {
     repeatedCodes: ReadonlySet<string> | null,
     send: (leftMs: number, hasFailed: boolean) => Promise<T>,
   ): Promise<T> {
-    const { ports, config } = this.cluster
+    const { cluster } = this
+    const { clock } = cluster.ports
+    const { signal } = options
     // A cluster that never was there is told at once, after `bootstrapTimeoutMs`; only one that was is tried again.
-    await this.cluster.connect(options.signal)
-    const deadlineMs = ports.clock.monotonicMs() + this.timeoutMs(options)
-    for (let attempt = 1, hasFailed = false; ; attempt++) {
-      const leftMs = Math.max(1, Math.ceil(deadlineMs - ports.clock.monotonicMs()))
-      try {
-        const answer = await send(leftMs, hasFailed)
-        if (!wasSentToWrongBroker(answer) || ports.clock.monotonicMs() >= deadlineMs) return answer
-        this.cluster.monitor.retrying('admin', attempt, null)
-      } catch (error) {
-        const isRepeated = error instanceof ClientError && (repeatedCodes?.has(error.code) ?? true)
-        if (!isRepeated || !error.retriable || ports.clock.monotonicMs() >= deadlineMs) throw error
-        hasFailed = true
-        this.cluster.monitor.retrying('admin', attempt, error)
-      }
-      await pause(ports.clock, backoffMs(config.backoff, attempt, ports.random), attempted, options.signal)
-      await abortable(this.cluster.refresh(), attempted, options.signal)
+    await cluster.connect(signal)
+    const deadlineMs = clock.monotonicMs() + this.timeoutMs(options)
+    let hasFailed = false
+    const policy: RetryPolicy = {
+      attempted,
+      signal,
+      deadlineMs,
+      operation: 'admin',
+      mayRetry: ({ code, retriable }) => retriable && (repeatedCodes?.has(code) ?? true),
+      onError: () => (hasFailed = true),
+      beforeRetry: () => abortable(cluster.metadata.update('request failed'), attempted, signal),
     }
+    return retry(cluster, policy, async () => {
+      const response = await send(Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())), hasFailed)
+      return wasSentToWrongBroker(response) && clock.monotonicMs() < deadlineMs ? RETRY : response
+    })
   }
 }

@@ -2,7 +2,6 @@
  * Reads the positions of all groups of a cluster. Each broker lists its groups and is then asked for many of them at once
  * (KIP-709), so the round trips do not grow with the number of groups. Control plane.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { byPlace, groupsOf } from '../admin/admin-groups.ts'
@@ -11,7 +10,7 @@ import type { AdminRequests } from '../admin/admin-requests.ts'
 import type { AdminOptions, ListingGap } from '../admin/admin-types.ts'
 import { askCoordinators } from '../admin/ask-coordinators.ts'
 import { findListingGap } from '../admin/listing-gap.ts'
-import { pause } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { ItemFailure } from '../client-error.ts'
 import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
@@ -69,16 +68,17 @@ export async function readGroupPositions(
   query: PositionQuery,
 ): Promise<PositionReading> {
   const { cluster } = requests
-  const { clock, random } = cluster.ports
+  const { clock } = cluster.ports
   const { signal, attemptsMax = Infinity, leaderWaitMs = 0 } = query
   const leaderDeadlineMs = clock.monotonicMs() + leaderWaitMs
   let deadlineMs = clock.monotonicMs() + requests.timeoutMs(query)
   const leftMs = (): number => Math.max(1, deadlineMs - clock.monotonicMs())
   const groups = new Map<string, GroupPositions>()
-  for (let attempt = 1; ; attempt++) {
+  const attempted = 'Cannot read positions'
+  return retry(cluster, { attempted, signal, mayRetry: () => false }, async (attempt) => {
     await requests.refresh({ signal, timeoutMs: leftMs() })
     const sent = { signal, timeoutMs: requests.attemptMs(leftMs()) }
-    const { values, failures } = await askCoordinators(cluster, 'Cannot read positions', (brokerId) =>
+    const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       readBroker(requests, brokerId, query.types, sent),
     )
     if (signal?.aborted === true && failures.length > 0) throw failures[0]!.error
@@ -95,8 +95,8 @@ export async function readGroupPositions(
         failures: failures.sort((a, b) => (a.item < b.item ? -1 : 1)),
         gap,
       }
-    await pause(clock, backoffMs(cluster.config.backoff, attempt, random), 'Cannot read positions', signal)
-  }
+    return RETRY
+  })
 }
 
 export function hasMembers({ state }: GroupListing): boolean {

@@ -8,6 +8,7 @@ import { ClientError } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import type { Cluster } from './cluster.ts'
 import { hedged } from './hedge.ts'
+import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 
 /**
  * @param bodyFor - The question, given the connection that it goes to. It may be answered by several: it changes nothing, or
@@ -26,12 +27,13 @@ export async function askAnyBroker<A extends ApiName>(
     return await firstOf(cluster, links, async (link) => {
       const ready = await link.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      cluster.checkForCutOff(link)
+      // A broker that is cut off handles such requests without an error.
+      cluster.metadata.keepFresh(cluster.ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     })
   } catch (error) {
     // Every known address may be stale, and only a refresh falls back to the bootstrap list.
-    if (error instanceof ClientError && error.retriable) cluster.refreshSoon()
+    if (error instanceof ClientError && error.retriable) cluster.metadata.updateSoon('request failed')
     throw error
   }
 }

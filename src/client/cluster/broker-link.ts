@@ -1,10 +1,12 @@
 /**
- * The way to one broker: connects on first use, agrees on versions, connects again after a loss, and turns every failure
- * into a `ClientError`.
+ * The link to one broker. It connects on first use, negotiates versions, checks the cluster's ID, reconnects after a loss, and turns
+ * every failure into a `ClientError`.
  *
- * Invariants: at most one connection at a time and one attempt at a time, whoever asks; a failed attempt is followed by a
- * pause that grows with the failures in a row. Only a denied request is repeated here, with a new token. A
- * broker that says nothing is told of within `SILENCE_MS`, be it that it owes an answer or does not take the connection.
+ * Invariants:
+ * - There is at most one connection and one connection attempt at a time. A backoff follows each failed attempt.
+ * - A connection is used only if its broker belongs to the owner's cluster, because another cluster can take over an address.
+ * - Only a denied request is repeated here, with a new token.
+ * - A broker that owes a response or a connection is reported as silent within `SILENCE_MS`.
  */
 import { PACKAGE_VERSION } from '../../base/build-info.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -23,6 +25,7 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
+import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
 import { IDLE_MS, IdleCheck } from './idle-check.ts'
 import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
@@ -32,6 +35,17 @@ export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion:
 
 /** Versions of ApiVersions that are tried: ours, the one the broker names, and 0, which every broker has. */
 const HANDSHAKE_ATTEMPTS_MAX = 3
+
+/**
+ * Versions of ApiVersions for a server that closes the connection instead of responding with UNSUPPORTED_VERSION: the last one
+ * before Kafka 3.9, and the one that every broker has.
+ */
+const FALLBACK_VERSIONS = [3, 0] as const
+/** A server that has accepted the latest version is probably restarting, so only every so many failures try the others. */
+const FALLBACK_EVERY = 8
+
+/** The first version of Metadata with the cluster's ID. */
+const CLUSTER_ID_SINCE_VERSION = 2
 
 /** One early close can be a restart. This many in a row count as a rejection of the client certificate. */
 const EARLY_CLOSES_MAX = 3
@@ -53,8 +67,19 @@ export interface RequestOptions {
   readonly isDenialFinal?: (response: never) => boolean
 }
 
+/** The cluster that a link belongs to. @internal */
+export interface LinkOwner {
+  /** Null accepts a broker of any cluster. */
+  clusterId(): string | null
+  /** The address leads to another cluster. Resolves when the owner has decided whether to move there. Never rejects. */
+  onOtherCluster(): Promise<void>
+  onResponse(): void
+}
+
 export class BrokerLink {
   readonly address: Address
+  /** @internal */
+  owner: LinkOwner | null = null
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
   readonly #monitor: Monitor
@@ -65,6 +90,8 @@ export class BrokerLink {
   /** The last connection closed without a response to anything but ApiVersions. */
   #mayRequireSasl = false
   #failureCount = 0
+  /** The last connection began with the latest version of ApiVersions. */
+  #acceptsLatestVersion = false
   /** Consecutive connections with a client certificate that the broker closed before its first response. */
   #earlyCloseCount = 0
   #notBeforeMs = 0
@@ -118,8 +145,27 @@ export class BrokerLink {
    */
   connect(signal?: AbortSignal): Promise<ReadyLink> {
     if (this.#ready !== null) return Promise.resolve(this.#ready)
-    this.#connecting ??= this.#connect().finally(() => (this.#connecting = null))
-    return abortable(this.#connecting, `Cannot connect to ${this.address.label}`, signal)
+    const connecting = this.connectOnce().catch(async (error: unknown) => {
+      const other = findOtherCluster(error)
+      if (other === null) throw error
+      await this.owner?.onOtherCluster()
+      if (this.owner?.clusterId() !== other.clusterId) throw error
+      return this.connectOnce()
+    })
+    return abortable(connecting, `Cannot connect to ${this.address.label}`, signal)
+  }
+
+  /** As `connect`, but fails at once on another cluster. It is for the metadata update, for which `connect` would wait. @internal */
+  connectOnce(): Promise<ReadyLink> {
+    if (this.#ready !== null) return Promise.resolve(this.#ready)
+    return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)))
+  }
+
+  /** Closes the connection, if there is one. The next use reconnects without a backoff. @internal */
+  disconnect(reason: string): void {
+    this.#notBeforeMs = 0
+    this.#ready?.channel.close(reason)
+    this.#lost(reason)
   }
 
   /** A connection on which the broker has not asked for silence. @throws {ClientError} What `connect` throws. */
@@ -162,7 +208,7 @@ export class BrokerLink {
     const delayMs = this.#notBeforeMs - clock.monotonicMs()
     try {
       if (delayMs > 0) await pause(clock, delayMs, this.#attempted(), this.#closing.signal)
-      const ready = await this.#watched(() => this.#open())
+      const ready = await this.#watched(() => this.#openWithFallback())
       this.#failureCount = 0
       this.#ready = ready
       this.#monitor.counters.connections.open++
@@ -214,17 +260,39 @@ export class BrokerLink {
   }
 
   /** Resolves if the broker responds on a connection of its own. */
-  async #probe(): Promise<void> {
+  async #probe(version: number): Promise<void> {
     const { clientId, connectTimeoutMs } = this.#config
     const channel = new ClientChannel(await this.#dial(), this.#ports.clock, {
       clientId,
       sendHighWaterBytes: SEND_HIGH_WATER_BYTES,
       onClose: () => undefined,
     })
-    await handshake(channel, connectTimeoutMs, this.#closing.signal).finally(() => channel.close())
+    await handshake(channel, version, connectTimeoutMs, this.#closing.signal).finally(() => channel.close())
   }
 
-  async #open(): Promise<ReadyLink> {
+  /** Some servers, such as Azure Event Hubs, reset a connection that begins with a version of ApiVersions that they lack. */
+  async #openWithFallback(): Promise<ReadyLink> {
+    const latest = apis.ApiVersions.versions.last
+    const mayFallBack = !this.#acceptsLatestVersion || (this.#failureCount + 1) % FALLBACK_EVERY === 0
+    let firstError: Error | undefined
+    for (const version of mayFallBack ? [latest, ...FALLBACK_VERSIONS] : [latest]) {
+      const opening = { hasResponse: false }
+      try {
+        const ready = await this.#open(version, opening)
+        this.#acceptsLatestVersion = version === latest
+        return ready
+      } catch (error) {
+        const wasReset =
+          error instanceof ChannelError && error.code === 'CHANNEL_CLOSED' && !opening.hasResponse
+        if (!wasReset || isTlsFailure(error.message)) throw error
+        firstError ??= error
+      }
+    }
+    throw firstError!
+  }
+
+  /** @param firstVersion - Of ApiVersions. */
+  async #open(firstVersion: number, opening: { hasResponse: boolean }): Promise<ReadyLink> {
     const { clock } = this.#ports
     const { clientId, connectTimeoutMs, sasl } = this.#config
     const { label } = this.address
@@ -260,11 +328,14 @@ export class BrokerLink {
       clock,
       signal,
       ping: (timeoutMs) =>
-        channel.call('ApiVersions', this.#ready!.version('ApiVersions'), SOFTWARE, { timeoutMs }),
-      probe: () => this.#probe(),
+        channel.call('ApiVersions', this.#ready!.version('ApiVersions', firstVersion), SOFTWARE, {
+          timeoutMs,
+        }),
+      probe: () => this.#probe(firstVersion),
     })
     try {
-      const versions = await handshake(channel, connectTimeoutMs, signal)
+      const versions = await handshake(channel, firstVersion, connectTimeoutMs, signal)
+      opening.hasResponse = true
       const ready = new ReadyLink(this, channel, versions, this.#ports, this.#config)
       if (sasl !== null) {
         const version = ready.version('SaslAuthenticate')
@@ -281,6 +352,7 @@ export class BrokerLink {
         await abortable(checkSaslNotRequired(channel, label, connectTimeoutMs), this.#attempted(), signal)
       }
       negotiatedAtMs = channel.lastResponseMs
+      await this.#checkCluster(ready)
       if (this.#closing.signal.aborted) throw this.#closedError()
       // SCRAM verifies the last response asynchronously, and `onClose` ignores a link that is not ready.
       if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
@@ -291,8 +363,21 @@ export class BrokerLink {
     }
   }
 
+  /** It costs a round trip for each connection but the client's first. */
+  async #checkCluster(ready: ReadyLink): Promise<void> {
+    if ((this.owner?.clusterId() ?? null) === null) return
+    const version = ready.version('Metadata')
+    if (version < CLUSTER_ID_SINCE_VERSION) return
+    const body = { topics: [], allowAutoTopicCreation: false }
+    const options = { timeoutMs: this.#config.connectTimeoutMs, signal: this.#closing.signal }
+    const response = await ready.channel.call('Metadata', version, body, options)
+    checkClusterId(this.address, response, this.owner!.clusterId())
+    ready.honourThrottle(response)
+  }
+
   /** Counts a response for `CloseTimer`. */
   responded(): void {
+    this.owner?.onResponse()
     this.#monitor.responseCount++
   }
 
@@ -475,20 +560,25 @@ interface VersionRange {
   readonly last: number
 }
 
-/** Asks for the versions that the broker serves, in the highest version of the question that it understands. */
+/** Requests the versions that the broker serves, in the highest version of that request up to `firstVersion` that the broker has. */
 async function handshake(
   channel: ClientChannel,
+  firstVersion: number,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<ReadonlyMap<number, VersionRange>> {
   const { key, versions } = apis.ApiVersions
-  let version = versions.last
+  let version = firstVersion
   for (let attempt = 1; ; attempt++) {
     const answer = await channel.call('ApiVersions', version, SOFTWARE, { timeoutMs, signal })
     const ranges = new Map<number, VersionRange>()
     for (const { apiKey, minVersion, maxVersion } of answer.apiKeys) {
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
+    const own = ranges.get(key)
+    // The server may reset on the latest version although it lists that version. Version 3 still has the features.
+    if (own !== undefined && firstVersion < versions.last)
+      ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
     if (answer.errorCode === 0) return ranges
     const attempted = `Cannot negotiate API versions with ${channel.remote}`
     if (answer.errorCode !== UNSUPPORTED_VERSION || attempt === HANDSHAKE_ATTEMPTS_MAX || version === 0) {

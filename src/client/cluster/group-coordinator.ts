@@ -4,14 +4,16 @@
  *
  * Nothing is sent twice here: whether a request may be repeated depends on what it does.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import { askAnyBroker } from './any-broker.ts'
-import { abortable, pause } from '../backoff.ts'
+import { abortable } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
+import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 import type { ReadyLink, RequestOptions } from './broker-link.ts'
 import { brokerError, ClientError } from '../client-error.ts'
-import type { Cluster, Purpose } from './cluster.ts'
+import type { Cluster } from './cluster.ts'
+import type { Purpose } from './link-pool.ts'
 import { KEY_STORE_KEY_TYPE } from '../../protocol/key-limits.ts'
 
 /** Key types of FindCoordinator. */
@@ -62,14 +64,18 @@ export class GroupCoordinator {
     purpose: Purpose = 'requests',
   ): Promise<ResponseOf<A>> {
     const nodeId = this.#nodeId ?? (await this.#find(api, options.signal))
+    const { metadata, ports } = this.#cluster
+    const link = this.#cluster.findLink(nodeId, purpose)
     try {
-      const link = this.#cluster.findLink(nodeId, purpose)
       if (link === null) {
         const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#subject}`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
-      return await ready.request(api, bodyFor(ready), options)
+      const response = await ready.request(api, bodyFor(ready), options)
+      // A coordinator that is cut off still confirms heartbeats, while another broker has taken over the group.
+      metadata.keepFresh(ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
+      return response
     } catch (error) {
       this.#forget(nodeId)
       throw error
@@ -93,23 +99,21 @@ export class GroupCoordinator {
     { deadlineMs, signal }: { deadlineMs: number; signal?: AbortSignal | undefined },
     attempt: (timeoutMs: number) => Promise<T | null>,
   ): Promise<T> {
-    const { clock, random } = this.#cluster.ports
+    const { ports, config } = this.#cluster
     let last: ClientError | null = null
-    for (let count = 1; ; count++) {
-      const leftMs = deadlineMs - clock.monotonicMs()
-      if (leftMs <= 0) throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: ${last?.message ?? 'the request timed out'}`, { retriable: true, ...(last === null ? {} : { cause: last }) }) // prettier-ignore
-      try {
-        const result = await attempt(Math.min(leftMs, this.#cluster.config.requestTimeoutMs))
-        if (result !== null) return result
-        this.#cluster.monitor.retrying('coordinator', count, null)
-      } catch (error) {
-        if (!(error instanceof ClientError) || !error.retriable) throw error
-        last = error
-        this.#cluster.monitor.retrying('coordinator', count, error)
-      }
-      const delayMs = backoffMs(this.#cluster.config.backoff, count, random)
-      await pause(clock, Math.min(delayMs, Math.max(1, leftMs)), attempted, signal)
-    }
+    const policy = {
+      attempted,
+      signal,
+      pausesEndMs: deadlineMs,
+      operation: 'coordinator',
+      onError: (error: ClientError) => (last = error),
+    } as const
+    const result = await retry(this.#cluster, policy, async () => {
+      const leftMs = deadlineMs - ports.clock.monotonicMs()
+      return leftMs <= 0 ? null : ((await attempt(Math.min(leftMs, config.requestTimeoutMs))) ?? RETRY)
+    })
+    if (result !== null) return result
+    throw timedOut(attempted, last)
   }
 
   get #subject(): string {
@@ -146,10 +150,16 @@ export class GroupCoordinator {
     if (found.errorCode !== 0) throw brokerError(attempted, found.errorCode, found.errorMessage)
     // Its address comes with metadata, which knows the way for this kind of connection.
     const known = this.#cluster.nodes.get(found.nodeId)
-    if (known?.host !== found.host || known.port !== found.port) await this.#cluster.refresh()
+    if (known?.host !== found.host || known.port !== found.port)
+      await this.#cluster.metadata.update('broker lookup')
     this.#nodeId = found.nodeId
     return found.nodeId
   }
+}
+
+function timedOut(attempted: string, cause: ClientError | null): ClientError {
+  const message = `${attempted}: ${cause?.message ?? 'the request timed out'}`
+  return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, ...(cause !== null && { cause }) })
 }
 
 /** Whether the same request, sent again as it is, may be answered otherwise. */

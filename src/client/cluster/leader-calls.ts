@@ -1,7 +1,7 @@
 /** Sends repeatable requests to the leaders of partitions, and retries each partition through leader changes. Control plane. */
-import { backoffMs } from '../../base/backoff.ts'
-import { abortable, pause, settledBy } from '../backoff.ts'
+import { abortable, settledBy } from '../backoff.ts'
 import { ClientError, locationOf, throwIfAborted } from '../client-error.ts'
+import { isRetriable, RETRY, retry } from '../retry.ts'
 import type { BrokerLink } from './broker-link.ts'
 import type { Cluster } from './cluster.ts'
 import type { TopicPartition } from './topic-info.ts'
@@ -37,11 +37,17 @@ export async function callLeaders<Item extends TopicPartition, Result>(
   items: readonly Item[],
   call: LeaderCall<Item, Result>,
 ): Promise<(Result | ClientError)[]> {
-  const { clock, random } = cluster.ports
+  if (items.length === 0) return []
+  const { clock } = cluster.ports
   const { deadlineMs, graceMs, signal } = call
   const results = new Map<Item, Result | ClientError>()
   let open = items
-  for (let attempt = 1; ; attempt++) {
+  let suspect: BrokerLink | undefined
+  const attempted = call.attempted(items[0]!)
+  // The next attempt reports a failed update.
+  const beforeRetry = (): Promise<void> =>
+    abortable(cluster.metadata.update('wrong leader', suspect), attempted, signal).catch(() => undefined)
+  return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async (attempt) => {
     const requests = groupByLeader(cluster, open, (item) => results.set(item, noLeader(cluster, item, call)))
     const sending = Promise.all(requests.map((request) => send(request, call, results)))
     await (graceMs === undefined ? sending : settledBy(clock, deadlineMs + graceMs, sending))
@@ -50,15 +56,13 @@ export async function callLeaders<Item extends TopicPartition, Result>(
     const [failed] = open
     if (failed === undefined || clock.monotonicMs() >= deadlineMs)
       return items.map((item) => results.get(item)!)
-    const attempted = call.attempted(failed)
     throwIfAborted(signal, attempted)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
     call.onRetry?.(attempt, results.get(failed) as ClientError)
-    await pause(clock, backoffMs(cluster.config.backoff, attempt, random), attempted, signal)
     // A leader that is cut off still names itself in its metadata.
-    const doubted = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
-    await abortable(cluster.refresh(doubted), attempted, signal).catch(() => undefined) // The next attempt reports it.
-  }
+    suspect = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
+    return RETRY
+  })
 }
 
 export function orThrow<T>(result: T | ClientError): T {
@@ -98,10 +102,6 @@ async function send<Item, Result>(
       throw error
     for (const item of items) results.set(item, error)
   }
-}
-
-function isRetriable(result: unknown): boolean {
-  return result instanceof ClientError && result.retriable
 }
 
 function noLeader<Item extends TopicPartition>(

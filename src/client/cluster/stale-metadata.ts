@@ -1,7 +1,6 @@
 /** Refreshes cached metadata before the client concludes that a partition does not exist, or that a list is complete. */
-import { backoffMs } from '../../base/backoff.ts'
-import { abortable, pause, settledBy } from '../backoff.ts'
-import { ClientError } from '../client-error.ts'
+import { abortable, settledBy } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
 import type { TopicPartition } from './topic-info.ts'
 import type { Cluster } from './cluster.ts'
 
@@ -25,23 +24,17 @@ export async function awaitPartitions(
   partitions: readonly TopicPartition[],
   { deadlineMs, signal }: Limits,
 ): Promise<boolean> {
-  const { clock, random } = cluster.ports
+  const { clock } = cluster.ports
   const attempted = 'Cannot look up partitions'
   const exist = (): boolean => partitions.every((one) => hasPartition(cluster, one))
   let missingSinceMs = Infinity
-  for (let attempt = 0; !exist(); attempt++) {
-    if (attempt > 0) await pause(clock, backoffMs(cluster.config.backoff, attempt, random), attempted, signal)
-    try {
-      await abortable(cluster.refresh(cluster.informant), attempted, signal)
-    } catch (error) {
-      if (!isRetriable(error) || clock.monotonicMs() >= deadlineMs) throw error
-      continue
-    }
+  return retry(cluster, { attempted, signal, deadlineMs }, async () => {
+    if (exist()) return true
+    await abortable(cluster.metadata.update('partition lookup', cluster.informant), attempted, signal)
     const nowMs = clock.monotonicMs()
     missingSinceMs = Math.min(missingSinceMs, nowMs)
-    if (nowMs >= Math.min(deadlineMs, missingSinceMs + NEW_PARTITION_WAIT_MS)) break
-  }
-  return exist()
+    return exist() || (nowMs < Math.min(deadlineMs, missingSinceMs + NEW_PARTITION_WAIT_MS) && RETRY)
+  })
 }
 
 export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartition): boolean {
@@ -56,8 +49,4 @@ export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartit
 export function tryRefresh(cluster: Cluster, { deadlineMs, signal }: Limits): Promise<void> {
   const refreshing = cluster.refresh().catch(() => undefined)
   return settledBy(cluster.ports.clock, deadlineMs, abortable(refreshing, 'Cannot refresh metadata', signal))
-}
-
-function isRetriable(error: unknown): boolean {
-  return error instanceof ClientError && error.retriable
 }

@@ -37,6 +37,8 @@ export interface TopicInUse {
   unknownSinceMs: number
   /** They have said so again after `UNKNOWN_TOPIC_WAIT_MS`, or this client has deleted it. */
   isGone: boolean
+  /** `info` is from a cluster that the client has left. Its epochs and partitions say nothing about the present cluster. */
+  isOfPreviousCluster: boolean
   /** On the monotonic clock. */
   usedAtMs: number
 }
@@ -56,7 +58,7 @@ export class TopicsInUse {
     let topic = this.#topics.get(name)
     if (topic === undefined) {
       const untold = { info: null, errorCode: 0, unknownSinceMs: Infinity, isGone: false }
-      topic = { ...untold, mayCreate: false, usedAtMs: nowMs }
+      topic = { ...untold, isOfPreviousCluster: false, mayCreate: false, usedAtMs: nowMs }
       if (name.length <= TOPIC_NAME_LENGTH_MAX) this.#topics.set(name, topic)
     }
     topic.usedAtMs = nowMs
@@ -73,7 +75,7 @@ export class TopicsInUse {
     return [...this.#topics].filter(([, topic]) => topic.mayCreate === mayCreate).map(([name]) => name)
   }
 
-  /** Takes on an answer to a question about all of them, and forgets what nobody uses. */
+  /** Applies a response about all topics in use. */
   learn(told: readonly ToldTopic[], nowMs: number): void {
     for (const one of told) {
       const topic = this.#topics.get(one.name ?? '')
@@ -82,7 +84,8 @@ export class TopicsInUse {
       topic.errorCode = isDeleted ? UNKNOWN_TOPIC : one.errorCode
       const info = isDeleted ? null : topicInfo(one.name!, one)
       if (info !== null) {
-        topic.info = newestOf(topic.info, info)
+        topic.info = topic.isOfPreviousCluster ? info : newestOf(topic.info, info)
+        topic.isOfPreviousCluster = false
         topic.unknownSinceMs = Infinity
         topic.isGone = false
         topic.mayCreate = false // if it is gone one day, somebody has deleted it
@@ -91,11 +94,21 @@ export class TopicsInUse {
         topic.isGone ||= nowMs - topic.unknownSinceMs >= UNKNOWN_TOPIC_WAIT_MS
       } else if (!errorByCode(topic.errorCode).retriable) topic.info = null
     }
+  }
+
+  /** Forgets the topics that were not looked up since the last call: at once if they are deleted, and otherwise after a while. */
+  forgetUnused(nowMs: number): void {
     for (const [name, topic] of this.#topics) {
       const idleMs = presentInfo(topic) === null ? 0 : IDLE_MS
       if (topic.usedAtMs < Math.min(this.#answeredAtMs, nowMs - idleMs)) this.#topics.delete(name)
     }
     this.#answeredAtMs = nowMs
+  }
+
+  /** The client has moved to another cluster. A copy of a cluster can have the same topic IDs. */
+  clusterChanged(): void {
+    this.#deletedIds.clear()
+    for (const topic of this.#topics.values()) topic.isOfPreviousCluster = true
   }
 
   /** This client has deleted the topic: it is gone, whatever brokers say that lag behind. */

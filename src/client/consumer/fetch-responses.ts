@@ -11,6 +11,7 @@ import type { AssignedPartition } from './assigned-partition.ts'
 import { nameOf, fetchLocation } from './assigned-partition.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import { brokerError, ClientError, errorAt } from '../client-error.ts'
+import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { sourceOf } from './fetch-request.ts'
@@ -57,7 +58,7 @@ export class FetchResponses {
     this.#config = config
   }
 
-  take(answer: ResponseOf<'Fetch'>, topics: readonly AskedTopic[], fetch: SentFetch): void {
+  take(answer: ResponseOf<'Fetch'>, topics: readonly AskedTopic[], fetch: SentFetch, link: BrokerLink): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     const asked = new Map(fetch.asked.map((each) => [each.partition, each]))
     let mustRefresh = false
@@ -86,7 +87,7 @@ export class FetchResponses {
         }
       }
     }
-    if (mustRefresh) this.#cluster.refreshSoon()
+    if (mustRefresh) this.#cluster.metadata.updateSoon('wrong leader', link)
   }
 
   /** Whether a leader has answered for a topic that was made anew under the name: the position is none in its log (RP-21). */
@@ -183,7 +184,8 @@ export class FetchResponses {
     if (name === 'OFFSET_OUT_OF_RANGE') {
       if (this.#cluster.nodes.size > 1 && mayLagBehind(partition, one.highWatermark, nowMs)) {
         this.backOff(partition, nowMs)
-        this.#cluster.refreshSoon(
+        this.#cluster.metadata.updateSoon(
+          'wrong leader',
           this.#cluster.findLeaderLink(partition.topic, partition.partition, 'requests'),
         )
         return false
@@ -232,8 +234,8 @@ export class FetchResponses {
     }
     if (isFinal) return
     this.#cluster.monitor.retrying('fetch', Math.max(1, asked[0]!.partition.failureCount), error)
-    this.#cluster.ports.logger.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
-    this.#cluster.refreshSoon()
+    this.#cluster.outageLog.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
+    this.#cluster.metadata.updateSoon('request failed')
   }
 
   /** Ends the backoff if another leader has been elected since the last failure. @returns Whether there was one to end. */

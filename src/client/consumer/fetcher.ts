@@ -19,10 +19,12 @@ import { Alarm } from '../../base/alarm.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { brokerError, toError } from '../client-error.ts'
 import { SILENCE_MS } from '../client-options.ts'
-import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { Purpose } from '../cluster/link-pool.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { fetchRequest, LAST_VERSION_WITH_NAMES, topicsOf, sourceOf } from './fetch-request.ts'
 import type { AskedTopic } from './fetch-request.ts'
+import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
@@ -212,7 +214,9 @@ export class Fetcher {
       if (group === undefined) groups.set(link, { partitions: [partition], namesRack })
       else group.partitions.push(partition)
     }
-    if (mustRefresh) this.#cluster.refreshSoon()
+    if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
+    // A leader that is cut off gives no hint to a fetch that does not wait or that finds records of another partition.
+    if (groups.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
     this.#turn = count === 0 ? 0 : (this.#turn + 1) % count
     for (const [link, group] of groups) {
       if (isOverdrawn) {
@@ -381,7 +385,7 @@ export class Fetcher {
     answered.then(
       (answer) => {
         if (!this.#forget(link, fetch)) return
-        if (answer.errorCode === 0) this.#responses.take(answer, topics, fetch)
+        if (answer.errorCode === 0) this.#responses.take(answer, topics, fetch, link)
         else failed(brokerError('Cannot fetch', answer.errorCode))
         if (answer.throttleTimeMs > 0) this.#stopGuessing(link, fetch, answer.throttleTimeMs)
         this.#progressed()

@@ -3,9 +3,8 @@
  *
  * Invariant: one attempt runs at a time. A change during an attempt starts another one after it.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import { AssignedPartition } from './assigned-partition.ts'
-import { pause } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
 import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
@@ -119,12 +118,12 @@ export class PositionResolver {
 
   async #findStarts(): Promise<void> {
     const signal = this.#host.signal
-    const { clock, random } = this.#cluster.ports
-    const { requestTimeoutMs, backoff } = this.#cluster.config
+    const { clock } = this.#cluster.ports
+    const { requestTimeoutMs } = this.#cluster.config
     if (this.#topics.needsStart) await this.#topics.start()
     let isCached =
       !this.#hasFoundTopics && this.#topics.names.some((topic) => this.#cluster.countPartitions(topic) > 0)
-    for (let attempt = 1; ; attempt++) {
+    const attempt = async (): Promise<undefined | typeof RETRY> => {
       // Each time anew: `assign` may have brought other topics meanwhile.
       const deadlineMs = clock.monotonicMs() + requestTimeoutMs
       for (const topic of new Set([
@@ -147,11 +146,16 @@ export class PositionResolver {
         // After the first lookup, so that `from: 'end'` is fixed as early as possible.
         await tryRefresh(this.#cluster, { deadlineMs, signal })
         isCached = false
-        continue
+        return attempt()
       }
       isCached = false // a failed lookup refreshes metadata
-      await pause(clock, backoffMs(backoff, attempt, random), 'Cannot start to consume', signal)
+      return RETRY
     }
+    await retry(
+      this.#cluster,
+      { attempted: 'Cannot start to consume', signal, mayRetry: () => false },
+      attempt,
+    )
   }
 
   /** Takes on new partitions; those added later are read from the beginning. */

@@ -86,7 +86,7 @@ export class TopicMatcher {
           this.#onAdded()
           return
         }
-        ports.logger.warn('Cannot list the topics that match a pattern; retrying', {
+        this.#cluster.outageLog.warn('Cannot list the topics that match a pattern; retrying', {
           event: 'client.list_topics_retry',
           error: toError(thrown),
         })

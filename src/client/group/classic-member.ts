@@ -14,7 +14,7 @@ import { errorCode } from '../../protocol/errors.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import type { ReadyLink, RequestOptions } from '../cluster/broker-link.ts'
-import type { Purpose } from '../cluster/cluster.ts'
+import type { Purpose } from '../cluster/link-pool.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import {
   readClassicAssignment,

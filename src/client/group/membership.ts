@@ -397,17 +397,15 @@ export class Membership {
   }
 
   #again(error: ClientError, level: 'info' | 'warn' = 'info'): number {
-    const { ports, config } = this.#coordinator.cluster
+    const { ports, config, outageLog } = this.#coordinator.cluster
     this.#mustTellAll = true
     this.#failureCount++
     this.#startCutOff()
     this.#coordinator.cluster.monitor.retrying('heartbeat', this.#failureCount, error)
-    const said = this.#failureCount > QUIET_FAILURES ? 'warn' : level
-    ports.logger[said]('Cannot send a group heartbeat; retrying', {
-      event: 'client.heartbeat_retry',
-      group: this.#config.group,
-      error,
-    })
+    const message = 'Cannot send a group heartbeat; retrying'
+    const fields = { event: 'client.heartbeat_retry', group: this.#config.group, error }
+    if (level === 'warn' || this.#failureCount > QUIET_FAILURES) outageLog.warn(message, fields)
+    else ports.logger.info(message, fields)
     return backoffMs(config.backoff, this.#failureCount, ports.random)
   }
 

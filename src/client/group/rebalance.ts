@@ -13,10 +13,9 @@
  * - Listeners are called one at a time. What was lost meanwhile is not told of as given back.
  * - Each step looks, after every wait, whether the member is still the one it was (`Membership.life`).
  */
-import { backoffMs } from '../../base/backoff.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
-import { pause } from '../backoff.ts'
+import { RETRY, retry } from '../retry.ts'
 import { ClientError, errorAt } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicIdAssignment } from '../consumer/consumer-options.ts'
@@ -268,7 +267,7 @@ export class Rebalance {
     const { cluster, signal, membership } = this.#ports
     const { life } = membership
     const ids = target.flatMap(({ topicId, topic }) => (topic === undefined ? [topicId] : []))
-    for (let attempt = 1; ; attempt++) {
+    await retry(cluster, { attempted: 'Cannot find topics of a group', signal }, async () => {
       try {
         await this.#names.learn(ids, signal)
         for (const topic of new Set(this.#named(target).map((one) => one.topic))) {
@@ -284,15 +283,8 @@ export class Rebalance {
         const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
         if (!isGone && !(error instanceof ClientError && error.retriable)) throw error
       }
-      if (life !== membership.life || target !== this.#target) return
-      const { clock, random } = cluster.ports
-      await pause(
-        clock,
-        backoffMs(cluster.config.backoff, attempt, random),
-        'Cannot find topics of a group',
-        signal,
-      )
-    }
+      return life === membership.life && target === this.#target ? RETRY : undefined
+    })
   }
 
   #named(target: readonly TopicIdPartitions[]): OwnedPartition[] {

@@ -348,9 +348,9 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   async #backOff(attempt: number, error: TransactionError): Promise<void> {
-    const { ports, config, monitor } = this.#ports.cluster
+    const { ports, config, monitor, outageLog } = this.#ports.cluster
     monitor.retrying('coordinator', attempt, error)
-    ports.logger.warn('Cannot commit a transaction; retrying', { event: 'client.transaction_retry', error })
+    outageLog.warn('Cannot commit a transaction; retrying', { event: 'client.transaction_retry', error })
     const delayMs = backoffMs(config.backoff, attempt, ports.random)
     await pause(ports.clock, delayMs, ATTEMPTED, this.#stopping.signal).catch(() => undefined)
   }

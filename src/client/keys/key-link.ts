@@ -16,7 +16,8 @@ import { abortable, pause } from '../backoff.ts'
 import { brokerError, ClientError, throwIfAborted } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
-import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { Purpose } from '../cluster/link-pool.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { CoordinationError } from './coordination-error.ts'
 import type { CoordinationErrorCode } from './coordination-error.ts'
@@ -35,6 +36,8 @@ export interface KeyCall extends KeyCallOptions {
   readonly version?: number
   /** Called when an attempt has failed and the write may have been applied. */
   readonly onDoubt?: () => void
+  /** The `Cluster.generation` of the leases that the request names. Another cluster can have other leases with their IDs. @internal */
+  readonly generation?: number
   readonly purpose?: Purpose
   /** How long the request itself lets the broker wait. */
   readonly expectedMs?: number
@@ -130,6 +133,7 @@ export class KeyLink {
       finishesAttempt = false,
       after,
       version = 0,
+      generation,
     }: KeyCall,
     deadlineMs: number,
     expectedMs: number,
@@ -143,6 +147,8 @@ export class KeyLink {
         throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
       }
       if (isOver || signal?.aborted === true) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
+      if (generation !== undefined && generation !== this.cluster.generation)
+        throw new CoordinationError('LEASE_EXPIRED', `${attempted}: the client has moved to another cluster`)
       attempt.wasSent = true
       return body
     }

@@ -27,6 +27,8 @@ export class KeptLease implements Lease {
   readonly ttlMs: number
   /** Monotonic: when the last confirmed renewal, or the grant, was sent. */
   renewedAtMs = -Infinity
+  /** The `Cluster.generation` in which it was granted. */
+  readonly #generation: number
   readonly #keeper: LeaseKeeper
   readonly #ending = new AbortController()
   #cancelExpiry: Cancel = () => undefined
@@ -35,6 +37,7 @@ export class KeptLease implements Lease {
 
   constructor(keeper: LeaseKeeper, id: number, ttlMs: number, name: string | null) {
     this.#keeper = keeper
+    this.#generation = keeper.generation
     this.#name = name
     this.id = id
     this.ttlMs = ttlMs
@@ -46,7 +49,10 @@ export class KeptLease implements Lease {
 
   /** Also true when the time is over and the timer is late, as after a suspension. */
   hasEnded(): boolean {
-    if (this.#leftMs() <= 0) this.#expire()
+    if (this.#generation !== this.#keeper.generation) {
+      const message = `Cannot keep lease ${this.id}: the client has moved to another cluster`
+      this.end(new CoordinationError('LEASE_EXPIRED', message))
+    } else if (this.#leftMs() <= 0) this.#expire()
     return this.signal.aborted
   }
 
@@ -68,7 +74,12 @@ export class KeptLease implements Lease {
   /** Revokes it in the background. @internal */
   release(): void {
     this.end(REVOKED)
-    this.#waitForRelease ??= this.#keeper.revocations.revoke(this.id, this.ttlMs, this.#name)
+    this.#waitForRelease ??= this.#keeper.revocations.revoke(
+      this.id,
+      this.ttlMs,
+      this.#name,
+      this.#generation,
+    )
   }
 
   revoke(): Promise<void> {
@@ -112,6 +123,11 @@ export class LeaseKeeper {
     return this.#link.cluster.ports.clock
   }
 
+  /** @internal */
+  get generation(): number {
+    return this.#link.cluster.generation
+  }
+
   /**
    * @param sentAtMs - Monotonic: no later than the sending of the request that granted the lease.
    * @param name - Of its lock or service.
@@ -119,8 +135,8 @@ export class LeaseKeeper {
   async keep(id: number, ttlMs: number, sentAtMs: number, name: string | null = null): Promise<KeptLease> {
     // A grant that was delayed, as by a failover, would be over before its first renewal.
     const isLate = this.clock.monotonicMs() - sentAtMs > ttlMs * RENEWAL_SHARE && !this.#isClosed
-    const renewedAtMs = isLate ? ((await this.#renewNew(id, ttlMs)) ?? sentAtMs) : sentAtMs
     const lease = new KeptLease(this, id, ttlMs, name)
+    const renewedAtMs = isLate ? ((await this.#renewNew(id, ttlMs)) ?? sentAtMs) : sentAtMs
     this.#leases.add(lease)
     lease.renewed(renewedAtMs)
     if (this.#isClosed) lease.end(closedError())
@@ -148,7 +164,8 @@ export class LeaseKeeper {
   /** @returns When the renewal was sent; null if it failed, which the next one will report. */
   async #renewNew(id: number, ttlMs: number): Promise<number | null> {
     const sentAtMs = this.clock.monotonicMs()
-    const call = { attempted: 'Cannot renew a lease', timeoutMs: Math.min(ttlMs, RENEWAL_MS_MAX) }
+    const timeoutMs = Math.min(ttlMs, RENEWAL_MS_MAX)
+    const call = { attempted: 'Cannot renew a lease', timeoutMs, generation: this.generation }
     const response = await this.#link.call('RenewLeases', { leaseIds: [id] }, call).catch(() => null)
     return response?.endedIds.length === 0 ? sentAtMs : null
   }
@@ -183,7 +200,13 @@ export class LeaseKeeper {
     const { endedIds } = await this.#link.call(
       'RenewLeases',
       { leaseIds: due.map(({ id }) => id) },
-      { attempted: 'Cannot renew leases', purpose: 'fetches leases', timeoutMs, silenceMsMax: timeoutMs },
+      {
+        attempted: 'Cannot renew leases',
+        purpose: 'fetches leases',
+        timeoutMs,
+        silenceMsMax: timeoutMs,
+        generation: this.generation,
+      },
     )
     const ended = new Set(endedIds)
     for (const lease of due) {

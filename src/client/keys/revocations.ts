@@ -28,8 +28,8 @@ export class Revocations {
   }
 
   /** @returns A wait for the revocation, which ends after the TTL or the close timeout at the latest and never rejects. */
-  revoke(leaseId: number, ttlMs: number, name: string | null): () => Promise<void> {
-    const done = this.#start(name, ttlMs, leaseId, () => this.#revoke(leaseId, ttlMs))
+  revoke(leaseId: number, ttlMs: number, name: string | null, generation: number): () => Promise<void> {
+    const done = this.#start(name, ttlMs, leaseId, () => this.#revoke(leaseId, ttlMs, generation))
     return () => this.#link.cluster.closeTimer.waitFor(done, ttlMs)
   }
 
@@ -41,7 +41,7 @@ export class Revocations {
         { key },
         { attempted: 'Cannot find an abandoned key' },
       )
-      if (entry !== null) await this.#revoke(entry.leaseId, ttlMs)
+      if (entry !== null) await this.#revoke(entry.leaseId, ttlMs, this.#link.cluster.generation)
     })
   }
 
@@ -75,27 +75,32 @@ export class Revocations {
     return done
   }
 
-  async #revoke(leaseId: number, ttlMs: number): Promise<void> {
+  async #revoke(leaseId: number, ttlMs: number, generation: number): Promise<void> {
     const timeoutMs = Math.min(ttlMs, this.#link.cluster.config.requestTimeoutMs)
-    const call = { attempted: `Cannot revoke lease ${leaseId}`, write: 'repeatable', timeoutMs } as const
+    const call = {
+      attempted: `Cannot revoke lease ${leaseId}`,
+      write: 'repeatable',
+      timeoutMs,
+      generation,
+    } as const
     await this.#link.call('RevokeLease', { leaseId }, call)
   }
 
   async #repeat(leaseId: number | null, attempt: () => Promise<void>): Promise<void> {
     const { cluster } = this.#link
-    for (let count = 1; ; count++) {
+    for (;;) {
       try {
         await attempt()
         return
       } catch (error) {
         if (cluster.isClosed) return
         const isFinal = !isTransient(error)
-        if (isFinal || count === 1)
-          cluster.ports.logger.warn(`Cannot revoke a lease; ${isFinal ? 'it will expire' : 'retrying'}`, {
-            event: 'client.lease_not_revoked',
-            leaseId,
-            error: toError(error),
-          })
+        const log = isFinal ? cluster.ports.logger : cluster.outageLog
+        log.warn(`Cannot revoke a lease; ${isFinal ? 'it will expire' : 'retrying'}`, {
+          event: 'client.lease_not_revoked',
+          leaseId,
+          error: toError(error),
+        })
         if (isFinal) return
         // The next attempt reports that the client has closed.
         await pause(cluster.ports.clock, RETRY_MS, 'Cannot retry', cluster.closeSignal).catch(() => undefined)

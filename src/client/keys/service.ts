@@ -111,23 +111,23 @@ class KeptRegistration implements Registration {
   /** Never rejects. It also retries a refusal, such as a full store, because the caller cannot. */
   async #registerAgain(): Promise<void> {
     if (this.#isOver()) return
-    const { logger } = this.#session.link.cluster.ports
+    const { ports, outageLog } = this.#session.link.cluster
     const { lease } = this.#member
     const service = this.#request.name
-    logger.warn('Cannot keep a registration; registering again', {
+    ports.logger.warn('Cannot keep a registration; registering again', {
       event: 'client.registration_lost',
       service,
       error: toError(lease.signal.reason),
     })
     lease.release()
-    for (let attempt = 1; !this.#isOver(); attempt++) {
+    while (!this.#isOver()) {
       try {
         this.#member = await this.#session.createLeased(this.#request)
         this.#watch()
         return
       } catch (error) {
-        if (attempt === 1 && !this.#isOver())
-          logger.warn('Cannot register again; retrying', {
+        if (!this.#isOver())
+          outageLog.warn('Cannot register again; retrying', {
             event: 'client.registration_retry',
             service,
             error: toError(error),

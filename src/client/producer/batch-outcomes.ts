@@ -65,7 +65,7 @@ export class BatchOutcomes {
 
   requestFailed(request: ProduceRequest, error: Error): void {
     request.forEach(({ queue, batch }) => this.#unanswered(queue, batch, error))
-    if (error instanceof ClientError && error.retriable) this.#cluster.refreshSoon()
+    if (error instanceof ClientError && error.retriable) this.#cluster.metadata.updateSoon('request failed')
   }
 
   handle(answer: ProduceAnswer, request: ProduceRequest, link: BrokerLink): void {
@@ -74,7 +74,7 @@ export class BatchOutcomes {
       if (one?.errorCode === TOPIC_DENIED && this.#retryWithNewToken(sent, link)) return
       if (this.#settle(answer, sent, one)) wrongLeaderCount++
     })
-    if (wrongLeaderCount > 0) this.#cluster.refreshSoon(link)
+    if (wrongLeaderCount > 0) this.#cluster.metadata.updateSoon('wrong leader', link)
   }
 
   /** Once for each batch. The connection takes no request until it has logged in. */
@@ -291,11 +291,11 @@ export class BatchOutcomes {
     const denial = isDenial(cause) ? cause : this.#cluster.findDenial(queue.topic)
     if (denial !== null)
       for (const batch of queue.unsent()) this.fail(queue, batch, deliveryDenied(batch, denial))
-    const { clock, random, logger } = this.#cluster.ports
+    const { clock, random } = this.#cluster.ports
     const nowMs = clock.monotonicMs()
     queue.notBeforeMs = nowMs + backoffMs(this.#cluster.config.backoff, failureCount, random)
     this.#cluster.monitor.retrying('produce', failureCount, cause)
-    noteTrouble(queue, cause, nowMs, logger)
+    noteTrouble(queue, cause, nowMs, this.#cluster.outageLog)
     this.#ports.onHeldUp(queue)
   }
 }

@@ -1,6 +1,6 @@
 /** Why a record or a batch was not delivered, in words that say whether it may be in the log. */
-import type { Logger } from '../../env/index.ts'
 import { ClientError, errorAt, locationOf } from '../client-error.ts'
+import type { OutageLog } from '../outage-log.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 
@@ -23,12 +23,17 @@ export function deliveryTimedOut(
 /** How long a partition may take no records before that is told, in ms: a leader is replaced in less. */
 const TROUBLE_TOLD_AFTER_MS = 5_000
 
-/** Notes why a partition takes no records, and tells it once if that lasts: senders hear nothing until their time is over. */
-export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, logger: Logger): void {
+/** Notes why a partition takes no records, and logs it if that lasts: a send reports nothing until its delivery timeout. */
+export function noteTrouble(queue: PartitionQueue, cause: Error, nowMs: number, log: OutageLog): void {
   queue.trouble = cause
-  if (queue.isTroubleTold || nowMs - queue.oldestUnsentAtMs < TROUBLE_TOLD_AFTER_MS) return
-  queue.isTroubleTold = true
-  logger.warn('Cannot produce to a partition; retrying', { event: 'client.produce_retry', error: cause })
+  if (nowMs - queue.oldestUnsentAtMs < TROUBLE_TOLD_AFTER_MS) return
+  log.warn('Cannot produce to a partition; retrying', { event: 'client.produce_retry', error: cause })
+}
+
+/** The topic was recreated with fewer partitions after the batch got its partition. */
+export function partitionGone(batch: ProducerBatch, partitionCount: number): ClientError {
+  const message = `Cannot write ${describeBatch(batch)}: the topic was recreated with partitions 0 to ${partitionCount - 1}. Send it again`
+  return new ClientError('UNKNOWN_TOPIC_OR_PARTITION', message, { retriable: true, ...locationOf(batch) })
 }
 
 export function noLeader({ topic, partition }: PartitionQueue): ClientError {

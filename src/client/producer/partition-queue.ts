@@ -66,8 +66,8 @@ export class PartitionQueue {
   notBeforeMs = 0
   /** Why nothing could be sent, or was taken, when that was last tried; null after something was. */
   trouble: Error | null = null
-  /** That was told. */
-  isTroubleTold = false
+  /** The `Cluster.generation` to which the identity belongs. @internal */
+  generation = 0
 
   constructor(topic: string, partition: number) {
     this.topic = topic
@@ -183,7 +183,6 @@ export class PartitionQueue {
     remove(this.#inFlight, batch)
     this.#knownUntilMs = nowMs + KNOWN_MS
     this.trouble = null
-    this.isTroubleTold = false
   }
 
   /** The batch goes back to be sent again. */
@@ -229,6 +228,18 @@ export class PartitionQueue {
   }
 
   /**
+   * The client has moved to another cluster, which can give the same producer ID to another producer. That cluster has received
+   * none of the batches, so they can all get new numbers. Nothing may be in flight.
+   *
+   * @internal
+   */
+  forgetIdentity(generation: number): void {
+    this.generation = generation
+    this.#identity = null
+    this.notBeforeMs = 0
+  }
+
+  /**
    * Numbers everything that is to be retried anew, from 0 under `identity`.
    *
    * @returns Batches that may be in the log behind one that is not: they cannot be numbered anew nor wait for an answer
@@ -239,7 +250,7 @@ export class PartitionQueue {
       this.#inFlight.length === 0,
       `Sequence numbers of ${this.topic}-${this.partition} changed in flight`,
     )
-    const unknown = this.#retries.filter((batch) => batch.mayBeInLog)
+    const unknown = this.#identity === null ? [] : this.#retries.filter((batch) => batch.mayBeInLog)
     for (const batch of unknown) remove(this.#retries, batch)
     this.#identity = identity
     this.#nextSequence = 0

@@ -208,6 +208,11 @@ export class ProduceSender {
     const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
     this.#outcomes.expire(queue, nowMs)
     const expiresAtMs = queue.oldestUnsentAtMs + deliveryTimeoutMs
+    const { generation } = this.#cluster
+    if (queue.generation !== generation) {
+      if (queue.inFlightCount > 0) return expiresAtMs
+      queue.forgetIdentity(generation)
+    }
     if (this.transaction !== null) {
       if (!this.transaction.admit(queue)) return expiresAtMs
     } else if (idempotent && queue.needsIdentity && !this.#giveIdentity(queue)) return expiresAtMs
@@ -221,7 +226,7 @@ export class ProduceSender {
     const route = this.#routeOf(queue)
     if (route === null) {
       this.#outcomes.postpone(queue, 1, noLeader(queue))
-      this.#cluster.refreshSoon()
+      this.#cluster.metadata.updateSoon('no leader')
       return Math.min(queue.notBeforeMs, expiresAtMs)
     }
     const { target } = route
@@ -282,15 +287,12 @@ export class ProduceSender {
         target.connectingSinceMs = Infinity
         this.#forget(target)
         if (this.#isClosed) return
-        // Once for each time that it is gone; the tries go on.
-        if (!this.#unreachable.has(target.link)) {
-          this.#unreachable.add(target.link)
-          this.#cluster.ports.logger.warn('Cannot reach the leader of a partition; retrying', {
-            event: 'client.leader_unreachable',
-            error: toError(error),
-          })
-        }
-        this.#cluster.refreshSoon()
+        this.#unreachable.add(target.link)
+        this.#cluster.outageLog.warn('Cannot reach the leader of a partition; retrying', {
+          event: 'client.leader_unreachable',
+          error: toError(error),
+        })
+        this.#cluster.metadata.updateSoon('request failed')
         for (const queue of this.#active)
           if (this.#findRoute(queue)?.target.link === target.link)
             this.#outcomes.postpone(queue, 1, toError(error))

@@ -2,13 +2,15 @@
  * The identity of an idempotent producer: an id that the cluster hands out and an epoch that the producer raises itself
  * when a partition has to start over (KIP-360; without transactions no broker needs to be asked for that).
  *
- * Invariant: an (id, epoch) pair that `current` has left is never current again.
+ * Invariants:
+ * - An (id, epoch) pair that `current` has left is never current again.
+ * - An id is used only in the cluster that issued it. Another cluster would take its batches for another producer's duplicates.
  */
-import { backoffMs } from '../../base/backoff.ts'
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { pause } from '../backoff.ts'
-import { brokerError, ClientError } from '../client-error.ts'
+import { brokerError } from '../client-error.ts'
+import { retry } from '../retry.ts'
+import type { RetryPolicy } from '../retry.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 
 /** Epochs are int16; past the last one a new id is needed. */
@@ -19,6 +21,8 @@ const NO_TRANSACTION_TIMEOUT_MS = 0x7fff_ffff
 export class IdentitySource {
   readonly #cluster: Cluster
   #current: ProducerIdentity | null = null
+  /** The `Cluster.generation` of `#current`. */
+  #generation = 0
   #acquiring: Promise<void> | null = null
   readonly #closing = new AbortController()
 
@@ -28,7 +32,7 @@ export class IdentitySource {
 
   /** Null until `acquire` resolved. */
   get current(): ProducerIdentity | null {
-    return this.#current
+    return this.#generation === this.#cluster.generation ? this.#current : null
   }
 
   /**
@@ -36,7 +40,7 @@ export class IdentitySource {
    * acquired first.
    */
   after(identity: ProducerIdentity | null): ProducerIdentity | null {
-    const current = this.#current
+    const { current } = this
     if (current === null || identity === null || current !== identity) return current
     const { producerId, producerEpoch } = identity
     this.#current = producerEpoch < EPOCH_MAX ? { producerId, producerEpoch: producerEpoch + 1 } : null
@@ -65,24 +69,24 @@ export class IdentitySource {
   }
 
   async #acquire(): Promise<void> {
-    const { ports, config } = this.#cluster
+    const cluster = this.#cluster
     const { signal } = this.#closing
     const attempted = 'Cannot get a producer id'
-    for (let attempt = 1; this.#current === null; attempt++) {
-      try {
-        const body = { transactionalId: null, transactionTimeoutMs: NO_TRANSACTION_TIMEOUT_MS }
-        // Two may answer: an id that nobody uses costs nothing.
-        const answer = await askAnyBroker(this.#cluster, 'InitProducerId', () => body, { signal })
-        if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode)
-        this.#current = { producerId: answer.producerId, producerEpoch: answer.producerEpoch }
-        return
-      } catch (error) {
-        const canRetry = error instanceof ClientError && error.retriable && this.#cluster.nodes.size > 0
-        if (!canRetry) throw error
-        this.#cluster.monitor.retrying('initProducerId', attempt, error)
-      }
-      await pause(ports.clock, backoffMs(config.backoff, attempt, ports.random), attempted, signal)
-      this.#cluster.refreshSoon()
+    const policy: RetryPolicy = {
+      attempted,
+      signal,
+      operation: 'initProducerId',
+      mayRetry: ({ retriable }) => retriable && cluster.nodes.size > 0,
+      beforeRetry: () => cluster.metadata.updateSoon('request failed'),
     }
+    const body = { transactionalId: null, transactionTimeoutMs: NO_TRANSACTION_TIMEOUT_MS }
+    await retry(cluster, policy, async () => {
+      if (this.current !== null) return
+      // Two brokers may respond, and an unused id costs nothing.
+      const response = await askAnyBroker(cluster, 'InitProducerId', () => body, { signal })
+      if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
+      this.#current = { producerId: response.producerId, producerEpoch: response.producerEpoch }
+      this.#generation = cluster.generation
+    })
   }
 }

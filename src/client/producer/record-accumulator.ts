@@ -18,7 +18,7 @@ import { abortable } from '../backoff.ts'
 import { BuilderPool } from './builder-pool.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import { lineTimedOut, sendError } from './delivery-errors.ts'
+import { lineTimedOut, partitionGone, sendError } from './delivery-errors.ts'
 import { drawPartition } from './keyless-partition.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import { ProduceSender } from './produce-sender.ts'
@@ -349,12 +349,37 @@ export class RecordAccumulator<K, V> {
     let hasForgotten = false
     for (const slot of this.#slots.values()) {
       this.#updateQueues(slot)
-      if (!slot.isIdle)
-        this.#cluster.findTopic(slot.name) // it is in use
+      if (!slot.isIdle) this.#checkBusyTopic(slot)
       else if (mayForget && slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
     }
     this.#sender.learned(hasForgotten)
     this.#admit() // those who waited for room when their topic was gone for a while
+  }
+
+  /** Keeps the topic in use, and finds batches that wait for a topic or a partition that will not come back by itself. */
+  #checkBusyTopic(slot: TopicSlot<K, V>): void {
+    const cluster = this.#cluster
+    cluster.findTopic(slot.name)
+    // A deleted topic is not created again for earlier batches. This one was not deleted: the new cluster never had it.
+    if (slot.partitionCount === 0 && this.#config.mayCreateTopics && cluster.isOfPreviousCluster(slot.name))
+      this.#lookUp(slot)
+    if (!slot.isCheckingCount && slot.orphanedQueues.length > 0) void this.#failOrphanedBatches(slot)
+  }
+
+  /** It waits for several updates first, because a broker that lags behind can report an earlier, smaller topic of this name. */
+  async #failOrphanedBatches(slot: TopicSlot<K, V>): Promise<void> {
+    const { partition } = slot.orphanedQueues.at(-1)!
+    const limits = { deadlineMs: this.#cluster.ports.clock.monotonicMs() + this.#config.deliveryTimeoutMs }
+    slot.isCheckingCount = true
+    // If no broker responds, the batches report that at their delivery timeout.
+    const exists = await awaitPartitions(this.#cluster, [{ topic: slot.name, partition }], limits).catch(
+      () => true,
+    )
+    slot.isCheckingCount = false
+    if (exists) return
+    for (const queue of slot.orphanedQueues)
+      for (const batch of queue.unsent())
+        this.#sender.fail(queue, batch, partitionGone(batch, slot.partitionCount))
   }
 
   /** Lets in those in line, a topic after the other, while there is room. */

@@ -17,6 +17,8 @@ export class TopicSlot<K, V> {
   /** Who waits for metadata or room. */
   readonly line = new WaitingLine<K, V>()
   isLookingUp = false
+  /** A lookup is finding out whether the batches beyond `partitionCount` can ever be sent. @internal */
+  isCheckingCount = false
   /** Records whose waiting deadline is at most this were queued before a refresh that showed a partition to be missing. */
   verifiedDeadlineMs = -Infinity
 
@@ -35,6 +37,13 @@ export class TopicSlot<K, V> {
     let count = this.line.countRecords()
     for (const queue of this.queues) for (const batch of queue.batches()) count += batch.recordCount
     return count
+  }
+
+  /** The queues with batches for partitions that the topic has lost, because it was recreated with fewer. @internal */
+  get orphanedQueues(): PartitionQueue[] {
+    return this.partitionCount === 0
+      ? []
+      : this.queues.slice(this.partitionCount).filter(({ isIdle }) => !isIdle)
   }
 
   /** Whether a record names a partition beyond the cached count. */

@@ -74,7 +74,7 @@ export class QueueWorker<K, V> {
       this.#expiryAlarm.set(this.#leases.nextExpiryMs)
     })
     this.#metadataAlarm = new Alarm(clock, () => {
-      cluster.refreshSoon()
+      cluster.metadata.updateSoon('no leader')
       this.#route()
     })
     this.#membership = new ShareMembership(cluster, config, (assignment) => {

@@ -111,8 +111,8 @@ export class ShareMembership {
     else if (!error.retriable || cluster.nodes.size === 0) throw error
     const attempt = ++this.#failureCount
     cluster.monitor.retrying('heartbeat', attempt, error)
-    if (attempt === QUIET_FAILURES + 1)
-      cluster.ports.logger.warn('Cannot send a heartbeat to the share group; retrying', {
+    if (attempt > QUIET_FAILURES)
+      cluster.outageLog.warn('Cannot send a heartbeat to the share group; retrying', {
         event: 'client.share_heartbeat_retry',
         group: groupId,
         error,

@@ -16,7 +16,8 @@ import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
-import type { Cluster, Purpose } from '../cluster/cluster.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import type { Purpose } from '../cluster/link-pool.ts'
 import { isDenial } from '../cluster/denial.ts'
 import { readAcquired } from './acquired-records.ts'
 import type { FetchedPartition } from './acquired-records.ts'
@@ -455,7 +456,7 @@ export class ShareSession {
   /** @returns When the backoff ends, on the monotonic clock. */
   #backOff(error: Error): number {
     const { cluster, group } = this.#host
-    const { clock, random, logger } = cluster.ports
+    const { clock, random } = cluster.ports
     if (isFatal(error)) {
       this.#isClosing = true
       this.#host.onFailed(error)
@@ -464,10 +465,10 @@ export class ShareSession {
     const attempt = ++this.#failureCount
     this.#fetchNotBeforeMs = clock.monotonicMs() + backoffMs(cluster.config.backoff, attempt, random)
     cluster.monitor.retrying('fetch', attempt, error)
-    cluster.refreshSoon()
+    cluster.metadata.updateSoon('request failed', cluster.findLink(this.#nodeId, this.#host.purpose))
     const isCorrupt = error instanceof ClientError && error.code === 'CLIENT_CORRUPT_BATCH'
-    if (attempt === QUIET_FAILURES + 1 || isCorrupt)
-      logger.warn('Cannot fetch records of a queue; retrying', {
+    if (attempt > QUIET_FAILURES || isCorrupt)
+      cluster.outageLog.warn('Cannot fetch records of a queue; retrying', {
         event: 'client.share_fetch_retry',
         group,
         error,

@@ -274,7 +274,7 @@ export class Scheduler implements Schedule {
   #report(error: Error): void {
     if (this.#stop.signal.aborted) return
     const warn = (cause: unknown): void =>
-      this.#parts.cluster.ports.logger.warn('Cannot send a scheduled job; retrying', {
+      this.#parts.cluster.outageLog.warn('Cannot send a scheduled job; retrying', {
         event: 'client.schedule_failed',
         schedule: this.name,
         error: toError(cause),

@@ -91,7 +91,7 @@ export class RegistryRequests {
       } catch (error) {
         if (!(error instanceof ClientError) || !error.retriable) throw error
         if (this.#turn !== undefined) this.#turn++
-        if (this.#remote === null) this.cluster.refreshSoon()
+        if (this.#remote === null) this.cluster.metadata.updateSoon('request failed')
         const isUnapplied =
           error instanceof SchemaRegistryError
             ? NOT_APPLIED.includes(error.errorCode)

@@ -59,11 +59,11 @@ export class SchemaDecoders {
   }
 
   async #waitFor(id: number): Promise<void> {
-    const { ports, closeSignal } = this.#cluster
+    const { ports, closeSignal, outageLog } = this.#cluster
     try {
       await this.#fetch(id, {})
     } catch (error) {
-      ports.logger.warn('Cannot fetch a schema; retrying', {
+      outageLog.warn('Cannot fetch a schema; retrying', {
         event: 'client.schema_retry',
         id,
         error: toError(error),

@@ -48,6 +48,14 @@ export class NodeClock implements Clock {
   }
 
   after(delayMs: number, task: () => void): Cancel {
+    return this.#start(delayMs, task, this.#isGuest)
+  }
+
+  afterInBackground(delayMs: number, task: () => void): Cancel {
+    return this.#start(delayMs, task, true)
+  }
+
+  #start(delayMs: number, task: () => void, isInBackground: boolean): Cancel {
     // A negative delay can come from a request's timeout, and is already due.
     if (Number.isNaN(delayMs)) throw new RangeError('Cannot start a timer: its delay is not a number')
     const dueMs = performance.now() + delayMs
@@ -55,7 +63,7 @@ export class NodeClock implements Clock {
     let afterInput: NodeJS.Immediate | undefined
     const wait = (leftMs: number) => {
       timer = setTimeout(onTimer, Math.min(Math.ceil(leftMs), TIMER_MS_MAX))
-      if (this.#isGuest) timer.unref()
+      if (isInBackground) timer.unref()
     }
     // Timers count from the loop's own time of the turn, so they may be early by what the turn had already taken.
     const onTimer = () => {

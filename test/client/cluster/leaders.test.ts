@@ -88,7 +88,8 @@ describe('Client with several brokers', () => {
     })
     const { offset } = await broker.settled(producer.send({ topic: 't', partition: 0, value: 'a' }))
     expect(offset).toBe(7)
-    expect(broker.requestsOf('Metadata')).toHaveLength(1)
+    // The request without topics checks the cluster of the new connection.
+    expect(broker.requestsOf('Metadata').map(({ topics }) => topics.length)).toEqual([1, 0])
   })
 
   it('RP-21: believes no leader of a topic that was deleted, though its epochs were higher', async () => {

@@ -187,7 +187,7 @@ describe('Consumer', () => {
       { ListOffsets: (request, call) => (call.index < 2 ? 'close' : base.ListOffsets!(request, call)) },
     )
     expect(await take(1)).toEqual(['a'])
-    expect(broker.warnings.filter((event) => event === 'client.list_offsets_retry')).toHaveLength(2)
+    expect(broker.warnings.filter((event) => event === 'client.list_offsets_retry')).toHaveLength(1)
   })
 
   it('assign counts from where it is called: what stood in the way of the assignment before does not', async () => {

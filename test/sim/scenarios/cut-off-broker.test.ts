@@ -122,7 +122,7 @@ it.each([{}, { metadataMaxAgeMs: 1000 }])(
   },
 )
 
-it('does not time out a long request by a check that waits behind it', async () => {
+it('does not time out a long request by an update that waits behind it', async () => {
   const cluster = await SimCluster.start({ seed: 'long request', brokers: 1 })
   await cluster.createTopic(RECORD.topic, { partitions: 1, replicationFactor: 1 })
   const bootstrap = `b1:${PORT}`
@@ -135,7 +135,7 @@ it('does not time out a long request by a check that waits behind it', async () 
   const options = { versionMax: 12, timeoutMs: 10_000, expectedMs: 5000 }
   const waiting = link.request('Fetch', { maxWaitMs: 5000, minBytes: 1, topics }, options)
   await cluster.pass(100)
-  view.checkForCutOff(link)
+  await cluster.run(view.refresh(), 1000)
   expect(await cluster.run(waiting)).toMatchObject({ errorCode: 0 })
 })
 
@@ -175,7 +175,7 @@ it('does not move to another cluster in the bootstrap list, and rarely connects 
     expect(await cluster.run(topicsOf(client))).toEqual(['orders'])
     await cluster.pass(500)
   }
-  expect(client.stats().connections).toMatchObject({ open: 1, opened: 3 })
+  expect(client.stats().connections).toMatchObject({ open: 1, opened: 1, failed: 2 })
 })
 
 it('waits for silent bootstrap addresses only briefly, and only when it connects', async () => {

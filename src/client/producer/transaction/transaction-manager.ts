@@ -39,7 +39,12 @@ export class TransactionManager<K, V> {
 
   initialize(): Promise<void> {
     this.#initializingCount++
-    return this.#session.initialize().finally(() => this.#initializingCount--)
+    // A transaction from the previous cluster must end before the producer has an epoch with which it could commit.
+    const initializing =
+      this.#session.findClusterChange() === null
+        ? this.#session.initialize()
+        : this.finish().then(() => this.#session.initialize())
+    return initializing.finally(() => this.#initializingCount--)
   }
 
   async begin(): Promise<Transaction<K, V>> {
@@ -88,7 +93,12 @@ export class TransactionManager<K, V> {
       if (current?.state === 'committing') await current.commit()
     } catch (error) {
       // The unknown outcome is that of the previous transaction, not the caller's.
-      if (error instanceof TransactionError && error.kind === 'unknown')
+      // A cluster that the client has left cannot reveal it any more.
+      if (
+        error instanceof TransactionError &&
+        error.kind === 'unknown' &&
+        this.#session.findClusterChange() === null
+      )
         throw this.#session.failed(asClientError(error.cause))
     }
     await current?.[Symbol.asyncDispose]()

@@ -6,6 +6,9 @@
  *
  * Invariant: a request that may still be in transit cannot affect a later transaction. The older protocol does not guarantee this,
  * so the session bumps the epoch itself after an abort or a repeated request.
+ *
+ * An epoch belongs to the cluster that issued it. After the client has moved to another cluster, the open transaction fails, and the
+ * next one obtains an epoch there.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -34,6 +37,9 @@ const MARKER_WAITS_MS = [1, 2, 4, 8, 16, 32]
 const CONCURRENT_TRANSACTIONS = errorCode('CONCURRENT_TRANSACTIONS')
 const NOT_ATTEMPTED = errorCode('OPERATION_NOT_ATTEMPTED')
 
+/** The clusters for which the last epoch is remembered. A mirror's switch and return need two. */
+const CLUSTERS_MAX = 8
+
 /** EndTxn errors that prove that this attempt had no effect. */
 const REJECTIONS: ReadonlySet<string> = new Set([
   'INVALID_PRODUCER_EPOCH',
@@ -54,7 +60,8 @@ const AFTER_TIMEOUT: ReadonlySet<string> = new Set([
 interface Call<A extends ApiName> {
   /** Completes "Cannot …". */
   readonly action: string
-  readonly body: RequestInputOf<A>
+  /** A function is evaluated for each attempt, and its request may go to any cluster. Any other belongs to the current epoch. */
+  readonly body: RequestInputOf<A> | (() => RequestInputOf<A>)
   readonly errorCodes: (response: ResponseOf<A>) => readonly number[]
   /** Default: the transaction coordinator. */
   readonly coordinator?: GroupCoordinator
@@ -72,6 +79,10 @@ export class TransactionSession {
   readonly #closing = new AbortController()
   #groupCoordinator: GroupCoordinator | null = null
   #identity: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
+  /** The `Cluster.generation` of `#identity`; null before the first epoch. */
+  #generation: number | null = null
+  /** The last identity in each cluster, oldest first. */
+  readonly #identities = new Map<string | null, ProducerIdentity>()
   #protocol: 1 | 2 | null
   #needsEpoch = true
   #initializing: Promise<void> | null = null
@@ -111,6 +122,13 @@ export class TransactionSession {
     return this.#fatal !== null
   }
 
+  /** The failure of the current transaction if its epoch is from a cluster that the client has left; otherwise null. @internal */
+  findClusterChange(): ClientError | null {
+    if (this.#generation === null || this.#generation === this.#cluster.generation) return null
+    const message = `Cannot continue transaction '${this.transactionalId}': the client has moved to another cluster`
+    return new ClientError('TRANSACTION_ABORTABLE', message)
+  }
+
   throwIfFatal(): void {
     if (this.#fatal !== null) throw this.#fatal
   }
@@ -136,7 +154,7 @@ export class TransactionSession {
   /** Obtains an epoch for the next transaction, if one is needed. */
   async initialize(): Promise<void> {
     this.throwIfFatal()
-    if (!this.#needsEpoch) return
+    if (!this.#needsEpoch && this.findClusterChange() === null) return
     this.#initializing ??= this.#initialize().finally(() => (this.#initializing = null))
     await this.#initializing
   }
@@ -205,7 +223,7 @@ export class TransactionSession {
       if (cause.code === 'INVALID_TXN_STATE') throw this.failed(cause)
       if (REJECTIONS.has(cause.code) && !this.#inDoubt.has('EndTxn')) throw this.failed(cause)
       this.#inDoubt.add('EndTxn')
-      this.#sessionError(cause)
+      if (this.findClusterChange() === null) this.#sessionError(cause)
       throw new TransactionError('unknown', cause)
     }
   }
@@ -218,7 +236,8 @@ export class TransactionSession {
     } catch (thrown) {
       // The older protocol rejects the abort of a transaction to which no partition was added.
       const isEmpty = this.isOldProtocol && asClientError(thrown).code === 'INVALID_TXN_STATE'
-      if (!isEmpty) throw this.#sessionError(thrown)
+      // The cluster that the client has left aborts the transaction after its timeout.
+      if (!isEmpty && this.findClusterChange() === null) throw this.#sessionError(thrown)
     }
     // Even if nothing was sent: the sequence numbers were discarded, and restarting them would look like duplicates.
     this.#needsEpoch = this.isOldProtocol
@@ -237,13 +256,15 @@ export class TransactionSession {
   async #initialize(): Promise<void> {
     try {
       await this.#cluster.connect(this.#closing.signal)
+      if (this.findClusterChange() !== null && this.#config.protocol === 'auto') this.#protocol = null
       this.#protocol ??= await this.#detectProtocol()
-      // Naming the current epoch keeps a fenced producer from taking the ID back (KIP-360).
-      const body = {
+      // Naming the last epoch keeps a fenced producer from taking the ID back (KIP-360). A cluster that this producer has not used
+      // accepts any epoch, unless another producer has the ID there.
+      const body = (): RequestInputOf<'InitProducerId'> => ({
         transactionalId: this.transactionalId,
         transactionTimeoutMs: this.#config.timeoutMs,
-        ...this.#identity,
-      }
+        ...(this.#identities.get(this.#cluster.clusterId) ?? this.#identity),
+      })
       this.#adopt(
         await this.#call('InitProducerId', { action: 'initialize', body, errorCodes: topLevelCode }),
       )
@@ -253,14 +274,18 @@ export class TransactionSession {
   }
 
   async #detectProtocol(): Promise<1 | 2> {
-    const call = { action: 'initialize', body: SOFTWARE, errorCodes: topLevelCode }
+    const call = { action: 'initialize', body: () => SOFTWARE, errorCodes: topLevelCode }
     const { finalizedFeatures } = await this.#call('ApiVersions', call)
     const feature = finalizedFeatures.find(({ name }) => name === 'transaction.version')
     return (feature?.maxVersionLevel ?? 0) >= 2 ? 2 : 1
   }
 
   #adopt({ producerId, producerEpoch }: ProducerIdentity): void {
+    const { clusterId, generation } = this.#cluster
     this.#identity = { producerId, producerEpoch }
+    this.#generation = generation
+    this.#identities.set(clusterId, this.#identity)
+    if (this.#identities.size > CLUSTERS_MAX) this.#identities.delete(this.#identities.keys().next().value!)
     this.#needsEpoch = false
     this.#startedAtMs = null
     this.#inDoubt.clear()
@@ -288,15 +313,21 @@ export class TransactionSession {
     const attempted = `Cannot ${call.action} transaction '${this.transactionalId}'`
     const deadlineMs = clock.monotonicMs() + this.#retryTimeoutMs
     const waitsMs = [...MARKER_WAITS_MS]
+    const bodyFor = (): RequestInputOf<A> => {
+      if (typeof call.body === 'function') return call.body()
+      const change = this.findClusterChange()
+      if (change !== null) throw change
+      return call.body
+    }
     return coordinator.retried(attempted, { deadlineMs, signal }, async (timeoutMs) => {
       const options = { timeoutMs, signal: this.#closing.signal, versionMax: this.versionMax(api) }
       for (;;) {
-        const response = await coordinator
-          .request(api, () => call.body, options)
-          .catch((error: unknown) => {
+        const response = await coordinator.request(api, bodyFor, options).catch((error: unknown) => {
+          // Only `bodyFor` throws this code, before anything is sent.
+          if (!(error instanceof ClientError && error.code === 'TRANSACTION_ABORTABLE'))
             this.#inDoubt.add(api)
-            throw error
-          })
+          throw error
+        })
         const codes = call.errorCodes(response).filter((code) => code !== 0)
         if (codes.length === 0) return response
         const code = codes.find((each) => each !== NOT_ATTEMPTED) ?? NOT_ATTEMPTED

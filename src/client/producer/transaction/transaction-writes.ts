@@ -59,6 +59,8 @@ export class TransactionWrites implements SenderTransaction {
   }
 
   admit(queue: PartitionQueue): boolean {
+    const change = this.#session.findClusterChange()
+    if (change !== null) this.fail(change)
     if (this.#failure !== null) return false
     this.#start()
     const { identity, isOldProtocol } = this.#session

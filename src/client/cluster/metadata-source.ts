@@ -1,0 +1,327 @@
+/**
+ * Finds the broker that supplies one metadata update, and decides which cluster the client belongs to. Control plane.
+ *
+ * The addresses are tried in the order of the `BrokerDirectory`, the next one as soon as one fails or is slow.
+ *
+ * Invariant: the cluster ID changes only to that of a bootstrap address, and only if no broker of the known cluster has responded.
+ */
+import { sleep, within } from '../../base/wait.ts'
+import type { ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import { HEDGE_PATIENCE_MS } from '../client-options.ts'
+import { retry } from '../retry.ts'
+import type { Address } from './address.ts'
+import { AddressProbe } from './address-probe.ts'
+import type { ProbeResult } from './address-probe.ts'
+import type { BrokerDirectory, Candidate } from './broker-directory.ts'
+import type { BrokerLink } from './broker-link.ts'
+import { checkClusterId, clusterIdOf, findOtherCluster } from './cluster-identity.ts'
+import type { ClientConfig, ClientPorts } from '../client-options.ts'
+import type { Monitor } from '../monitor.ts'
+import { isDenial } from './denial.ts'
+import { hedged } from './hedge.ts'
+import type { Hedged } from './hedge.ts'
+import type { LinkPool } from './link-pool.ts'
+import type { TopicsInUse } from './topics-in-use.ts'
+
+const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
+
+type MetadataResponse = ResponseOf<'Metadata'>
+
+export interface SourceParts {
+  readonly ports: ClientPorts
+  readonly config: ClientConfig
+  readonly monitor: Monitor
+  readonly pool: LinkPool
+  readonly directory: BrokerDirectory
+  readonly topics: TopicsInUse
+  readonly closeSignal: AbortSignal
+  /** Creates a link outside the pool. */
+  createLink(address: Address): BrokerLink
+  /** Another broker may have newer metadata than the last update. */
+  onBetterSource(): void
+}
+
+interface Reply {
+  readonly link: BrokerLink
+  readonly responses: readonly MetadataResponse[]
+}
+
+export class MetadataSource {
+  clusterId: string | null = null
+  /** How often the client has moved to another cluster. */
+  generation = 0
+  controllerId = -1
+  /** The link that supplied the last update. Null until a broker was reached. */
+  link: BrokerLink | null = null
+  /** Set if the last update failed because of credentials or certificates. */
+  denial: ClientError | null = null
+  readonly #parts: SourceParts
+  readonly #probe: AddressProbe
+  /** A broker with a live session that a probe has found. The next update begins with its list of brokers. */
+  #found: ProbeResult | null = null
+  #isCutOff = false
+  /** Since when `link` has supplied the updates, on the monotonic clock. */
+  #sameLinkSinceMs = 0
+
+  constructor(parts: SourceParts) {
+    this.#parts = parts
+    this.#probe = new AddressProbe(parts.ports.clock, (address) => parts.createLink(address))
+  }
+
+  /**
+   * Requests the metadata of the topics in use, and applies it to the directory and the topics. A client that has never connected
+   * retries for `bootstrapTimeoutMs`.
+   *
+   * @returns Whether the metadata came from a broker that is cut off.
+   * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_CLOSED`, or a broker's error.
+   */
+  async update(): Promise<boolean> {
+    if (this.link !== null) return this.#update()
+    const { ports, config, closeSignal: signal } = this.#parts
+    const deadlineMs = ports.clock.monotonicMs() + config.bootstrapTimeoutMs
+    const policy = { attempted: 'Cannot connect', operation: 'metadata', deadlineMs, signal } as const
+    try {
+      return await retry(this.#parts, policy, (attempt) =>
+        this.#update().catch((error: unknown) => {
+          // Even with a timeout of 0: a second connection finds out whether the listener requires SASL.
+          if (attempt === 1 && wasDisconnected(error)) return this.#update()
+          throw error
+        }),
+      )
+    } finally {
+      this.#throwIfClosed()
+    }
+  }
+
+  close(): void {
+    this.#probe.stop()
+  }
+
+  async #update(): Promise<boolean> {
+    const { directory, ports, config } = this.#parts
+    if (this.#found !== null) this.#setBrokers(this.#found)
+    // Kafka and earlier releases do not report being cut off, and name the same leaders for as long as they are asked.
+    if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
+      directory.suspect(this.link)
+      this.#sameLinkSinceMs = ports.clock.monotonicMs()
+    }
+    const { suspicionCount } = directory
+    const reply = await this.#findReply(true)
+    const response = reply.responses.at(-1)!
+    const isFirst = this.link === null
+    this.#apply(reply)
+    if (response.cutOffNodeId < 0) {
+      directory.clearSuspects(suspicionCount)
+      this.#probe.stop()
+      this.#found = null
+      return false
+    }
+    const probing = this.#leaveCutOffBroker(reply.link)
+    if (!isFirst) return true
+    // A command may make only one request, which should not go to the cut-off broker.
+    await within(ports.clock, Math.min(HEDGE_PATIENCE_MS, config.connectTimeoutMs / 2), probing)
+    return this.#found === null ? true : this.#update()
+  }
+
+  /** @param mayChangeCluster - False once the cluster has changed in this update. */
+  async #findReply(mayChangeCluster: boolean): Promise<Reply> {
+    const { directory } = this.#parts
+    const candidates = directory.rankAll()
+    const outcome = await this.#askInTurn(candidates)
+    this.#throwIfClosed()
+    this.denial = null
+    if (outcome.kind === 'answered') return outcome.value
+    const { errors } = outcome
+    for (const [index, { address }] of candidates.entries()) {
+      const response = findOtherCluster(errors[index])
+      if (response === null || !mayChangeCluster || !directory.isBootstrap(address)) continue
+      this.#changeCluster({ address, response })
+      return this.#findReply(false)
+    }
+    this.denial = errors.find(isDenial) ?? null
+    if (this.denial !== null) throw this.denial
+    const labels = candidates.map(({ address }) => address.label).join(', ')
+    const reasons = [...new Set(errors.map(shortReason))].join('; ')
+    const retriable = errors.some((error) => error instanceof ClientError && error.retriable)
+    throw new ClientError('CLIENT_CANNOT_CONNECT', `Cannot reach any of ${labels}: ${reasons}`, {
+      retriable,
+      cause: errors[0]!,
+    })
+  }
+
+  async #askInTurn(candidates: readonly Candidate[]): Promise<Hedged<Reply>> {
+    const { ports, config, directory } = this.#parts
+    const { clock } = ports
+    const endedAtMs = new Map<Candidate, number>()
+    const ended = new AbortController()
+    let onOtherCluster: () => void
+    const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
+    // Once a bootstrap address offers another cluster, a silent broker gets `connectTimeoutMs` instead of the request timeout.
+    const giveUp = async ({ label }: Address, startMs: number): Promise<never> => {
+      await otherCluster
+      await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended.signal)
+      const message = `Cannot connect to ${label}: no response within ${config.connectTimeoutMs} ms`
+      throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
+    }
+    const attemptOf = (candidate: Candidate) => async (): Promise<Reply> => {
+      try {
+        return await Promise.race([this.#ask(candidate), giveUp(candidate.address, clock.monotonicMs())])
+      } catch (error) {
+        const offersOther = findOtherCluster(error) !== null && directory.isBootstrap(candidate.address)
+        if (offersOther && !ended.signal.aborted) onOtherCluster()
+        throw error
+      } finally {
+        endedAtMs.set(candidate, clock.monotonicMs())
+      }
+    }
+    const outcome = await hedged(clock, candidates.map(attemptOf), HEDGE_PATIENCE_MS)
+    ended.abort()
+    if (outcome.kind === 'answered' || outcome.errors.some(isDenial)) return outcome
+    // A lost machine takes long to fail, and a broker that refused before that may have started since. That matters where the
+    // failure is final: at the first connection, and before a move to another cluster.
+    if (this.link !== null && !outcome.errors.some((error) => findOtherCluster(error) !== null))
+      return outcome
+    const early = candidates.filter(
+      (candidate) => clock.monotonicMs() - endedAtMs.get(candidate)! > config.connectTimeoutMs / 2,
+    )
+    if (early.length === 0) return outcome
+    const second = await hedged(clock, early.map(attemptOf), HEDGE_PATIENCE_MS)
+    return second.kind === 'answered' ? second : outcome
+  }
+
+  async #ask({ address, key }: Candidate): Promise<Reply> {
+    const { pool, config } = this.#parts
+    let link = pool.get(address, 'requests', key)
+    // Behind a longer request this one would time out, which closes their connection.
+    if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
+      link = pool.get(address, 'fetches metadata', key)
+    const { ready } = link
+    if (ready !== null) {
+      try {
+        return await this.#requestTopics(link)
+      } catch (error) {
+        // The loss of an old connection does not show that the address is dead.
+        if (!(error instanceof ClientError && error.code === 'CLIENT_DISCONNECTED')) throw error
+        if (link.ready === ready) link.disconnect(error.message)
+      }
+    }
+    await link.connectOnce()
+    return this.#requestTopics(link)
+  }
+
+  /** Topics that may be created go in a request of their own, because the permission covers all topics of a request. */
+  async #requestTopics(link: BrokerLink): Promise<Reply> {
+    const { topics } = this.#parts
+    const known = topics.names(false)
+    const creatable = topics.names(true)
+    const requests: Promise<MetadataResponse>[] = []
+    if (known.length > 0 || creatable.length === 0) requests.push(this.#request(link, known, false))
+    if (creatable.length > 0) requests.push(this.#request(link, creatable, true))
+    return { link, responses: await Promise.all(requests) }
+  }
+
+  async #request(
+    link: BrokerLink,
+    names: readonly string[],
+    allowAutoTopicCreation: boolean,
+  ): Promise<MetadataResponse> {
+    const topics = names.map((name) => ({ name }))
+    // A topic that is known to be denied must not cost a token at every update.
+    const isDenialFinal = (response: MetadataResponse): boolean =>
+      response.topics.every(
+        (each) =>
+          each.errorCode !== TOPIC_DENIED ||
+          this.#parts.topics.find(each.name ?? '')?.errorCode === TOPIC_DENIED,
+      )
+    const response = await link.request('Metadata', { topics, allowAutoTopicCreation }, { isDenialFinal })
+    const attempted = `Cannot get metadata from ${link.address.label}`
+    if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode)
+    if (response.brokers.length === 0) {
+      const message = `${attempted}: the response lists no brokers, expected at least one`
+      throw new ClientError('CLIENT_PROTOCOL_VIOLATED', message, { retriable: true })
+    }
+    try {
+      checkClusterId(link.address, response, this.clusterId)
+    } catch (error) {
+      // A proxy can change its cluster without closing the connection.
+      link.disconnect('the broker belongs to another cluster')
+      throw error
+    }
+    return response
+  }
+
+  #apply({ link, responses }: Reply): void {
+    const { directory, pool, topics, ports } = this.#parts
+    const response = responses.at(-1)!
+    const nowMs = ports.clock.monotonicMs()
+    // The connections that opened before the first update were not checked.
+    if (this.link === null) pool.disconnect('the client has chosen another bootstrap address', link)
+    if (this.link === null || pool.keyOf(link) !== pool.keyOf(this.link)) this.#sameLinkSinceMs = nowMs
+    this.link = link
+    this.clusterId ??= clusterIdOf(response)
+    this.controllerId = response.controllerId
+    this.#isCutOff = response.cutOffNodeId >= 0
+    // A cut-off broker does not know which brokers have started since, so a broker that is connected stays.
+    const connected = this.#isCutOff ? pool.connectedKeys() : null
+    directory.mergeBrokers(response.brokers, link.address, ({ way }) => connected?.has(way) === true)
+    topics.learn(
+      responses.flatMap((each) => each.topics),
+      nowMs,
+    )
+    directory.closeUnlistedLinks()
+  }
+
+  /** Asks another listed broker next, and probes the unlisted addresses. Resolves when the probes have ended. */
+  async #leaveCutOffBroker(link: BrokerLink): Promise<void> {
+    const { directory } = this.#parts
+    if (directory.suspect(link) && directory.nodes.size > 1) this.#parts.onBetterSource()
+    const { generation } = this
+    const found = await this.#probe.find(directory.unlistedAddresses())
+    if (found === null || !this.#isCutOff || generation !== this.generation) return
+    this.#found = found
+    this.#parts.onBetterSource()
+  }
+
+  #changeCluster(found: ProbeResult): void {
+    const { directory, pool, topics, ports } = this.#parts
+    ports.logger.warn(
+      'Cannot reach any broker of the known cluster; continuing with another cluster at a bootstrap address',
+      {
+        event: 'client.cluster_changed',
+        address: found.address.label,
+        previousClusterId: this.clusterId,
+        clusterId: found.response.clusterId,
+      },
+    )
+    this.clusterId = found.response.clusterId
+    this.generation++
+    this.#probe.stop()
+    directory.clear()
+    topics.clusterChanged()
+    this.#setBrokers(found)
+    pool.disconnect('the client has moved to another cluster', null)
+  }
+
+  #setBrokers({ address, response }: ProbeResult): void {
+    this.#found = null
+    this.#parts.directory.setBrokers(response.brokers, address)
+    this.controllerId = response.controllerId
+  }
+
+  #throwIfClosed(): void {
+    if (this.#parts.closeSignal.aborted)
+      throw new ClientError('CLIENT_CLOSED', 'Cannot request metadata: the client is closed')
+  }
+}
+
+function shortReason(error: Error): string {
+  return error.message.replace(/^Cannot connect to \S+: /, '')
+}
+
+function wasDisconnected(error: unknown): boolean {
+  return (
+    error instanceof Error && error.cause instanceof ClientError && error.cause.code === 'CLIENT_DISCONNECTED'
+  )
+}
