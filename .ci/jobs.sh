@@ -4,7 +4,7 @@
 JOBS=(compat kafka chaos mutants sweeps package kubernetes nodes long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=14 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [long]=4 [soak]=1)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 TEST_NODE=test/e2e/kubernetes/node
@@ -74,6 +74,7 @@ job_sweeps() {
         test/sim/scenarios/{liveness.slow,wrong-machine.slow,volume-faults}.test.ts
       ;;
     14) test_step sweeps-14 5400 "calm simulation: 300 seeds from $SEED" npm run --silent sim -- --calm --from "$SEED" --seeds 300 ;;
+    15) SEEDS=300 vitest_step sweeps-15 5400 'faults that mislead a client' "${SLOW[@]}" test/sim/scenarios/client-faults.slow.test.ts ;;
     *)
       local from=$((SEED + ($1 - 9) * 500))
       test_step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500

@@ -31,6 +31,7 @@ import { RETENTION_BUGS } from './retention.ts'
 import { SCRUB_BUGS } from './scrub.ts'
 import { SHARE_GROUP_BUGS } from './share-groups.ts'
 import { CLASSIC_CLIENT_BUGS } from './classic-client.ts'
+import { CLIENT_CLUSTER_BUGS } from './client-cluster.ts'
 import { TIERED_BUGS } from './tiered.ts'
 import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
@@ -72,6 +73,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...JOB_TOPIC_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
+  ...CLIENT_CLUSTER_BUGS,
   ...GROUP_RUN_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
   ...CLASSIC_CLIENT_BUGS,

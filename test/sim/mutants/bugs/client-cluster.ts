@@ -1,0 +1,123 @@
+/** Mistakes in how the client finds its brokers and recognizes its cluster, and in the broker's hint to idle readers. */
+import type { PlantedBug } from '../planted-bug.ts'
+
+const inFile = (file) => (name) => ({ test: { file, name } })
+const faults = inFile('test/sim/scenarios/client-faults.slow.test.ts')
+const identity = inFile('test/sim/scenarios/cluster-identity.test.ts')
+const hints = inFile('test/sim/scenarios/replacement-hint.test.ts')
+
+export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
+  {
+    id: 'connection-to-any-cluster',
+    file: 'src/client/cluster/cluster-identity.ts',
+    find: 'if (expected === null || found === null || found === expected) return',
+    replace: 'if (expected === null || found !== null) return',
+    what: 'the client uses a broker of whatever cluster it finds at an address',
+    breaks: ['CL1'],
+    scenarios: [],
+    catcher: faults('another cluster takes the address of a broker'),
+  },
+  {
+    id: 'any-address-changes-the-cluster',
+    file: 'src/client/cluster/metadata-source.ts',
+    find: '!mayChangeCluster || !directory.isBootstrap(address)',
+    replace: '!mayChangeCluster',
+    what: 'an address from the metadata can lead the client to another cluster',
+    breaks: ['CL1'],
+    scenarios: [],
+    catcher: identity('writes nothing to another cluster at the address of its broker'),
+  },
+  {
+    id: 'slow-cluster-is-left',
+    file: 'src/client/cluster/metadata-source.ts',
+    find: 'startMs + config.connectTimeoutMs - clock.monotonicMs()',
+    replace: 'startMs - clock.monotonicMs()',
+    what: 'the client leaves a slow cluster as soon as a bootstrap address offers another',
+    breaks: ['CL1'],
+    scenarios: [],
+    catcher: identity('stays while a broker of its cluster responds'),
+  },
+  {
+    id: 'producer-id-outlives-its-cluster',
+    file: 'src/client/producer/produce-sender.ts',
+    find: 'queue.forgetIdentity(generation)',
+    replace: 'queue.generation = generation',
+    what: 'a producer keeps its ID in another cluster, which can give that ID to another producer',
+    breaks: ['CL1', 'P4'],
+    scenarios: [],
+    catcher: identity('continues with a producer ID of the new cluster'),
+  },
+  {
+    id: 'transaction-outlives-its-cluster',
+    file: 'src/client/producer/transaction/transaction-manager.ts',
+    find: 'this.finish().then(() => this.#session.initialize())',
+    replace: 'this.#session.initialize()',
+    what: 'a transaction that began in one cluster gets an epoch of another',
+    breaks: ['T1'],
+    scenarios: [],
+    catcher: identity('fails its open transaction at the next initTransactions'),
+  },
+  {
+    id: 'fenced-producer-starts-afresh',
+    file: 'src/client/producer/transaction/transaction-session.ts',
+    find: '...(this.#identities.get(this.#cluster.clusterId) ?? this.#identity),',
+    replace:
+      '...(this.findClusterChange() === null ? this.#identity : { producerId: -1, producerEpoch: -1 }),',
+    what: 'a producer takes its transactional ID back from a newer one after a change of cluster',
+    breaks: ['P3'],
+    scenarios: [],
+    catcher: identity('does not take the ID back from a newer producer'),
+  },
+  {
+    id: 'lease-outlives-its-cluster',
+    file: 'src/client/keys/lease-keeper.ts',
+    find: 'if (this.#generation !== this.#keeper.generation) {',
+    replace: 'if (this.#generation > this.#keeper.generation) {',
+    what: 'a client renews the lease of another holder that has the same ID in another cluster',
+    breaks: ['K3'],
+    scenarios: [],
+    catcher: identity('gives up a lock of the old cluster'),
+  },
+  {
+    id: 'suspects-come-first',
+    file: 'src/client/cluster/broker-directory.ts',
+    find: 'a.suspicion - b.suspicion ||',
+    replace: 'b.suspicion - a.suspicion ||',
+    what: 'the client keeps asking a broker that is cut off',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: faults('every reader leaves broker'),
+  },
+  {
+    id: 'stopped-brokers-are-forgotten',
+    file: 'src/client/cluster/broker-directory.ts',
+    find: 'for (const { id, address } of this.#nodes.values()) this.#former.set(id, address)',
+    replace: '',
+    what: 'an update forgets the brokers that are stopped at that moment',
+    breaks: ['S3'],
+    scenarios: [],
+    catcher: inFile('test/sim/scenarios/cut-off-broker.test.ts')(
+      'fail over to brokers that were stopped for a while',
+    ),
+  },
+  {
+    id: 'hint-for-every-fetch',
+    file: 'src/broker/partitions/replacement-hint.ts',
+    find: 'hintedAtMs.set(channel, nowMs)',
+    replace: '',
+    what: 'a leader without a quorum fails every empty fetch, and its readers spin',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: hints('gives a connection one hint in each interval'),
+  },
+  {
+    id: 'hint-instead-of-records',
+    file: 'src/broker/handlers/records/fetch.ts',
+    find: 'results.bytes === 0 && !results.hasError && request.maxWaitMs > 0 && !mayWait()',
+    replace: '!results.hasError',
+    what: 'a leader without a quorum withholds committed records',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: hints('gives a hint only to a fetch that has waited and found nothing'),
+  },
+]

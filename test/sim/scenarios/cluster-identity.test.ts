@@ -1,0 +1,263 @@
+/** A running client moves to another cluster only through its bootstrap addresses, and takes no ID of the old cluster along. */
+import { describe, expect, it } from 'vitest'
+import { recoverQuorum } from '../../../src/broker/cluster/quorum-recovery.ts'
+import { Client } from '../../../src/client/client.ts'
+import { text } from '../../../src/client/serde.ts'
+import { MirrorWorld } from '../support/mirror-world.ts'
+import { DIRECTORY, PORT, SimCluster } from '../support/sim-cluster.ts'
+
+const OPTIONS = { connectTimeoutMs: 1000, retryBackoffMs: 40, retryBackoffMaxMs: 400 }
+const record = (value) => ({ topic: 'orders', partition: 0, value })
+
+/** Two clusters of one broker. The name `service` leads to east, until `routes` says otherwise. */
+async function start({ hasTopicInWest = true } = {}) {
+  const world = await MirrorWorld.start({ seed: 'identity', brokers: 1 })
+  await world.east.createTopic('orders', { partitions: 1 })
+  if (hasTopicInWest) await world.west.createTopic('orders', { partitions: 1 })
+  const routes = { service: 'b1' }
+  const connect = (name, options = {}) => {
+    const env = world.simulation.env(name)
+    const resolve = (url) => url.replace(/(?<=\/\/)\w+/, (host) => routes[host] ?? host)
+    const network = { connect: (url, limits) => env.network.connect(resolve(url), limits) }
+    return new Client({ ...env, network }, { bootstrap: `service:${PORT}`, ...OPTIONS, ...options })
+  }
+  const moveTo = async (cluster) => {
+    const [host] = cluster.hosts
+    world.killAll(cluster === world.east ? world.west : world.east, 'crash')
+    routes.service = host.name
+    if (!host.node.isUp) await world.reviveAll(cluster)
+  }
+  const changes = () => world.east.said.filter(({ fields }) => fields.event === 'client.cluster_changed')
+  return { world, routes, connect, moveTo, changes }
+}
+
+describe('a producer', () => {
+  it('warns once, and continues with a producer ID of the new cluster', async () => {
+    const { world, connect, moveTo, changes } = await start()
+    const producer = connect('app').producer()
+    await world.run(producer.send(record('east')))
+    await moveTo(world.west)
+    for (const value of ['a', 'b']) await world.run(producer.send(record(value)))
+    expect(await world.values(world.west, 'orders')).toEqual(['0:a', '1:b'])
+    const [{ producerId }] = await world.run(world.admin(world.west).describeProducers([record('')]))
+    const { nextProducerId } = world.west.image
+    expect(producerId).toSatisfy((id) => id < nextProducerId && id >= nextProducerId - 1000)
+    expect(changes().map(({ fields }) => fields)).toMatchObject([
+      { previousClusterId: 'simulated-cluster-0001', clusterId: 'simulated-cluster-0002' },
+    ])
+  })
+
+  it('sends a batch without a response to the new cluster, and creates its topic there', async () => {
+    const { world, connect, moveTo } = await start({ hasTopicInWest: false })
+    const producer = connect('app').producer()
+    await world.run(producer.send(record('east')))
+    world.east.hosts[0].node.pause()
+    const sending = producer.send(record('in doubt'))
+    await world.pass(100)
+    await moveTo(world.west)
+    await world.run(sending, 20_000)
+    expect(await world.values(world.west, 'orders')).toEqual(['0:in doubt'])
+  })
+
+  it('stays while a broker of its cluster responds, wherever the bootstrap address leads', async () => {
+    const { world, routes, connect, changes } = await start()
+    const producer = connect('app').producer()
+    await world.run(producer.send(record('a')))
+    routes.service = 'w1'
+    const [host] = world.east.hosts
+    // Long enough for the client to ask the bootstrap address, and shorter than its connectTimeoutMs.
+    const patient = connect('patient', {
+      bootstrap: [`b1:${PORT}`, `service:${PORT}`],
+      connectTimeoutMs: 10_000,
+    })
+    const slow = patient.producer()
+    await world.run(slow.send(record('b')))
+    host.node.pause()
+    const sending = slow.send(record('c'))
+    await world.pass(8000)
+    host.node.resume()
+    await world.run(sending)
+    await world.run(producer.send(record('d')))
+    expect(await world.values(world.east, 'orders')).toEqual(['0:a', '1:b', '2:c', '3:d'])
+    expect(changes()).toEqual([])
+  })
+
+  it('stays if only an old connection to its broker is dead', async () => {
+    const { world, connect, changes } = await start()
+    const client = connect('app', { bootstrap: [`b1:${PORT}`, `w1:${PORT}`], connectTimeoutMs: 10_000 })
+    await world.run(client.connect())
+    world.killAll(world.east, 'power cut')
+    await world.reviveAll(world.east)
+    await world.run(client.producer({ idempotent: false }).send(record('a')))
+    expect(await world.values(world.east, 'orders')).toEqual(['0:a'])
+    expect(changes()).toEqual([])
+  })
+
+  it('leaves a silent cluster after connectTimeoutMs', async () => {
+    const { world, routes, connect } = await start()
+    const producer = connect('app').producer()
+    await world.run(producer.send(record('east')))
+    world.simulation.network.partition(['app'], ['b1'])
+    routes.service = 'w1'
+    await world.run(producer.send(record('west')), 15_000)
+    expect(await world.values(world.west, 'orders')).toEqual(['0:west'])
+  })
+
+  it('CL1: writes nothing to another cluster at the address of its broker, also while its own is down', async () => {
+    const { world, routes, connect, changes } = await start({ hasTopicInWest: false })
+    const producer = connect('app').producer({ acks: 0, idempotent: false })
+    await world.run(producer.send(record('a')))
+    await world.pass(1000)
+    world.killAll(world.east, 'crash')
+    Object.assign(routes, { b1: 'w1' })
+    await world.pass(1000)
+    const sending = Promise.all([producer.send(record('b')), producer.send({ topic: 'new', value: 'c' })])
+    await world.pass(20_000)
+    expect([...world.west.image.topicsByName.keys()]).toEqual([])
+    expect(world.east.said.map(({ fields }) => fields.error?.message)).toContain(
+      `Cannot connect to b1:${PORT}: the broker belongs to cluster "simulated-cluster-0002", expected "simulated-cluster-0001"`,
+    )
+    delete routes.b1
+    await world.reviveAll(world.east)
+    await world.run(sending)
+    expect(changes()).toEqual([])
+  })
+})
+
+describe('a transactional producer', () => {
+  const write = (producer, value) => producer.transaction((transaction) => transaction.send(record(value)))
+
+  it.each([
+    ['commit', 1],
+    ['commit', 'auto'],
+    ['send', 1],
+    ['send', 'auto'],
+    ['initTransactions', 'auto'],
+  ])(
+    'fails its open transaction at the next %s, and continues (protocol %s)',
+    async (step, transactionProtocol) => {
+      const { world, connect, moveTo } = await start()
+      const client = connect('app')
+      const producer = client.producer({ transactionalId: 'job', transactionProtocol })
+      const open = await world.run(producer.beginTransaction())
+      await world.run(open.send(record('first half')))
+      await moveTo(world.west)
+      await world.run(client.admin().listTopics())
+      if (step === 'send') await expect(world.run(open.send(record('second half')))).rejects.toThrow()
+      if (step === 'initTransactions') await world.run(producer.initTransactions())
+      await expect(world.run(open.commit())).rejects.toMatchObject({ kind: 'abortable' })
+      await world.run(write(producer, 'next'))
+      expect(await world.values(world.west, 'orders')).toEqual(['0:next'])
+    },
+  )
+
+  it('cannot learn the outcome of a commit that the old cluster may have got, and continues', async () => {
+    const { world, connect, moveTo } = await start()
+    const producer = connect('app').producer({ transactionalId: 'job' })
+    const open = await world.run(producer.beginTransaction())
+    await world.run(open.send(record('a')))
+    world.east.hosts[0].node.pause()
+    const committing = open.commit().catch((error) => error)
+    await world.pass(100)
+    await moveTo(world.west)
+    expect(await world.run(committing)).toMatchObject({ kind: 'unknown', retriable: false })
+    const next = await world.run(producer.beginTransaction())
+    await world.run(next.send(record('b')))
+    await expect(world.run(open.commit())).rejects.toMatchObject({ kind: 'unknown' })
+    await world.run(next.abort())
+    expect(await world.values(world.west, 'orders')).toEqual([])
+  })
+
+  it('does not take the ID back from a newer producer, in either cluster', async () => {
+    const { world, connect, moveTo } = await start()
+    const [client, other] = [connect('app'), connect('other')]
+    const [zombie, returning] = ['a', 'b'].map((transactionalId) => client.producer({ transactionalId }))
+    for (const producer of [zombie, returning]) await world.run(write(producer, 'old'))
+    await world.run(write(other.producer({ transactionalId: 'b' }), 'newer in east'))
+    await moveTo(world.west)
+    await world.run(other.admin().listTopics())
+    await world.run(write(other.producer({ transactionalId: 'a' }), 'newer in west'))
+    await world.run(client.admin().listTopics())
+    await expect(world.run(write(zombie, 'zombie'))).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
+    await world.run(write(returning, 'west'))
+    await moveTo(world.east)
+    await world.run(client.admin().listTopics())
+    for (const producer of [zombie, returning])
+      await expect(world.run(write(producer, 'zombie'))).rejects.toMatchObject({ code: 'PRODUCER_FENCED' })
+  })
+})
+
+it('gives up a lock of the old cluster, and leaves alone the lease with the same ID in the new one', async () => {
+  const { world, connect, moveTo } = await start()
+  const hold = (client) =>
+    new Promise((resolve) => {
+      const work = (lock) => (resolve(lock), new Promise((end) => lock.signal.addEventListener('abort', end)))
+      client.lock('leader', work).catch(() => undefined)
+    })
+  const old = await world.run(hold(connect('app')))
+  const current = await world.run(hold(world.west.client('rival')))
+  expect(current.token).toBe(old.token)
+  await moveTo(world.west)
+  await world.pass(30_000)
+  expect([old.signal.aborted, current.signal.aborted]).toEqual([true, false])
+})
+
+it('makes a call that is not retried succeed in the new cluster', async () => {
+  const { world, connect, moveTo, routes } = await start()
+  const admin = connect('app', { bootstrap: `b1:${PORT}` }).admin()
+  await world.run(admin.listTopics())
+  await moveTo(world.west)
+  routes.b1 = 'w1'
+  await world.pass(1000)
+  expect(await world.run(admin.describeConfigs([{ type: 'broker', name: '1' }]))).toHaveLength(1)
+})
+
+it('follows the switch of a mirror and its return, and reads every record once', async () => {
+  const { world, connect, moveTo, changes } = await start({ hasTopicInWest: false })
+  const client = connect('app')
+  const [producer, job] = [client.producer(), client.producer({ transactionalId: 'job' })]
+  const seen = []
+  const read = async () => {
+    for await (const { value } of client.consumer({ topics: ['orders'], from: 'beginning', value: text }))
+      seen.push(value)
+  }
+  const reading = read()
+  const write = async (place) => {
+    await world.run(producer.send(record(place)))
+    await world.run(job.transaction((transaction) => transaction.send(record(`job in ${place}`))))
+    await world.run(() => seen.includes(`job in ${place}`))
+  }
+  const switchOver = async (source, target) => {
+    const instance = world.follow(source, target)
+    await world.pass(5000)
+    await world.command('switch', source, target)
+    await instance.stop()
+    await moveTo(target)
+  }
+  await write('east')
+  await switchOver(world.east, world.west)
+  await write('west')
+  await world.reviveAll(world.east)
+  await world.command('return', world.west, world.east)
+  await switchOver(world.west, world.east)
+  await write('east again')
+  await world.run(client.close().then(() => reading))
+  expect(seen).toEqual(['east', 'west', 'east again'].flatMap((place) => [place, `job in ${place}`]))
+  expect(changes().filter(({ node }) => node === 'app')).toHaveLength(2)
+})
+
+it('continues after a quorum recovery, which keeps the ID of the cluster', async () => {
+  const cluster = await SimCluster.start({ seed: 'recovered' })
+  await cluster.createTopic('orders')
+  const producer = cluster.client('app').producer()
+  await cluster.run(producer.send(record('a')))
+  for (const host of cluster.hosts) cluster.kill(host, 'power cut')
+  const [survivor, ...lost] = cluster.hosts
+  const sending = producer.send(record('b'))
+  for (const host of lost) cluster.wipe(host)
+  survivor.node.restart()
+  await cluster.run(recoverQuorum(survivor.node.env, DIRECTORY, false))
+  await cluster.run(Promise.all(cluster.hosts.map((host) => cluster.revive(host))))
+  expect(await cluster.run(sending)).toMatchObject({ offset: 1 })
+  expect(cluster.said.filter(({ fields }) => fields.event === 'client.cluster_changed')).toEqual([])
+})
