@@ -93,3 +93,30 @@ it('lets a handler that has its partition rewind the group', async () => {
   const [{ offset }] = await scene.world.run(consumer.committed())
   expect(offset).toBe(0)
 })
+
+it('does not let a slow handler move the group behind what another member has committed meanwhile', async () => {
+  await using scene = await startScene({ t: 1 })
+  const { world } = scene
+  await scene.send(repeat('v', 20))
+  const slow = scene.member({ commit: 'manual' })
+  let resume
+  let ended
+  void slow.run(async ({ offset }) => {
+    await new Promise((resolve) => (resume = resolve))
+    await (ended = slow.commit(at(offset + 1)))
+  })
+  await world.run(() => resume !== undefined)
+  world.partition(['a'], ['b1'])
+  const other = scene.member({}, world.client('b'))
+  let last = -1
+  void other.run(({ offset }) => void (last = offset))
+  await world.run(() => last === 19, { limitMs: 120_000 })
+  await world.run(other.close())
+  world.heal()
+  await world.run(scene.sleep(20_000))
+  expect(slow.assignment).toHaveLength(1)
+  resume()
+  await world.run(() => ended !== undefined)
+  await world.run(ended)
+  expect(await scene.committed()).toBe(20)
+})
