@@ -124,7 +124,7 @@ it('rejects invalid arguments by name, before it connects', async () => {
   await expect(queue.run(() => undefined, { concurrency: 0 })).rejects.toThrow('Cannot use concurrency')
   await expect(client.admin().configureQueue('g', { retries: 3 })).rejects.toThrow("unknown option 'retries'")
   await expect(client.admin().redriveDeadLetters('g', { validateOnly: true })).rejects.toThrow(
-    'unknown option',
+    'redriveDeadLetters has no dry run',
   )
   await queue.close()
   await expect(queue.run(() => undefined)).rejects.toMatchObject({ code: 'CLIENT_CLOSED' })
