@@ -12,7 +12,7 @@ import { parsePort, parseSetting } from '../arguments.ts'
 import { decodeText } from '../decode-text.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { formatListeners } from './listener-flags.ts'
+import { formatListeners, loopbackSettings } from './listener-flags.ts'
 import { localFiles } from './local-files.ts'
 
 export interface BrokerOptions {
@@ -96,8 +96,9 @@ export async function brokerSources(
 function setListeners(
   flags: Flags,
   options: BrokerOptions,
-  { listeners, advertisedListeners }: BrokerConfig,
+  config: BrokerConfig,
 ): void {
+  const { listeners, advertisedListeners } = config
   if (options.port === undefined && options.host === undefined) return
   const flag = options.port === undefined ? '--host' : '--port'
   const [listener] = listeners
@@ -110,6 +111,8 @@ function setListeners(
   }
   const changed = { ...listener, port: options.port ?? listener.port, host: options.host ?? listener.host }
   flags.set('listeners', { value: formatListeners([changed]), flag })
+  if (options.host === undefined)
+    for (const [key, value] of Object.entries(loopbackSettings(config))) flags.set(key, { value, flag })
   if (listener.isKafkaStyle !== true) return
   // A server.properties repeats the bound address in advertised.listeners, which has to follow the flags.
   const advertised = advertisedListeners.map((each) => ({

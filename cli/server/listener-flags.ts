@@ -38,6 +38,11 @@ export function listenerSettings({ listeners, advertisedListeners }: ListenerSet
   }
 }
 
+/** For a command that writes `listeners` itself: that alone would turn off the default of serving `::1`. */
+export function loopbackSettings({ addsIpv6Loopback }: BrokerConfig): Settings {
+  return addsIpv6Loopback ? { 'listeners.ipv6.loopback.enable': 'true' } : {}
+}
+
 const acceptsPeers = ({ protocol }: Listener): boolean => protocol !== 'kafka'
 
 export function withPeerListener(listeners: readonly Listener[]): readonly Listener[] {

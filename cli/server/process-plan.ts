@@ -13,7 +13,7 @@ import { EXIT } from '../exit-codes.ts'
 import type { Settings } from '../../src/env/node/launch/cluster-settings.ts'
 import { defaultsOf, secretVariables } from './child-settings.ts'
 import type { Inherited } from './child-settings.ts'
-import { listenerSettings, planAddresses } from './listener-flags.ts'
+import { listenerSettings, loopbackSettings, planAddresses } from './listener-flags.ts'
 import type { Listener, ListenerSettings } from './listener-flags.ts'
 import { NODE_ID_STRIDE, processDirectory, processNodeId } from './process-directories.ts'
 import type { BrokerPlan } from './supervisor.ts'
@@ -56,6 +56,7 @@ export async function planProcesses(
         ...(index > 0 && nonVoterSettings(config)),
         ...shared,
         ...listenerSettings(node),
+        ...loopbackSettings(config),
         'node.id': String(nodeId),
       },
       // A new directory is bound to a cluster ID only once the cluster has accepted the first process.

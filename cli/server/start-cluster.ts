@@ -20,6 +20,7 @@ import type { Inherited } from './child-settings.ts'
 import {
   checkPortRanges,
   listenerSettings,
+  loopbackSettings,
   peerAddressOf,
   planAddresses,
   withPeerListener,
@@ -76,6 +77,7 @@ async function planCluster(count: number, config: BrokerConfig, inherited: Inher
       ...defaultsOf(config, { 'broker.rack': hostname(), ...replicationSettings(count) }),
       ...memberSettings(index + 1, clusterId, addresses),
       ...listenerSettings(node),
+      ...loopbackSettings(config),
     },
   }))
 }

@@ -111,6 +111,13 @@ export interface ListenOptions {
   /** 0 takes any free port; `Listener.port` tells which. */
   readonly port: number
   /**
+   * Also listens on the same port of `::1`, if that is possible. Its clients are reported and counted as `127.0.0.1`. Adapters
+   * without IP addresses ignore it.
+   *
+   * @internal
+   */
+  readonly addsIpv6Loopback?: boolean
+  /**
    * What the port speaks: `kafka` over raw TCP, `websocket` upgrades, plain `http` requests. The first byte of a
    * connection decides among them.
    */

@@ -38,6 +38,8 @@ import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
+const IPV6_LOOPBACK_KEY = staticConfigShape.addsIpv6Loopback.name
+
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
 export interface BrokerConfig
@@ -141,6 +143,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   const config = {
     ...typed,
     ...topology,
+    addsIpv6Loopback: typed.addsIpv6Loopback || !(given.has('listeners') || given.has(IPV6_LOOPBACK_KEY)),
     given: entries,
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
     warnings: report.warnings,

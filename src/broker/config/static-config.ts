@@ -128,6 +128,13 @@ export const staticConfigShape = {
     'any://127.0.0.1:9092',
     'Addresses to bind. any and named listeners serve Kafka over TCP, WebSocket and HTTP on one port; kafka serves only TCP; http only WebSocket and HTTP. Port 0 picks a free port. A PLAINTEXT listener, the default, does not authenticate clients; see listener.security.protocol.map.',
   ),
+  addsIpv6Loopback: booleanConfig({
+    name: 'listeners.ipv6.loopback.enable',
+    fallback: 'false',
+    update: 'read-only',
+    documentation:
+      'Whether a listener on 127.0.0.1 also serves ::1 where it can, so that localhost always leads to it. Its clients count as 127.0.0.1 in ACLs, quotas, limits and logs. The default is true if neither listeners nor --host is given.',
+  }),
   advertisedListeners: listenersConfig(
     'advertised.listeners',
     '',

@@ -225,6 +225,7 @@ export class Listeners {
         {
           host: spec.host,
           port: spec.port,
+          addsIpv6Loopback: addsIpv6Loopback(config, spec),
           protocols: portProtocols[isOnControllerListener(config, spec.name) ? 'any' : spec.protocol],
           limits: config,
           keepsUnusedConnections:
@@ -480,6 +481,12 @@ export class Listeners {
 
 function principalOf(tlsUser: string | null): Principal {
   return tlsUser === null ? ANONYMOUS : { name: tlsUser }
+}
+
+/** Nodes use the exact address of a controller listener. Another listener with the same port may be the one for `::1`. */
+function addsIpv6Loopback(config: BrokerConfig, spec: ListenerSpec): boolean {
+  const sharesPort = spec.port !== 0 && config.listeners.some((each) => each !== spec && each.port === spec.port)
+  return config.addsIpv6Loopback && spec.host === '127.0.0.1' && spec.isController !== true && !sharesPort
 }
 
 /** An address that listens on every interface is no address to connect to. */

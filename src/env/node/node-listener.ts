@@ -26,7 +26,7 @@ import { errnoOf } from './file-errors.ts'
 import { openHttpDoor } from './http-door.ts'
 import type { HttpDoor } from './http-door.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
-import { addressOf, remoteOf } from './socket-connection.ts'
+import { addressOf, ipv4LoopbackAliases, remoteOf } from './socket-connection.ts'
 import { TcpConnection } from './tcp-connection.ts'
 import { TlsAcceptor } from './tls/acceptor.ts'
 import { toUnexpectedError, unexpectedErrorLog } from './unexpected-error.ts'
@@ -68,6 +68,8 @@ export class NodeListener implements Listener {
   readonly #accept: (connection: Connection) => void
   readonly #logUnexpected: LogUnexpected
   readonly #server: Server
+  /** See `addsIpv6Loopback`. It shares every count and limit with `#server`. */
+  #ipv6Server: Server | null = null
   readonly #door: HttpDoor | null
   readonly #tls: TlsAcceptor | null
   readonly #deadlines: Deadlines
@@ -129,10 +131,7 @@ export class NodeListener implements Listener {
                 port: this.port,
               }),
           })
-    this.#server = createServer(
-      { pauseOnConnect: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
-      (socket) => this.#guard(socket, () => this.#onSocket(socket)),
-    )
+    this.#server = this.#createServer()
   }
 
   static async open(
@@ -142,14 +141,10 @@ export class NodeListener implements Listener {
     accept: (connection: Connection) => void,
   ): Promise<NodeListener> {
     const listener = new NodeListener(options, clock, logger, accept)
-    const server = listener.#server
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', (error) => reject(toListenError(error, options)))
-      server.listen({ host: options.host, port: options.port, backlog: BACKLOG }, resolve)
+    await listener.#bind(listener.#server, options.host, options.port).catch((error: unknown) => {
+      throw toListenError(error as Error, options)
     })
-    server.on('error', (error) =>
-      logger.warn('Cannot accept a connection', { event: 'network.accept_failed', error }),
-    )
+    if (options.addsIpv6Loopback === true) await listener.#addIpv6Loopback()
     return listener
   }
 
@@ -157,6 +152,7 @@ export class NodeListener implements Listener {
   unref(): void {
     this.#isUnreferenced = true
     this.#server.unref()
+    this.#ipv6Server?.unref()
   }
 
   get host(): string {
@@ -175,8 +171,52 @@ export class NodeListener implements Listener {
   async close(): Promise<void> {
     // `close` calls back only when the last connection has ended; that it listens no more is so at once.
     this.#server.close()
+    this.#ipv6Server?.close()
     for (const socket of this.#newcomers.keys()) socket.destroy()
     await new Promise<void>((resolve) => this.#clock.endOfTurn(resolve))
+  }
+
+  #createServer(): Server {
+    const server = createServer(
+      { pauseOnConnect: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      (socket) => {
+        if (server !== this.#server) ipv4LoopbackAliases.add(socket)
+        this.#guard(socket, () => this.#onSocket(socket))
+      },
+    )
+    return server
+  }
+
+  async #bind(server: Server, host: string, port: number): Promise<void> {
+    await new Promise<void>((resolve, reject) => {
+      server.once('error', reject)
+      server.listen({ host, port, backlog: BACKLOG }, resolve)
+    })
+    server.on('error', (error) =>
+      this.#logger.warn('Cannot accept a connection', { event: 'network.accept_failed', error }),
+    )
+  }
+
+  /** On macOS and Windows, `localhost` is `::1` first. A failure stops no start, because many machines have no IPv6. */
+  async #addIpv6Loopback(): Promise<void> {
+    const { port } = this
+    const server = this.#createServer()
+    try {
+      await this.#bind(server, '::1', port)
+      this.#ipv6Server = server
+    } catch (error) {
+      // Windows reports EACCES for a port that another program holds exclusively.
+      if (['EADDRINUSE', 'EACCES'].includes(errnoOf(error)))
+        this.#logger.warn(
+          `Cannot listen on [::1]:${port}: the address is in use, so clients of localhost:${port} may reach another program. Stop that program, choose another port, or connect to 127.0.0.1:${port}`,
+          { event: 'network.ipv6_loopback_in_use', port },
+        )
+      else
+        this.#logger.debug(`Cannot listen on [::1]:${port}; serving only 127.0.0.1`, {
+          event: 'network.ipv6_loopback_unavailable',
+          error,
+        })
+    }
   }
 
   #onSocket(accepted: Socket): void {
@@ -209,6 +249,7 @@ export class NodeListener implements Listener {
     // TLS takes over the handle of the socket: see `#onSecure`.
     const reads = tls === null ? DirectReads.adopt(accepted) : null
     const socket = reads?.socket ?? accepted
+    if (ipv4LoopbackAliases.has(accepted)) ipv4LoopbackAliases.add(socket)
     if (this.#isUnreferenced) socket.unref()
     if (++this.#connectionCount === 1) this.#deadlines.add(this.#unfinished)
     this.#countByAddress.set(address, ofAddress + 1)
@@ -292,6 +333,7 @@ export class NodeListener implements Listener {
       secure.destroy()
       return
     }
+    if (ipv4LoopbackAliases.has(raw)) ipv4LoopbackAliases.add(secure)
     newcomer.reads = DirectReads.adoptTls(secure)
     this.#newcomers.delete(raw)
     this.#newcomers.set(secure, newcomer)

@@ -402,7 +402,11 @@ export function remoteOf(socket: Socket): string {
   return `${address.includes(':') ? `[${address}]` : address}:${socket.remotePort ?? 0}`
 }
 
+/** Sockets that came in by the `::1` of a listener on `127.0.0.1`. Rules and limits for that address apply to them. */
+export const ipv4LoopbackAliases = new WeakSet<Socket>()
+
 export function addressOf(socket: Socket): string {
+  if (socket.remoteAddress === '::1' && ipv4LoopbackAliases.has(socket)) return '127.0.0.1'
   return (socket.remoteAddress ?? 'unknown').replace(/^::ffff:(?=\d+\.)/, '')
 }
 

@@ -154,3 +154,20 @@ describe('Listeners', () => {
     expect(stuck.isClosed).toBe(true)
   })
 })
+
+it.each([
+  [{}, [true]],
+  [{ 'listeners.ipv6.loopback.enable': 'false' }, [false]],
+  [{ listeners: 'any://127.0.0.1:9092' }, [false]],
+  [
+    {
+      'listeners.ipv6.loopback.enable': 'true',
+      listeners: 'a=any://127.0.0.1:1,b=any://0.0.0.0:2,c=any://127.0.0.1:3,d=any://[::1]:3',
+    },
+    [true, false, false, false],
+  ],
+])('with %j, the listeners that add ::1 are %j', async (settings, expected) => {
+  const { listeners, opened } = open(settings)
+  await listeners
+  expect(opened.map(({ options }) => options.addsIpv6Loopback)).toEqual(expected)
+})
