@@ -2,6 +2,7 @@
 import { readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { Command } from 'commander'
+import { isFileManagerFile } from '../../src/base/file-manager-files.ts'
 import type { DumpedBatch } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
@@ -211,7 +212,7 @@ async function findSegments(path: string): Promise<readonly string[]> {
     })
   })
   if (!found.isDirectory()) return [path]
-  const names = (await readdir(path)).filter((name) => name.endsWith('.log')).sort()
+  const names = (await readdir(path)).filter((name) => name.endsWith('.log') && !isFileManagerFile(name)).sort()
   if (names.length > 0) return names.map((name) => join(path, name))
   throw new CommandError(
     EXIT.notFound,

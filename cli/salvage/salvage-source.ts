@@ -1,6 +1,7 @@
 /** The files that `millrace salvage` reads, and what they hold. */
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
+import { isFileManagerFile } from '../../src/base/file-manager-files.ts'
 import { readBatchRecords, salvageBatches } from '../../src/index.ts'
 import type { SalvageRange } from '../../src/index.ts'
 import type { Context } from '../context.ts'
@@ -38,7 +39,7 @@ export async function findFiles(given: readonly string[]): Promise<string[]> {
       const message = `Cannot read ${path}: there is no such file or directory`
       throw new CommandError(EXIT.notFound, message, 'Run the command on the machine of that broker')
     })
-    const names = stats.isDirectory() ? (await readdir(path)).filter((name) => name.endsWith('.log')) : null
+    const names = stats.isDirectory() ? (await readdir(path)).filter((name) => name.endsWith('.log') && !isFileManagerFile(name)) : null
     if (names?.length === 0)
       throw new CommandError(
         EXIT.notFound,

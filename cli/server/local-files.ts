@@ -1,5 +1,6 @@
 /** Lets the settings loader see this machine's files. The loader reports what is missing, so errors become absent values. */
 import { accessSync, constants, readdirSync, readFileSync, statSync } from 'node:fs'
+import { isFileManagerFile } from '../../src/base/file-manager-files.ts'
 import type { ConfigSources } from '../../src/index.ts'
 
 /** Far above any keystore or JAAS file. */
@@ -11,7 +12,7 @@ export const localFiles: NonNullable<ConfigSources['localFiles']> = {
       const stats = statSync(path)
       return stats.isFile() && stats.size <= FILE_BYTES_MAX ? readFileSync(path) : null
     }),
-  list: (directory) => attempt(() => readdirSync(directory)) ?? [],
+  list: (directory) => attempt(() => readdirSync(directory).filter((name) => !isFileManagerFile(name))) ?? [],
   isMountPoint: (directory) =>
     (attempt(() => readFileSync('/proc/self/mounts', 'utf8')) ?? '').includes(` ${directory} `),
   isWritable: (directory) =>

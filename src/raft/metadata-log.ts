@@ -2,6 +2,7 @@
  * Opens and validates a node's stored metadata. The log, the snapshots and `quorum-state` must be consistent, or the
  * node does not start (docs/development/faults.md ST-5, M10). Corrupt files are left untouched for inspection.
  */
+import { isFileManagerFile } from '../base/file-manager-files.ts'
 import type { FileSystem, Logger } from '../env/index.ts'
 import { LOG_SUFFIX, METADATA_TOPIC } from '../log/fs/file-names.ts'
 import { DEFAULT_LOG_CONFIG } from '../log/log-config.ts'
@@ -54,6 +55,7 @@ export async function hasNeverJoined(files: FileSystem, dataDirectory: string): 
   const directory = `${dataDirectory}/${METADATA_DIRECTORY}`
   if ((await files.stat(directory)) === null) return true
   for (const name of await files.list(directory)) {
+    if (isFileManagerFile(name)) continue
     if (name === QUORUM_STATE_FILE || name.includes('.checkpoint')) return false
     if (name.endsWith(LOG_SUFFIX) && (await files.stat(`${directory}/${name}`))!.size > 0) return false
   }

@@ -16,7 +16,7 @@
  * Limits. Two machines that share a directory over a network file system are not kept apart; Millrace wants a local
  * disk. Two containers that both take over the same stale `.lock` within the same millisecond are kept apart by
  * moving it aside under a name of one's own and looking at what was moved; a third that comes into that very
- * moment could slip in. On a file system without sockets (some FUSE ones) only the abstract name protects. Any
+ * moment could slip in. On a file system without sockets (exFAT, some FUSE ones) only the abstract name protects. Any
  * local user can bind the abstract name first and so keep a broker from starting; that harms no data.
  */
 import { createHash, randomUUID } from 'node:crypto'
@@ -107,8 +107,9 @@ async function takeSocketFile(directory: string): Promise<DirectoryLock> {
     try {
       server = await listen(`${holder.path}/${ownPath.slice(directory.length + 1)}`, directory)
     } catch (error) {
-      if (hasNoSockets(error)) return { release: () => Promise.resolve() }
-      throw error
+      if (!(await hasNoSockets(error, ownPath))) throw error
+      await fs.rm(ownPath, { force: true })
+      return { release: () => Promise.resolve() }
     }
     const ownInode = await inodeOf(ownPath)
     // `link` fails when the name exists, so of two that found nothing one gets it.
@@ -159,7 +160,10 @@ async function openForSocket(directory: string): Promise<{ readonly path: string
   return { path: `/proc/self/fd/${handle.fd}`, close: () => handle.close() }
 }
 
-function hasNoSockets(error: unknown): boolean {
+/** @param path - Of the socket that could not be bound. */
+async function hasNoSockets(error: unknown, path: string): Promise<boolean> {
+  // A FUSE driver such as that of exFAT creates a regular file instead, and Linux then reports EIO. A failed disk creates none.
+  if (errnoOf(error) === 'EIO') return (await fs.lstat(path).catch(() => null))?.isFile() === true
   return ['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL'].includes(errnoOf(error))
 }
 

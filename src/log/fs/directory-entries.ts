@@ -2,6 +2,7 @@
  * Distinguishes log directories from entries that only have such a name, like `photos-2024`. The content decides: a broker never
  * opens, renames or removes an entry that holds none of its files. Control plane.
  */
+import { isFileManagerFile } from '../../base/file-manager-files.ts'
 import { FileError, type FileSystem } from '../../env/index.ts'
 import { isUnreadable } from './atomic-file.ts'
 import { isLeftoverName, isOwnFileName, META_PROPERTIES, PARTITION_METADATA } from './file-names.ts'
@@ -13,7 +14,7 @@ export type EntryKind = 'log' | 'unfinished' | 'empty' | 'foreign' | 'inaccessib
 export async function classifyEntry(files: Pick<FileSystem, 'list'>, path: string): Promise<EntryKind> {
   let names
   try {
-    names = await files.list(path)
+    names = (await files.list(path)).filter((name) => !isFileManagerFile(name))
   } catch (error) {
     // Opening the log reports the device error.
     if (isUnreadable(error)) return 'log'

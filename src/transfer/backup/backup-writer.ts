@@ -2,12 +2,16 @@
  * Writes the files of a backup. `SHA256SUMS` is written last, after everything else is synced, so a directory without it is an
  * interrupted backup. Files are readable by their owner only.
  */
+import { isFileManagerFile } from '../../base/file-manager-files.ts'
 import { TransferError } from '../transfer-error.ts'
 import { observed } from './backup-directory.ts'
 import type { BackupDirectory, Chunks } from './backup-directory.ts'
 import { checksumList, CHECKSUMS_FILE, MANIFEST_FILE } from './checksums.ts'
 import { formatManifest, MANIFEST_BYTES_MAX } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
+
+/** The root of an empty volume has these on Linux, macOS or Windows. */
+const VOLUME_ENTRIES: ReadonlySet<string> = new Set(['lost+found', '.fseventsd', '.Spotlight-V100', '.TemporaryItems', '.Trashes', '$RECYCLE.BIN', 'System Volume Information'])
 
 export interface WrittenFile {
   readonly fileBytes: number
@@ -23,8 +27,7 @@ export class BackupWriter {
 
   /** @throws {TransferError} If the directory is not empty. */
   static async create(directory: BackupDirectory): Promise<BackupWriter> {
-    // The root of a fresh volume has this entry.
-    if ((await directory.create()).some((name) => name !== 'lost+found')) {
+    if ((await directory.create()).some((name) => !VOLUME_ENTRIES.has(name) && !isFileManagerFile(name))) {
       throw new TransferError(
         'failed',
         `Cannot write a backup to ${directory.path}: the directory is not empty`,

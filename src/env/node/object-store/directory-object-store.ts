@@ -12,6 +12,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { FILE_BUSY_HINT } from '../../files.ts'
+import { isFileManagerFile } from '../../../base/file-manager-files.ts'
 import { checkDirectory, checkKey, describeRemoval, isValidName, storeError } from '../../object-names.ts'
 import { ObjectStoreError } from '../../object-store.ts'
 import type { ByteRange, ListedObject, ObjectStore } from '../../object-store.ts'
@@ -248,7 +249,7 @@ export class DirectoryObjectStore implements ObjectStore {
   async #readNames(call: StoreCall, path: string): Promise<string[]> {
     const entries = await this.#attempt(call, MISSING, () => fs.readdir(path, { withFileTypes: true }))
     return (entries ?? [])
-      .filter((entry) => isValidName(entry.name) && (entry.isFile() || entry.isDirectory()))
+      .filter((entry) => isValidName(entry.name) && (entry.isFile() ? !isFileManagerFile(entry.name) : entry.isDirectory()))
       .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
   }
 
