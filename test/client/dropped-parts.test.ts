@@ -1,7 +1,7 @@
 /** What the application has dropped is freed, and what it keeps goes on where it was. */
 import { describe, expect, it } from 'vitest'
 import { text } from '../../src/index.ts'
-import { heldBytes } from '../support/held-memory.ts'
+import { collectGarbage } from '../support/held-memory.ts'
 import { startScene } from './group/service-scene.ts'
 import { batchesOf, produced, ScriptedBroker } from './scripted-broker.ts'
 
@@ -41,7 +41,7 @@ it.each(Object.keys(USES))('frees %s, with its connections', async (name) => {
   const { world, driver } = scene
   await scene.send(['a'])
   const references = []
-  // V8 may keep the first and the last in its caches.
+  // The simulated broker shares this heap. It keeps the first queue's connection, whose abort reason has that queue in its stack trace.
   for (let count = 0; count < 4; count++) {
     await world.run(async () => void references.push(new WeakRef(await USES[name](driver))))
     await scene.send(['a'])
@@ -49,8 +49,8 @@ it.each(Object.keys(USES))('frees %s, with its connections', async (name) => {
   await world.run(scene.sleep(11_000))
   expect(driver.stats().connections.open).toBeLessThanOrEqual(2)
   await new Promise((resolve) => setImmediate(resolve))
-  heldBytes()
-  expect(references.slice(1, -1).map((one) => one.deref() !== undefined)).toEqual([false, false])
+  collectGarbage()
+  expect(references.slice(1).map((one) => one.deref() !== undefined)).toEqual([false, false, false])
 })
 
 describe('an idle part that the application keeps', () => {
@@ -103,7 +103,7 @@ it('close() flushes a dropped producer, and aborts the transaction of another', 
     void client.producer({ lingerMs: 50_000 }).send({ topic: 't', value: 'lingering' })
     await scene.sleep(5_000)
   })
-  heldBytes()
+  collectGarbage()
   await world.run(client.close())
   await world.run(scene.sleep(1_000))
   expect((await scene.read('t')).map(({ value }) => value)).toEqual(['lingering'])

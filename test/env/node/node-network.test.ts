@@ -14,6 +14,7 @@ import { NodeClock } from '../../../src/env/node/node-clock.ts'
 import { lineLogger } from '../../../src/env/node/node-logger.ts'
 import { NodeNetwork } from '../../../src/env/node/node-network.ts'
 import { writeMaskedHeader } from '../../../src/env/node/websocket-connection.ts'
+import { collectGarbage } from '../../support/held-memory.ts'
 
 const LIMITS: ListenLimits = {
   messageBytesMax: 1024 * 1024,
@@ -176,6 +177,7 @@ describe('NodeListener over TCP', () => {
 
   test('X1: many that announce the largest size and send nothing cost next to no memory', async () => {
     const server = await serve({ messageBytesMax: 100 * 1024 * 1024 })
+    collectGarbage() // Buffers that earlier tests dropped could be freed meanwhile, and hide the growth.
     const before = process.memoryUsage()
     const announcers = await Promise.all(Array.from({ length: 300 }, () => raw(server)))
     for (const socket of announcers) socket.write(Buffer.concat([int32(100 * 1024 * 1024), Buffer.from('x')]))
