@@ -1,5 +1,7 @@
+import { readdirSync } from 'node:fs'
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BUILT, fromBuild } from './test/support/from-build.ts'
+import { LONG_RUNNING, QUICK_SCENARIOS } from './test/support/suites.ts'
 
 /**
  * They change the working directory, the environment or the language, or weigh the memory of their process. The files of all other
@@ -7,6 +9,7 @@ import { BUILT, fromBuild } from './test/support/from-build.ts'
  */
 const ALONE = [
   'test/bench/peers/rabbitmq.test.ts',
+  'test/client/dropped-parts.test.ts',
   'test/env/node/broker-heap.test.ts',
   'test/env/node/node-network.test.ts',
   'test/records/compression/codecs.test.ts',
@@ -20,6 +23,13 @@ const SIMULATED = [
   'test/{controller,raft,replication}/**/*.slow.test.ts',
   'test/{coordinator/groups,log/cleanup,log/journal,log/recovery,log/transactions}/**/*.slow.test.ts',
   'test/sim/scenarios/**/*.slow.test.ts',
+]
+/** Slow tests that also run on every supported Node: see test/support/suites.ts. */
+const PORTABLE = [
+  ...LONG_RUNNING,
+  ...readdirSync(new URL('test/sim/scenarios', import.meta.url))
+    .map((name) => `test/sim/scenarios/${name}`)
+    .filter((path) => /(?<!\.slow|\.long)\.test\.ts$/.test(path) && !QUICK_SCENARIOS.includes(path)),
 ]
 /** Slow tests that add network interfaces. Chromium then aborts its requests (ERR_NETWORK_CHANGED), so these run after all others. */
 const CHANGING_NETWORK = ['test/e2e/cluster-faults.slow.test.ts']
@@ -57,7 +67,7 @@ export default defineConfig(({ mode }) => {
           test: {
             name: 'sharing',
             include: ['test/**/*.test.ts'],
-            exclude: [...FIRST, ...ALONE, ...REPLACING, ...COMPAT, ...SLOW, ...LONG],
+            exclude: [...FIRST, ...ALONE, ...REPLACING, ...COMPAT, ...SLOW, ...PORTABLE, ...LONG],
             isolate: false,
             execArgv: LARGE_NURSERY,
           },
@@ -82,6 +92,11 @@ export default defineConfig(({ mode }) => {
           extends: true,
           plugins,
           test: { name: 'slow-sharing', include: SIMULATED, isolate: false, execArgv: LARGE_NURSERY },
+        },
+        {
+          extends: true,
+          plugins,
+          test: { name: 'slow-portable', include: PORTABLE, isolate: false, execArgv: LARGE_NURSERY },
         },
         {
           extends: true,

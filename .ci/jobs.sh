@@ -139,6 +139,7 @@ job_nodes() {
   rm -rf dist
   step "nodes-$1" 3000 "npm test on Node $version" bash scripts/with-node.sh "$version" \
     npm test -- --reporter=default --reporter=json --outputFile="$scratch/nodes-$1.vitest.json"
+  ON_NODE=$version vitest_step "portable-$1" 3000 "the portable slow tests on Node $version" --project slow-portable
   ON_NODE=$version ROUNDS=3 vitest_step "conversations-$1" 1500 "conversations on Node $version" --project slow test/e2e/conversations
 }
 

@@ -212,7 +212,9 @@ async function findSegments(path: string): Promise<readonly string[]> {
     })
   })
   if (!found.isDirectory()) return [path]
-  const names = (await readdir(path)).filter((name) => name.endsWith('.log') && !isFileManagerFile(name)).sort()
+  const names = (await readdir(path))
+    .filter((name) => name.endsWith('.log') && !isFileManagerFile(name))
+    .sort()
   if (names.length > 0) return names.map((name) => join(path, name))
   throw new CommandError(
     EXIT.notFound,

@@ -39,7 +39,9 @@ export async function findFiles(given: readonly string[]): Promise<string[]> {
       const message = `Cannot read ${path}: there is no such file or directory`
       throw new CommandError(EXIT.notFound, message, 'Run the command on the machine of that broker')
     })
-    const names = stats.isDirectory() ? (await readdir(path)).filter((name) => name.endsWith('.log') && !isFileManagerFile(name)) : null
+    const names = stats.isDirectory()
+      ? (await readdir(path)).filter((name) => name.endsWith('.log') && !isFileManagerFile(name))
+      : null
     if (names?.length === 0)
       throw new CommandError(
         EXIT.notFound,

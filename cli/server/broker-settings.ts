@@ -93,11 +93,7 @@ export async function brokerSources(
 }
 
 /** `--port` and `--host` change the one listener that the other sources say; which one is unclear when they say more. */
-function setListeners(
-  flags: Flags,
-  options: BrokerOptions,
-  config: BrokerConfig,
-): void {
+function setListeners(flags: Flags, options: BrokerOptions, config: BrokerConfig): void {
   const { listeners, advertisedListeners } = config
   if (options.port === undefined && options.host === undefined) return
   const flag = options.port === undefined ? '--host' : '--port'

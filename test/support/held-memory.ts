@@ -13,9 +13,7 @@ const collect = runInNewContext('gc') as () => void
  * objects that it has seen. Which functions are hot depends on the tests that ran before, and the job's duration on the machine's load.
  */
 setFlagsFromString('--allow-natives-syntax')
-const finishOptimizations = runInNewContext(
-  '(function () { %FinalizeOptimization() })',
-) as () => void
+const finishOptimizations = runInNewContext('(function () { %FinalizeOptimization() })') as () => void
 
 /** Frees everything that the program cannot reach. A `WeakRef` that was made or read in this turn of the event loop keeps its target. */
 export function collectGarbage(): void {

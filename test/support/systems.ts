@@ -1,7 +1,9 @@
 /** What a test may need of the operating system. */
 import { networkInterfaces } from 'node:os'
 
-export const HAS_IPV6_LOOPBACK = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === '::1'))
+export const HAS_IPV6_LOOPBACK = Object.values(networkInterfaces()).some((addresses) =>
+  addresses?.some(({ address }) => address === '::1'),
+)
 
 export const IS_LINUX = process.platform === 'linux'
 /** Windows has no file modes, no `sh` and no signal that a process can handle. It also cannot move a directory with an open file. */

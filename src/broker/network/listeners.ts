@@ -485,7 +485,8 @@ function principalOf(tlsUser: string | null): Principal {
 
 /** Nodes use the exact address of a controller listener. Another listener with the same port may be the one for `::1`. */
 function addsIpv6Loopback(config: BrokerConfig, spec: ListenerSpec): boolean {
-  const sharesPort = spec.port !== 0 && config.listeners.some((each) => each !== spec && each.port === spec.port)
+  const sharesPort =
+    spec.port !== 0 && config.listeners.some((each) => each !== spec && each.port === spec.port)
   return config.addsIpv6Loopback && spec.host === '127.0.0.1' && spec.isController !== true && !sharesPort
 }
 

@@ -11,7 +11,15 @@ import { formatManifest, MANIFEST_BYTES_MAX } from './manifest.ts'
 import type { Manifest } from './manifest.ts'
 
 /** The root of an empty volume has these on Linux, macOS or Windows. */
-const VOLUME_ENTRIES: ReadonlySet<string> = new Set(['lost+found', '.fseventsd', '.Spotlight-V100', '.TemporaryItems', '.Trashes', '$RECYCLE.BIN', 'System Volume Information'])
+const VOLUME_ENTRIES: ReadonlySet<string> = new Set([
+  'lost+found',
+  '.fseventsd',
+  '.Spotlight-V100',
+  '.TemporaryItems',
+  '.Trashes',
+  '$RECYCLE.BIN',
+  'System Volume Information',
+])
 
 export interface WrittenFile {
   readonly fileBytes: number

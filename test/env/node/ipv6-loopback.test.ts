@@ -44,7 +44,9 @@ describe.runIf(HAS_IPV6_LOOPBACK)(withReason('on ::1', HAS_IPV6_LOOPBACK ? null 
   it('a TLS client is reported as 127.0.0.1', async () => {
     const authority = await createAuthority()
     const credentials = await issueCertificate(authority, 'CN=broker', { hosts: ['::1'] })
-    const { remotes, address } = await listenOnBoth({ tls: { credentials: () => credentials, clientAuth: 'none' } })
+    const { remotes, address } = await listenOnBoth({
+      tls: { credentials: () => credentials, clientAuth: 'none' },
+    })
     send(connectTls({ ...address, ca: authority.cert, checkServerIdentity: () => undefined }), GET)
     await expect.poll(() => remotes, PATIENT).toEqual([IPV4])
   })

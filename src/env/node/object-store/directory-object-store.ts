@@ -249,7 +249,10 @@ export class DirectoryObjectStore implements ObjectStore {
   async #readNames(call: StoreCall, path: string): Promise<string[]> {
     const entries = await this.#attempt(call, MISSING, () => fs.readdir(path, { withFileTypes: true }))
     return (entries ?? [])
-      .filter((entry) => isValidName(entry.name) && (entry.isFile() ? !isFileManagerFile(entry.name) : entry.isDirectory()))
+      .filter(
+        (entry) =>
+          isValidName(entry.name) && (entry.isFile() ? !isFileManagerFile(entry.name) : entry.isDirectory()),
+      )
       .map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name))
   }
 
