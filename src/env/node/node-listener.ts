@@ -214,7 +214,7 @@ export class NodeListener implements Listener {
       else
         this.#logger.debug(`Cannot listen on [::1]:${port}; serving only 127.0.0.1`, {
           event: 'network.ipv6_loopback_unavailable',
-          error,
+          error: error as Error,
         })
     }
   }
