@@ -61,12 +61,10 @@ export function addOrderService(app: FastifyInstance, client: Client, databaseUr
   async function work(shutdown: AbortSignal): Promise<void> {
     while (!shutdown.aborted) {
       try {
-        await client
-          .admin()
-          .createTopics([{ name: ORDERS, partitions: 12 }, { name: DEAD_LETTERS }], {
-            ifNotExists: true,
-            signal: shutdown,
-          })
+        await client.admin().createTopics([{ name: ORDERS, partitions: 12 }, { name: DEAD_LETTERS }], {
+          ifNotExists: true,
+          signal: shutdown,
+        })
         return await consumer.run(({ value }, { signal }) => value && store(value, signal), {
           signal: shutdown,
           drainTimeoutMs: 5000,
