@@ -1,0 +1,145 @@
+/** A leader without a quorum gives idle readers hints. Other clients and earlier releases must not fail, spin or lose a job by them. */
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import { expect, it, onTestFinished } from 'vitest'
+import { Client, silentLogger } from '../../src/index.ts'
+import { ClusterProcesses, until } from '../support/cluster-processes.ts'
+import { buildPreviousRelease, RELEASE_LEVELS } from '../support/previous-release.ts'
+import { temporaryDirectory } from '../support/temp-directory.ts'
+import { KafkajsDriver } from './drivers/kafkajs.ts'
+import { javaClient } from './support/java-client.ts'
+import { librdkafkaClient } from './support/librdkafka-client.ts'
+
+const OUTAGE_MS = 15_000
+/** Twice what an idle reader sends, with its heartbeats. A reader that spins sends hundreds. */
+const REQUESTS_PER_SECOND_MAX = 10
+const librdkafka = librdkafkaClient()
+
+async function start() {
+  const cluster = await ClusterProcesses.forTest({
+    directory: temporaryDirectory('lost-quorum'),
+    settings: {
+      'offsets.topic.num.partitions': '1',
+      'broker.session.timeout.ms': '4000',
+      'group.initial.rebalance.delay.ms': '0',
+      'group.share.record.lock.duration.ms': '60000',
+    },
+  })
+  const client = new Client({ bootstrap: [...cluster.bootstrap], logger: silentLogger })
+  onTestFinished(() => client.close())
+  await client.admin().createTopics([{ name: 'orders', assignments: [[1, 2, 3]] }])
+  const send = (value) => client.producer().send({ topic: 'orders', value })
+  await send('before')
+
+  const countRequests = async () => {
+    const metrics = await (await fetch(`http://${cluster.broker(1).bootstrap}/metrics`)).text()
+    const counts = [...metrics.matchAll(/^millrace_requests_total\S* (\d+)$/gm)]
+    expect(counts).not.toEqual([])
+    return counts.reduce((sum, [, count]) => sum + Number(count), 0)
+  }
+  /** Stops the leader's peers for a while, and starts them again. */
+  const loseQuorum = async (readerCount, keepReading = () => pause(OUTAGE_MS)) => {
+    await Promise.all([2, 3].map((id) => cluster.broker(id).kill()))
+    const [countBefore, startMs] = [await countRequests(), performance.now()]
+    await keepReading()
+    const rate = ((await countRequests()) - countBefore) / ((performance.now() - startMs) / 1000)
+    expect(rate / readerCount).toBeLessThan(REQUESTS_PER_SECOND_MAX)
+    await Promise.all([2, 3].map((id) => cluster.broker(id).restart()))
+  }
+  const roll = async () => {
+    for (const id of cluster.nodeIds) {
+      const isInSync = async () =>
+        (await client.admin().describeTopics(['orders', '__consumer_offsets'])).every(
+          ({ partitions }) => partitions[0].isr.length === 3,
+        )
+      await until('all replicas are in sync', () => isInSync().catch(() => false), 60_000)
+      await cluster.broker(id).stop()
+      await cluster.broker(id).restart()
+    }
+  }
+  return { cluster, admin: client.admin(), send, loseQuorum, roll }
+}
+
+it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
+  'Java, librdkafka and kafkajs read on after a lost quorum and a rolling restart',
+  async () => {
+    const { cluster, admin, send, loseQuorum, roll } = await start()
+    const open = (client, protocol) => client.open({ bootstrap: cluster.bootstrap, protocol })
+    const members = [
+      open(javaClient, 'classic'),
+      open(javaClient, 'consumer'),
+      open(librdkafka, 'classic'),
+      open({ open: (settings) => new KafkajsDriver(settings) }, 'classic'),
+    ]
+    const worker = open(javaClient, 'classic')
+    onTestFinished(() => Promise.all([...members, worker].map((driver) => driver.end())))
+    const takeAll = (ms) =>
+      Promise.all(
+        members.map(async (one) => (await one.do('take', { count: 1, ms })).map(({ value }) => value)),
+      )
+    await admin.configureQueue('jobs', { from: 'beginning' })
+    await worker.do('share_join', { group: 'jobs', topic: 'orders', implicit: false })
+    await Promise.all(members.map((one, index) => one.do('join', { group: `g${index}`, topic: 'orders' })))
+    expect(await takeAll(90_000)).toEqual(members.map(() => ['before']))
+    await Promise.all(members.map((one) => one.do('commit', {})))
+    expect(await worker.do('share_work', { count: 1 })).toEqual(['before 1'])
+
+    const working = worker.do('share_work', { count: 1 })
+    await loseQuorum(members.length + 1, async () => expect((await takeAll(OUTAGE_MS)).flat()).toEqual([]))
+    await send('after')
+    expect(await takeAll(60_000)).toEqual(members.map(() => ['after']))
+    expect(await working).toEqual(['after 1'])
+    await Promise.all(members.map((one) => one.do('commit', {})))
+
+    // A member that joins again before its commit gets a record twice.
+    const readsOn = async (one) => {
+      const records = await one.do('take', { count: 1, ms: 150_000 })
+      return records.some(({ value }) => value === 'rolled') || (records.length > 0 && readsOn(one))
+    }
+    const reading = Promise.all(members.map(readsOn))
+    await roll()
+    await send('rolled')
+    expect(await reading).toEqual(members.map(() => true))
+  },
+  400_000,
+)
+
+it('earlier releases read on, and keep the job that they hold', async () => {
+  const { cluster, admin, send, loseQuorum, roll } = await start()
+  const [readers, signals, failures] = [[], [], []]
+  const holding = {}
+  holding.promise = new Promise((resolve) => (holding.resolve = resolve))
+  for (const level of RELEASE_LEVELS.filter((level) => level >= 3)) {
+    const main = await buildPreviousRelease(level)
+    const released = await import(pathToFileURL(join(main, '../../lib/index.js')).href)
+    const client = new released.Client({ bootstrap: [...cluster.bootstrap], logger: silentLogger })
+    onTestFinished(() => (holding.resolve(), client.close()))
+    await admin.configureQueue(`jobs-${level}`, { from: 'beginning' })
+    const [read, worked] = [[], []]
+    const options = { topics: ['orders'], value: released.text }
+    const consume = async () => {
+      for await (const { value } of client.consumer({ ...options, from: 'beginning' })) read.push(value)
+    }
+    const work = async ({ value }, { signal }) => {
+      worked.push(value)
+      signals.push(signal)
+      await holding.promise
+    }
+    for (const running of [consume(), client.queue({ ...options, group: `jobs-${level}` }).run(work)])
+      running.catch((error) => failures.push(error))
+    readers.push(read, worked)
+  }
+  const allHave = (value) =>
+    until(`all have ${value}`, () => readers.every((one) => one.includes(value)), 60_000)
+  await allHave('before')
+  await loseQuorum(readers.length)
+  expect(signals.filter(({ aborted }) => aborted)).toEqual([])
+  holding.resolve()
+  await send('after')
+  await allHave('after')
+  await roll()
+  await send('rolled')
+  await allHave('rolled')
+  expect(failures).toEqual([])
+}, 900_000)
