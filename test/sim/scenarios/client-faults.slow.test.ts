@@ -8,7 +8,7 @@ const SEEDS = Number(process.env.SEEDS ?? 4)
 const STEPS = 3
 
 it.each([1, 2, 3])('CL2: every reader leaves broker %i when it is cut off from the others', async (id) => {
-  const world = await ClientWorld.start('cut')
+  const world = await ClientWorld.start('cut', { hasSeeds: false })
   await world.cutBetweenBrokers(world.cluster.host(id))
   await world.check()
 })
@@ -29,12 +29,12 @@ it.each(Array.from({ length: SEEDS }, (_, index) => FIRST_SEED + index))(
   'CL1, CL2: a running client outlasts random faults (seed %i)',
   async (seed) => {
     const brokers = seed % 4 === 0 ? 1 : 3
-    const world = await ClientWorld.start(seed, { brokers })
+    const hasSeeds = seed % 4 !== 1
+    const world = await ClientWorld.start(seed, { brokers, hasSeeds })
     const faults = [
       () => world.recreateCluster(),
       () => world.recreateTopic(),
-      () => world.moveBroker(false),
-      () => world.moveBroker(true),
+      ...(hasSeeds ? [() => world.moveBroker(false), () => world.moveBroker(true)] : []),
       ...(brokers > 1 ? [() => world.cutBetweenBrokers(), () => world.cutBetweenBrokers()] : []),
     ]
     for (let step = 1; step <= STEPS; step++) {

@@ -143,8 +143,8 @@ describe('a transactional producer', () => {
       await world.run(open.send(record('first half')))
       await moveTo(world.west)
       await world.run(client.admin().listTopics())
-      if (step === 'send') await expect(world.run(open.send(record('second half')))).rejects.toThrow()
       if (step === 'initTransactions') await world.run(producer.initTransactions())
+      if (step !== 'commit') await expect(world.run(open.send(record('second half')))).rejects.toThrow()
       await expect(world.run(open.commit())).rejects.toMatchObject({ kind: 'abortable' })
       await world.run(write(producer, 'next'))
       expect(await world.values(world.west, 'orders')).toEqual(['0:next'])
@@ -187,20 +187,28 @@ describe('a transactional producer', () => {
   })
 })
 
-it('gives up a lock of the old cluster, and leaves alone the lease with the same ID in the new one', async () => {
-  const { world, connect, moveTo } = await start()
-  const hold = (client) =>
-    new Promise((resolve) => {
-      const work = (lock) => (resolve(lock), new Promise((end) => lock.signal.addEventListener('abort', end)))
-      client.lock('leader', work).catch(() => undefined)
-    })
-  const old = await world.run(hold(connect('app')))
-  const current = await world.run(hold(world.west.client('rival')))
-  expect(current.token).toBe(old.token)
-  await moveTo(world.west)
-  await world.pass(30_000)
-  expect([old.signal.aborted, current.signal.aborted]).toEqual([true, false])
-})
+it.each(['a renewal', 'another call'])(
+  'gives up a lock of the old cluster after %s, and leaves alone the lease with the same ID in the new one',
+  async (finder) => {
+    const { world, connect, moveTo } = await start()
+    const hold = (client) =>
+      new Promise((resolve) => {
+        const work = (lock) => (
+          resolve(lock),
+          new Promise((end) => lock.signal.addEventListener('abort', end))
+        )
+        client.lock('leader', work).catch(() => undefined)
+      })
+    const client = connect('app')
+    const old = await world.run(hold(client))
+    const current = await world.run(hold(world.west.client('rival')))
+    expect(current.token).toBe(old.token)
+    await moveTo(world.west)
+    if (finder === 'another call') await world.run(client.admin().listTopics())
+    await world.pass(30_000)
+    expect([old.signal.aborted, current.signal.aborted]).toEqual([true, false])
+  },
+)
 
 it('makes a call that is not retried succeed in the new cluster', async () => {
   const { world, connect, moveTo, routes } = await start()

@@ -57,15 +57,18 @@ export class ClientWorld {
   #count = 0
   #partitionCount = 3
   #other = null
+  #hasSeeds = true
 
-  static async start(seed, { brokers = 3, readers = Object.keys(READERS) } = {}) {
+  /** @param hasSeeds - If false, the application knows the brokers' own addresses, so no broker may move. */
+  static async start(seed, { brokers = 3, hasSeeds = true } = {}) {
     const world = new ClientWorld()
+    world.#hasSeeds = hasSeeds
     const cluster = (world.cluster = new SimCluster({ seed, brokers, settings: SETTINGS }))
     world.random = cluster.simulation.stream('client faults')
     for (const host of cluster.hosts) host.settings = { 'broker.rack': `r${host.id}` }
     await cluster.begun()
     await world.#createTopic()
-    for (const name of readers) world.#startReader(name)
+    for (const name of Object.keys(READERS)) world.#startReader(name)
     world.#startProducer('producer')
     world.#startTransactions()
     await world.check()
@@ -225,7 +228,7 @@ export class ClientWorld {
     const network = { connect: (url, options) => env.network.connect(resolve(url), options) }
     return new Client(
       { ...env, network },
-      { bootstrap: this.cluster.hosts.map(({ id }) => `seed${id}:${PORT}`) },
+      { bootstrap: this.cluster.hosts.map(({ id }) => `${this.#hasSeeds ? 'seed' : 'b'}${id}:${PORT}`) },
     )
   }
 
