@@ -1,7 +1,7 @@
 /** Refreshes cached metadata before the client concludes that a partition does not exist, or that a list is complete. */
 import { abortable, settledBy } from '../backoff.ts'
 import { RETRY, retry } from '../retry.ts'
-import type { TopicPartition } from './topic-info.ts'
+import type { TopicInfo, TopicPartition } from './topic-info.ts'
 import type { Cluster } from './cluster.ts'
 
 /** How long brokers must keep reporting that a partition does not exist, in ms: one of them may lag behind the controller. */
@@ -39,6 +39,18 @@ export async function awaitPartitions(
 
 export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartition): boolean {
   return partition < (cluster.findTopic(topic)?.partitions.length ?? 0)
+}
+
+/**
+ * Whether the partition has had an election since the cached metadata was `before`, or its topic was recreated. A fetch from before
+ * that, on a connection that has gone silent, is not worth its timeout: the broker has probably restarted without closing it.
+ */
+export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: number): boolean {
+  const now = cluster.findTopic(before.name) ?? before
+  return (
+    now.topicId !== before.topicId ||
+    now.partitions[partition]?.leaderEpoch !== before.partitions[partition]?.leaderEpoch
+  )
 }
 
 /**

@@ -25,6 +25,7 @@ import type { ConsumerConfig } from './consumer-options.ts'
 import { fetchRequest, LAST_VERSION_WITH_NAMES, topicsOf, sourceOf } from './fetch-request.ts'
 import type { AskedTopic } from './fetch-request.ts'
 import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
+import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
@@ -79,6 +80,8 @@ interface Group {
 interface FetchUnderWay extends SentFetch {
   /** Bytes that it may bring. */
   readonly maxBytes: number
+  /** With the metadata by which it was sent. */
+  readonly topics: readonly AskedTopic[]
   /** Nobody waits for its answer any more. */
   isDropped: boolean
   /** The guess that was sent behind it, and takes its place in the lane. */
@@ -158,6 +161,10 @@ export class Fetcher {
   }
 
   #retryAtNewLeaders(): void {
+    const isOutdated = ({ info, partitions }: AskedTopic): boolean =>
+      partitions.some(({ partition }) => hasNewLeader(this.#cluster, info, partition))
+    for (const [link, { topics }] of this.#underWay)
+      if (link.isSilent && topics.some(isOutdated)) this.#cluster.closeLink(link)
     for (const partition of this.#partitions)
       if (partition.failureCount > 0 && this.#responses.resetBackoffForNewLeader(partition)) this.schedule()
   }
@@ -246,7 +253,8 @@ export class Fetcher {
       const offset = fetch.maxBytes <= room ? this.#findGuess(link, fetch, nowMs) : null
       if (offset === null) continue
       room -= fetch.maxBytes
-      fetch.next = { ...fetch, guessedOffset: offset }
+      const topics = topicsOf(this.#cluster, [fetch.asked[0]!.partition])
+      fetch.next = { ...fetch, topics, guessedOffset: offset }
       this.#send(link, fetch.next, 0)
     }
   }
@@ -355,6 +363,7 @@ export class Fetcher {
     }))
     const fetch: FetchUnderWay = {
       maxBytes,
+      topics: topicsOf(this.#cluster, partitions),
       asked,
       namesRack,
       guessedOffset: null,
@@ -370,10 +379,7 @@ export class Fetcher {
   }
 
   #send(link: BrokerLink, fetch: FetchUnderWay, maxWaitMs: number): void {
-    const topics = topicsOf(
-      this.#cluster,
-      fetch.asked.map(({ partition }) => partition),
-    )
+    const { topics } = fetch
     const failed = (error: Error): void => {
       if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.asked, error)
       else fetch.asked[0]!.partition.guess.forget() // An ordinary fetch follows, and reports an error that lasts.

@@ -17,6 +17,8 @@ import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { hasNewLeader } from '../cluster/stale-metadata.ts'
+import type { TopicInfo } from '../cluster/topic-info.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import { isDenial } from '../cluster/denial.ts'
 import { readAcquired } from './acquired-records.ts'
@@ -48,6 +50,8 @@ export interface SessionHost {
   /** A retry cannot fix the error. */
   onFailed(error: Error): void
 }
+
+type Leadership = readonly [topic: TopicInfo | null, partition: number]
 
 type Due = ReadonlyMap<string, Acknowledgements>
 
@@ -108,6 +112,9 @@ export class ShareSession {
   #connection: ReadyLink | null = null
   #epoch = OPENING
   #failureCount = 0
+  /** The assigned partitions with the metadata of their topics: now, and when the request in flight was sent. */
+  #leadership: readonly Leadership[] = []
+  #sentLeadership: readonly Leadership[] = []
   #fetchNotBeforeMs = 0
   #acknowledgeNotBeforeMs = 0
   /** The last fetch acquired records. The backoff for a failing partition must not slow down the others. */
@@ -137,6 +144,12 @@ export class ShareSession {
    * @param leased - The partitions with leases that this broker leads, whether assigned or not.
    */
   assign(assigned: readonly SharePartition[], leased: readonly SharePartition[]): void {
+    const { cluster, purpose } = this.#host
+    const isOutdated = ([topic, partition]: Leadership): boolean =>
+      topic !== null && hasNewLeader(cluster, topic, partition)
+    const link = cluster.findLink(this.#nodeId, purpose)
+    if (link?.isSilent === true && this.#sentLeadership.some(isOutdated)) cluster.closeLink(link)
+    this.#leadership = assigned.map(({ topic, partition }) => [cluster.findTopic(topic), partition])
     this.#assigned = new Map(assigned.map((one) => [partitionKey(one), one]))
     this.#led = new Set([...assigned, ...leased].map(partitionKey))
     this.wake()
@@ -165,6 +178,7 @@ export class ShareSession {
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
       try {
+        this.#sentLeadership = this.#leadership
         const sending = this.#send(clock.monotonicMs())
         await (sending ?? new Promise<void>((resolve) => (this.#resume = resolve)))
       } catch (thrown) {

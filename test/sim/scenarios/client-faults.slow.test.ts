@@ -13,6 +13,15 @@ it.each([1, 2, 3])('CL2: every reader leaves broker %i when it is cut off from t
   await world.check()
 })
 
+it.each([1, 3])(
+  'CL2: every reader leaves the connections that a power cut of %i brokers left open',
+  async (brokers) => {
+    const world = await ClientWorld.start('power', { brokers })
+    await world.cutPower(world.cluster.hosts)
+    await world.check(world.cluster.hosts, 15_000)
+  },
+)
+
 it.each([
   ['a cluster is recreated', (world) => world.recreateCluster(false)],
   ['a cluster is recreated with its ID', (world) => world.recreateCluster(true)],
@@ -34,6 +43,7 @@ it.each(Array.from({ length: SEEDS }, (_, index) => FIRST_SEED + index))(
     const faults = [
       () => world.recreateCluster(),
       () => world.recreateTopic(),
+      () => world.cutPower([world.pick(world.cluster.hosts)]),
       ...(hasSeeds ? [() => world.moveBroker(false), () => world.moveBroker(true)] : []),
       ...(brokers > 1 ? [() => world.cutBetweenBrokers(), () => world.cutBetweenBrokers()] : []),
     ]

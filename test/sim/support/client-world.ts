@@ -94,6 +94,16 @@ export class ClientWorld {
     await cluster.untilWhole()
   }
 
+  /** The brokers start again before they are fenced, and their connections stay open at the clients. */
+  async cutPower(hosts) {
+    const { cluster } = this
+    this.history.push(`cut the power of ${hosts.map(({ name }) => name).join(', ')}`)
+    for (const host of hosts) cluster.kill(host, 'power cut')
+    await cluster.pass(this.random.below(2000))
+    await cluster.run(Promise.all(hosts.map((host) => cluster.revive(host))))
+    await cluster.untilWhole()
+  }
+
   /** Every broker starts again with an empty disk. A second producer starts first, and so may get the ID that the first one has. */
   async recreateCluster(keepsId = this.random.below(3) === 0) {
     const { cluster } = this
@@ -140,7 +150,7 @@ export class ClientWorld {
   }
 
   /** @param hosts - The brokers that work. */
-  async check(hosts = this.cluster.hosts) {
+  async check(hosts = this.cluster.hosts, withinMs = READ_WITHIN_MS) {
     const { cluster } = this
     const context = () => `after: ${this.history.join('; ')}\n${cluster.tail(15)}`
     const markers = Array.from({ length: this.#partitionCount }, (_, partition) => ({
@@ -154,7 +164,7 @@ export class ClientWorld {
       for (const group of ['a', 'b'])
         await client.admin().alterGroupOffsets(group, [{ topic: TOPIC, partition: 0, offset: 0 }])
     }, hosts)
-    const deadlineMs = cluster.simulation.nowMs + READ_WITHIN_MS
+    const deadlineMs = cluster.simulation.nowMs + withinMs
     const late = () =>
       [...this.#seen]
         .filter(([, seen]) => markers.some(({ value }) => !seen.has(value)))
