@@ -1,10 +1,10 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
 # on two cores, except `soak`. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(compat kafka chaos mutants sweeps package kubernetes nodes long soak)
+JOBS=(compat kafka chaos mutants sweeps package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 TEST_NODE=test/e2e/kubernetes/node
@@ -141,6 +141,32 @@ job_nodes() {
     npm test -- --reporter=default --reporter=json --outputFile="$scratch/nodes-$1.vitest.json"
   ON_NODE=$version vitest_step "portable-$1" 3000 "the portable slow tests on Node $version" --project slow-portable
   ON_NODE=$version ROUNDS=3 vitest_step "conversations-$1" 1500 "conversations on Node $version" --project slow test/e2e/conversations
+}
+
+# systems_step <id> <name> <system> <script of test/systems> <its arguments...>
+systems_step() { test_step "$1" 3000 "$2" bash "test/systems/$3.sh" node "test/systems/$4.mjs" "${@:5}"; }
+
+# systems_tests <id> <name> <system> <the scratch directory as that system names it>
+systems_tests() {
+  step "$1" 5400 "$2" bash "test/systems/$3.sh" node test/systems/readme.mjs test \
+    --reporter=default --reporter=json --outputFile="$4/$1.vitest.json"
+}
+
+job_systems() {
+  local -x SYSTEMS_WORK=$scratch/systems
+  case $1 in
+    1)
+      systems_step wine-readme "Wine: the README's commands in cmd.exe" wine readme start
+      PREBUILT=1 systems_step wine-hour 'Wine: the first hour' wine first-hour
+      ;;
+    2) systems_tests wine-tests 'Wine: npm test' wine "Z:$scratch" ;;
+    3)
+      systems_step mac-readme "imitation of a Mac: the README's commands in zsh" macos-like readme start
+      PREBUILT=1 FOLD_CASE=1 systems_step mac-hour 'imitation of a Mac: the first hour' macos-like first-hour
+      ;;
+    4) systems_tests mac-tests 'imitation of a Mac: npm test' macos-like "$scratch" ;;
+    5) systems_step arm-hour 'ARM under QEMU: the first hour' arm first-hour ;;
+  esac
 }
 
 job_long() {

@@ -10,7 +10,7 @@ on:
     inputs:
       jobs:
         description: Jobs or shards of .ci/run
-        default: commit compat kafka chaos mutants sweeps package nodes long soak
+        default: commit compat kafka chaos mutants sweeps package nodes systems long soak
 
 permissions:
   contents: read
@@ -21,6 +21,7 @@ jobs:
     timeout-minutes: 5
     outputs:
       shards: ${{ steps.list.outputs.shards }}
+      emulated: ${{ steps.list.outputs.emulated }}
       node: ${{ steps.list.outputs.node }}
     steps:
       - uses: actions/checkout@v5
@@ -31,9 +32,33 @@ jobs:
         run: |
           read -ra names <<<"$NAMES"
           # The job `kubernetes` needs Debian with cgroup v1, which no hosted runner has.
-          shards=$(bash .ci/run list "${names[@]}" | jq -Rnc '[inputs | select(startswith("kubernetes-") | not)]')
-          echo "shards=$shards" >>"$GITHUB_OUTPUT"
-          echo "node=$(bash scripts/with-node.sh --version image)" >>"$GITHUB_OUTPUT"
+          listed=$(bash .ci/run list "${names[@]}")
+          {
+            echo "shards=$(jq -Rnc '[inputs | select(test("^(kubernetes|systems)-") | not)]' <<<"$listed")"
+            echo "emulated=$(jq -Rnc '[inputs | select(startswith("systems-"))]' <<<"$listed")"
+            echo "node=$(bash scripts/with-node.sh --version image)"
+          } >>"$GITHUB_OUTPUT"
+
+  # The job `systems` of .ci/run needs root, namespaces, a loop device and the Wine of Debian 12.
+  emulated:
+    name: ${{ matrix.shard }}
+    needs: plan
+    if: needs.plan.outputs.emulated != '[]'
+    runs-on: ubuntu-latest
+    container:
+      image: node:${{ needs.plan.outputs.node }}-bookworm
+      options: --privileged --volume /dev:/dev
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON(needs.plan.outputs.emulated) }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory '*'
+      - run: bash .ci/run "$NAME"
+        env:
+          NAME: ${{ matrix.shard }}
 
   systems:
     name: Quick tests on ${{ matrix.system }}
@@ -51,10 +76,12 @@ jobs:
           node-version: ${{ needs.plan.outputs.node }}
       - run: npm install
       - run: npm test
+      - run: node test/systems/first-hour.mjs
 
   run:
     name: ${{ matrix.shard }}
     needs: plan
+    if: needs.plan.outputs.shards != '[]'
     runs-on: ubuntu-latest
     timeout-minutes: ${{ matrix.shard == 'soak-1' && 160 || 90 }}
     strategy:

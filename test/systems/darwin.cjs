@@ -1,0 +1,6 @@
+// Preloaded by macos-like.sh. Packages and Node itself still see Linux, so that they load the right native code.
+Object.defineProperty(process, 'platform', {
+  configurable: true,
+  enumerable: true,
+  get: () => (/node_modules|node:/.test(new Error().stack?.split('\n')[2] ?? 'node:') ? 'linux' : 'darwin'),
+})
