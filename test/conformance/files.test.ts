@@ -11,7 +11,7 @@ import { NodeClock } from '../../src/env/node/node-clock.ts'
 import { NodeFileSystem } from '../../src/env/node/node-file-system.ts'
 import { NodeRandom } from '../../src/env/node/node-random.ts'
 import { Simulation } from '../../src/env/sim/simulation.ts'
-import { IS_POSIX } from '../support/systems.ts'
+import { IS_POSIX, IS_WINE } from '../support/systems.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 interface Subject {
@@ -64,8 +64,8 @@ function text(read: Uint8Array): string {
 for (const [name, make] of Object.entries(subjects)) {
   describe(`FileSystem (${name})`, () => {
     /** Runs a whole story, driven. */
-    const story = (claim: string, body: (files: FileSystem, root: string) => Promise<void>) =>
-      test(claim, async () => {
+    const story = (claim: string, body: (files: FileSystem, root: string) => Promise<void>, isSkipped = false) =>
+      test.skipIf(isSkipped)(claim, async () => {
         const { files, root, drive } = make()
         await drive(body(files, root === '/' ? '' : root))
       })
@@ -315,6 +315,7 @@ for (const [name, make] of Object.entries(subjects)) {
       expect(await files.stat(`${root}/d`)).toBe(null)
     })
 
+    // Under Wine, two servers can listen on one named pipe.
     story('lock() admits one owner until it releases', async (files, root) => {
       await files.makeDirectory(`${root}/data`)
       const lock = await files.lock(`${root}/data`)
@@ -325,7 +326,7 @@ for (const [name, make] of Object.entries(subjects)) {
       const again = await files.lock(`${root}/data`)
       await again.release()
       await refuses(files.lock(`${root}/none`), 'FILE_NOT_FOUND')
-    })
+    }, IS_WINE && name.includes('node'))
 
     story('space() tells sizes in bytes', async (files, root) => {
       const space = await files.space(root === '' ? '/' : root)

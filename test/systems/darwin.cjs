@@ -4,3 +4,5 @@ Object.defineProperty(process, 'platform', {
   enumerable: true,
   get: () => (/node_modules|node:/.test(new Error().stack?.split('\n')[2] ?? 'node:') ? 'linux' : 'darwin'),
 })
+process.getBuiltinModule('node:os').platform = () => 'darwin'
+process.getBuiltinModule('node:module').syncBuiltinESMExports()

@@ -16,7 +16,7 @@ import { toFileError } from '../../../src/env/node/file-errors.ts'
 import { InlineLookups } from '../../../src/env/node/inline-lookups.ts'
 import { NodeFile } from '../../../src/env/node/node-file.ts'
 import { NodeFileSystem } from '../../../src/env/node/node-file-system.ts'
-import { IS_LINUX, IS_POSIX } from '../../support/systems.ts'
+import { IS_LINUX, IS_POSIX, IS_WINE } from '../../support/systems.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 
 const join = (...parts) => posix.join(...parts)
@@ -184,7 +184,8 @@ test.runIf(IS_LINUX)('makeDirectory() ends where a parent is there and takes not
 })
 
 describe('NodeFileSystem.lock() between processes', () => {
-  test('keeps a second process out, names the holder, and is free after kill -9', async () => {
+  // Under Wine, two servers can listen on one named pipe.
+  test.skipIf(IS_WINE)('keeps a second process out, names the holder, and is free after kill -9', async () => {
     const directory = freshDirectory()
     const holder = run(HOLD(directory))
     expect(await firstLine(holder)).toBe('locked')
@@ -217,7 +218,7 @@ describe('NodeFileSystem.lock() between processes', () => {
     },
   )
 
-  test('of many starters at once one gets it, also over a stale lock', async () => {
+  test.skipIf(IS_WINE)('of many starters at once one gets it, also over a stale lock', async () => {
     const directory = freshDirectory()
     const killed = run(HOLD(directory))
     expect(await firstLine(killed)).toBe('locked')
@@ -236,7 +237,7 @@ describe('NodeFileSystem.lock() between processes', () => {
     expect((await output(child)).trim()).toBe('done')
   })
 
-  test('works in a directory whose path is longer than a socket address', async () => {
+  test.skipIf(IS_WINE)('works in a directory whose path is longer than a socket address', async () => {
     const directory = join(freshDirectory(), 'x'.repeat(100))
     fs.mkdirSync(directory)
     const lock = await new NodeFileSystem().lock(directory)

@@ -7,6 +7,7 @@ import { nodeEnv } from '../../../src/env/node/index.ts'
 import { dumpSegment } from '../../../src/log/inspect/dump.ts'
 import { LogManager } from '../../../src/log/manager/log-manager.ts'
 import { append, logConfig, readAll, TOPIC_ID, whenDurable } from '../support.ts'
+import { IS_WINE } from '../../support/systems.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 
 const env = nodeEnv({ logLevel: 'error' })
@@ -50,7 +51,8 @@ describe('A log on a real file system', () => {
     await manager.close()
   })
 
-  it('deletes a topic without following symbolic links in its directory', async () => {
+  // Wine cannot make links.
+  it.skipIf(IS_WINE)('deletes a topic without following symbolic links in its directory', async () => {
     const manager = await open()
     const log = await manager.create('orders', 0, TOPIC_ID, logConfig())
     mkdirSync(join(home, 'photos-2024'))
