@@ -1,6 +1,5 @@
 /** Run-time settings, `--command-config` and `--filter`. */
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { afterAll, expect, it } from 'vitest'
 import { readCommandConfig } from '../../cli/command-config.ts'
 import { Client } from '../../src/index.ts'
@@ -14,7 +13,7 @@ const { millrace } = fixture
 afterAll(removeTemporaryDirectories)
 
 function fileOf(text: string | Buffer): string {
-  const path = join(temporaryDirectory('operate'), 'file')
+  const path = `${temporaryDirectory('operate')}/file` // A backslash would be an escape in a properties file.
   writeFileSync(path, text)
   return path
 }

@@ -1,6 +1,6 @@
 /** `millrace salvage` and `topic elect` on the files of a real broker. */
 import { cpSync, readdirSync, readFileSync, renameSync, truncateSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join } from 'node:path/posix'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { dumpSegmentFile, silentLogger } from '../../src/index.ts'
 import { startBroker } from '../../src/testing.ts'
