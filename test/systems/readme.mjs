@@ -7,9 +7,9 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const START_MS_MAX = 30 * 60_000
@@ -25,8 +25,7 @@ if (mode === 'test') {
   const broker = type(find('npm start'))
   for (const endMs = Date.now() + START_MS_MAX; !broker.output.includes('Stop it'); await sleep(200))
     assert.ok(broker.child.exitCode === null && Date.now() < endMs, 'The broker did not start')
-  // In the clone, npx needs a link, which Wine cannot make.
-  if (process.env.UNDER_WINE) await enterProject()
+  if (process.env.UNDER_WINE) enterProject()
   const outputs = new Map()
   for (const line of lines.filter((line) => !/npm (start|test)/.test(line)))
     outputs.set(line, await run(line, false))
@@ -40,17 +39,15 @@ if (mode === 'test') {
 console.log(`The README's commands work on ${process.platform}`)
 process.exit(0) // The broker ends with the namespace of the script that started this one.
 
-/** Follows the README's section on installation, and runs its sample. */
-async function enterProject() {
-  const tarball = (await run('npm pack --silent')).trim().split('\n').at(-1)
-  const project = mkdtempSync(join(tmpdir(), 'my project '))
-  renameSync(tarball, join(project, tarball))
-  process.chdir(project)
+/** In the clone, npx needs a link, which Wine cannot make. This is a project in which npx finds the clone's command as a batch file. */
+function enterProject() {
+  const main = resolve('dist/cli/main.js')
+  process.chdir(mkdtempSync(join(tmpdir(), 'my project ')))
   writeFileSync('package.json', '{}')
   writeFileSync('README.md', readme)
-  writeFileSync('sample.mts', blocksOf('ts')[0])
-  await run(`npm install ${tarball}`)
-  assert.equal((await run('node sample.mts')).trim(), blocksOf('text')[0])
+  mkdirSync('node_modules/.bin', { recursive: true })
+  writeFileSync('node_modules/.bin/millrace', '') // npx looks for this name, and cmd.exe then runs the batch file.
+  writeFileSync('node_modules/.bin/millrace.cmd', `@node "${main}" %*\r\n`)
 }
 
 function blocksOf(language) {

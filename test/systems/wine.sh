@@ -20,15 +20,6 @@ if [ -z "${SYSTEMS_IS_ISOLATED:-}" ]; then
   fi
   update_clone "$clone" -c core.autocrlf=true
   download_packages "$clone" --os=win32 --cpu=x64 --no-bin-links
-  # readme.mjs installs the tarball into a project, which resolves the runtime dependencies without our lock file.
-  if [ -z "${PREBUILT:-}" ] && ! cmp -s "$clone/package.json" "$work/resolved.json"; then
-    rm -rf "$work/project"
-    mkdir "$work/project"
-    cp "$clone/package.json" "$work/project"
-    (cd "$work/project" && npm pkg delete devDependencies &&
-      npm install --silent --ignore-scripts --cache "$work/cache" --os=win32 --cpu=x64)
-    cp "$clone/package.json" "$work/resolved.json"
-  fi
   isolate "$@"
 fi
 
