@@ -47,13 +47,15 @@ interface Server {
   readonly log: string[]
 }
 
+/** @param monotonicMs - Replaces the time by which deadlines are judged, for a test that a busy machine would otherwise fail. */
 async function serve(
   limits: Partial<ListenLimits> = {},
   options: Partial<ListenOptions> = {},
+  monotonicMs = () => performance.now(),
 ): Promise<Server> {
   const log: string[] = []
   const network = new NodeNetwork(
-    new NodeClock(),
+    Object.assign(new NodeClock(), { monotonicMs }),
     lineLogger('debug', (line) => log.push(line)),
   )
   const server: Omit<Server, 'port' | 'listener'> = { connections: [], messages: [], closed: [], log }
@@ -266,7 +268,8 @@ describe('NodeListener over TCP', () => {
   })
 
   test('X19: a peer that takes nothing of what is sent is closed, one that takes slowly is not', async () => {
-    const server = await serve({ sendStallMs: 4 * SHORT_MS })
+    let sipCount = 0
+    const server = await serve({ sendStallMs: 4 * SHORT_MS }, {}, () => sipCount)
     const [never, slowly] = await Promise.all([raw(server), raw(server)])
     never.pause()
     slowly.pause()
@@ -278,7 +281,10 @@ describe('NodeListener over TCP', () => {
     // Reads a little, again and again, so that the kernel can always take a little more.
     const pause = () => slowly.pause()
     slowly.on('data', pause)
-    const sips = setInterval(() => slowly.resume(), 1)
+    const sips = setInterval(() => {
+      sipCount++
+      slowly.resume()
+    }, 1)
     await until(() => server.closed.length === 1)
     clearInterval(sips)
     slowly.off('data', pause)
@@ -621,7 +627,7 @@ describe('memory of what arrives', () => {
     'X1: over $way long messages wait unread for memory, short ones pass, and none is lost',
     async ({ dial, framed }) => {
       const bytes = framed(LONG)
-      const server = await serve(BOUNDS)
+      const server = await serve(BOUNDS, {}, () => 0)
       const finish = await stall(server)
 
       for (let count = 0; count < 3; count++) (await dial(server)).write(bytes)
