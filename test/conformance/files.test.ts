@@ -64,7 +64,11 @@ function text(read: Uint8Array): string {
 for (const [name, make] of Object.entries(subjects)) {
   describe(`FileSystem (${name})`, () => {
     /** Runs a whole story, driven. */
-    const story = (claim: string, body: (files: FileSystem, root: string) => Promise<void>, isSkipped = false) =>
+    const story = (
+      claim: string,
+      body: (files: FileSystem, root: string) => Promise<void>,
+      isSkipped = false,
+    ) =>
       test.skipIf(isSkipped)(claim, async () => {
         const { files, root, drive } = make()
         await drive(body(files, root === '/' ? '' : root))
@@ -316,17 +320,21 @@ for (const [name, make] of Object.entries(subjects)) {
     })
 
     // Under Wine, two servers can listen on one named pipe.
-    story('lock() admits one owner until it releases', async (files, root) => {
-      await files.makeDirectory(`${root}/data`)
-      const lock = await files.lock(`${root}/data`)
-      await refuses(files.lock(`${root}/data`), 'FILE_LOCKED')
-      await refuses(files.lock(`${root}/data/`), 'FILE_LOCKED')
-      await lock.release()
-      await lock.release()
-      const again = await files.lock(`${root}/data`)
-      await again.release()
-      await refuses(files.lock(`${root}/none`), 'FILE_NOT_FOUND')
-    }, IS_WINE && name.includes('node'))
+    story(
+      'lock() admits one owner until it releases',
+      async (files, root) => {
+        await files.makeDirectory(`${root}/data`)
+        const lock = await files.lock(`${root}/data`)
+        await refuses(files.lock(`${root}/data`), 'FILE_LOCKED')
+        await refuses(files.lock(`${root}/data/`), 'FILE_LOCKED')
+        await lock.release()
+        await lock.release()
+        const again = await files.lock(`${root}/data`)
+        await again.release()
+        await refuses(files.lock(`${root}/none`), 'FILE_NOT_FOUND')
+      },
+      IS_WINE && name.includes('node'),
+    )
 
     story('space() tells sizes in bytes', async (files, root) => {
       const space = await files.space(root === '' ? '/' : root)

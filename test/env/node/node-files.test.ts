@@ -185,24 +185,27 @@ test.runIf(IS_LINUX)('makeDirectory() ends where a parent is there and takes not
 
 describe('NodeFileSystem.lock() between processes', () => {
   // Under Wine, two servers can listen on one named pipe.
-  test.skipIf(IS_WINE)('keeps a second process out, names the holder, and is free after kill -9', async () => {
-    const directory = freshDirectory()
-    const holder = run(HOLD(directory))
-    expect(await firstLine(holder)).toBe('locked')
+  test.skipIf(IS_WINE)(
+    'keeps a second process out, names the holder, and is free after kill -9',
+    async () => {
+      const directory = freshDirectory()
+      const holder = run(HOLD(directory))
+      expect(await firstLine(holder)).toBe('locked')
 
-    const refused = (await output(run(HOLD(directory)))).trim()
-    expect(refused).toMatch(/^FILE_LOCKED Cannot lock .*: process \d+ on .* holds it$/)
-    expect(refused).toContain(`process ${holder.pid} `)
-    await expect(new NodeFileSystem().lock(`${directory}/`)).rejects.toMatchObject({ code: 'FILE_LOCKED' })
+      const refused = (await output(run(HOLD(directory)))).trim()
+      expect(refused).toMatch(/^FILE_LOCKED Cannot lock .*: process \d+ on .* holds it$/)
+      expect(refused).toContain(`process ${holder.pid} `)
+      await expect(new NodeFileSystem().lock(`${directory}/`)).rejects.toMatchObject({ code: 'FILE_LOCKED' })
 
-    holder.kill('SIGKILL')
-    await once(holder, 'close')
-    // What a kill leaves behind does not count. Windows locks without a file, and macOS keeps its own.
-    expect(fs.readdirSync(directory)).toEqual(IS_POSIX ? ['.lock'] : [])
-    const next = await new NodeFileSystem().lock(directory)
-    await next.release()
-    expect(fs.readdirSync(directory)).toEqual(IS_POSIX && !IS_LINUX ? ['.lock'] : [])
-  })
+      holder.kill('SIGKILL')
+      await once(holder, 'close')
+      // What a kill leaves behind does not count. Windows locks without a file, and macOS keeps its own.
+      expect(fs.readdirSync(directory)).toEqual(IS_POSIX ? ['.lock'] : [])
+      const next = await new NodeFileSystem().lock(directory)
+      await next.release()
+      expect(fs.readdirSync(directory)).toEqual(IS_POSIX && !IS_LINUX ? ['.lock'] : [])
+    },
+  )
 
   test.runIf(IS_POSIX)(
     'holds while the holder is stopped (F-PAUSE), by any path to the directory',
