@@ -11,7 +11,10 @@ import { temporaryDirectory } from '../../support/temp-directory.ts'
 const root = temporaryDirectory('busy')
 
 /** Each pause advances the clock and ends at once. `onPause` runs in between. */
-function setUp({ isWindows = true, onPause = (_nowMs: number): void => undefined } = {}) {
+function setUp({
+  isWindows = true,
+  onPause,
+}: { isWindows?: boolean; onPause?: (nowMs: number) => void } = {}) {
   let nowMs = 0
   const clock: Clock = {
     wallTimeMs: () => nowMs,
@@ -19,7 +22,7 @@ function setUp({ isWindows = true, onPause = (_nowMs: number): void => undefined
     endOfTurn: queueMicrotask,
     after(delayMs, task) {
       nowMs += delayMs
-      onPause(nowMs)
+      onPause?.(nowMs)
       queueMicrotask(task)
       return () => undefined
     },
