@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { profileFlags, selfTimes } from '../../bench/profile/profile.ts'
 
+const SCRIPT = new URL('a.js', import.meta.url).href
+
 const frame = (functionName: string, lineNumber = 0, url = '') => ({
   functionName,
   url,
@@ -13,9 +15,9 @@ describe('selfTimes()', () => {
     const profile = {
       nodes: [
         { id: 1, callFrame: frame('(idle)') },
-        { id: 2, callFrame: frame('hot', 9, 'file:///a.js') },
-        { id: 3, callFrame: frame('cold', 19, 'file:///a.js') },
-        { id: 4, callFrame: frame('hot', 9, 'file:///a.js') },
+        { id: 2, callFrame: frame('hot', 9, SCRIPT) },
+        { id: 3, callFrame: frame('cold', 19, SCRIPT) },
+        { id: 4, callFrame: frame('hot', 9, SCRIPT) },
         { id: 5, callFrame: frame('(garbage collector)') },
       ],
       samples: [1, 2, 3, 4, 5],
@@ -29,20 +31,16 @@ describe('selfTimes()', () => {
       ['cold', 1.5],
       ['(garbage collector)', 0.25],
     ])
-    expect(costs.map(({ place }) => place.slice(place.lastIndexOf('/') + 1))).toEqual([
-      'a.js:10',
-      'a.js:20',
-      '',
-    ])
+    expect(costs.map(({ place }) => place.replace(/.*[\\/]/, ''))).toEqual(['a.js:10', 'a.js:20', ''])
   })
 
   it('tells native functions apart by who of ours called them', () => {
     const profile = {
       nodes: [
-        { id: 1, callFrame: frame('toFile', 1, 'file:///a.js'), children: [2] },
+        { id: 1, callFrame: frame('toFile', 1, SCRIPT), children: [2] },
         { id: 2, callFrame: frame('writevSync', 5, 'node:fs'), children: [3] },
         { id: 3, callFrame: frame('writev') },
-        { id: 4, callFrame: frame('toSocket', 2, 'file:///a.js'), children: [5] },
+        { id: 4, callFrame: frame('toSocket', 2, SCRIPT), children: [5] },
         { id: 5, callFrame: frame('writev') },
       ],
       samples: [3, 5, 5],
@@ -51,7 +49,7 @@ describe('selfTimes()', () => {
 
     const costs = selfTimes(profile)
 
-    expect(costs.map(({ name, place, selfMs }) => [name, place.replace(/ .*\//, ' '), selfMs])).toEqual([
+    expect(costs.map(({ name, place, selfMs }) => [name, place.replace(/ .*[\\/]/, ' '), selfMs])).toEqual([
       ['writev', 'from a.js:2', 3],
       ['writev', 'from a.js:3', 2],
     ])
