@@ -386,6 +386,8 @@ describe.each(Object.entries(worlds))('Peers (%s)', (_name, make) => {
     expect(two.peers.describe()).toEqual([])
     expect(await failure(two.ask(1, 1))).toMatchObject({ code: 'CHANNEL_CLOSED', wasSent: false })
     two.post(1, 'never')
+    // Until the close has reached the other end, a request still counts as sent.
+    if (one.peers.describe().length > 0) await one.untilLogged('info', /peer\.disconnected/)
     const error = await failure(one.ask(2, 2))
     expect(error.wasSent).toBe(false)
     expect(one.requests).toEqual([])
