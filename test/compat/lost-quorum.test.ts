@@ -1,4 +1,4 @@
-/** A leader without a quorum gives idle readers hints. Other clients and earlier releases must not fail, spin or lose a job by them. */
+/** A leader without a quorum gives idle readers hints. They move other clients, and make none fail, spin or lose a job. */
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
@@ -16,9 +16,10 @@ const OUTAGE_MS = 15_000
 const REQUESTS_PER_SECOND_MAX = 10
 const librdkafka = librdkafkaClient()
 
-async function start() {
+async function start(links = false) {
   const cluster = await ClusterProcesses.forTest({
     directory: temporaryDirectory('lost-quorum'),
+    links,
     settings: {
       'offsets.topic.num.partitions': '1',
       'broker.session.timeout.ms': '4000',
@@ -103,6 +104,28 @@ it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
     expect(await reading).toEqual(members.map(() => true))
   },
   400_000,
+)
+
+it.skipIf(javaClient.missing !== null || librdkafka.missing !== null)(
+  'Java and librdkafka leave a leader that is cut off from the other brokers',
+  async () => {
+    const { cluster, send } = await start(true)
+    const members = [javaClient, librdkafka].map((client) =>
+      client.open({ bootstrap: cluster.bootstrap, protocol: 'classic' }),
+    )
+    onTestFinished(() => Promise.all(members.map((driver) => driver.end())))
+    const takeAll = async (ms) =>
+      (await Promise.all(members.map((one) => one.do('take', { count: 1, ms })))).flat()
+    await Promise.all(members.map((one, index) => one.do('join', { group: `g${index}`, topic: 'orders' })))
+    expect(await takeAll(90_000)).toMatchObject([{ value: 'before' }, { value: 'before' }])
+    await Promise.all(members.map((one) => one.do('commit', {})))
+    cluster.isolate(1, { peers: true, clients: false })
+    // Without a hint they would wait for five minutes.
+    const taking = takeAll(90_000)
+    await send('after')
+    expect(await taking).toMatchObject([{ value: 'after' }, { value: 'after' }])
+  },
+  300_000,
 )
 
 it('earlier releases read on, and keep the job that they hold', async () => {

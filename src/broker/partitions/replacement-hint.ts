@@ -3,8 +3,11 @@
  * hint its readers would wait for some until their metadata expires.
  *
  * A leader cannot tell being cut off from a lost quorum, in which it is still the leader. So it serves every committed record,
- * acknowledgement and follower as usual. Only a fetch that has waited and found nothing gets NOT_LEADER_OR_FOLLOWER, and only
- * now and then, so that a reader that finds the same leader again does not spin.
+ * acknowledgement and follower as usual. Only a fetch that has waited and found nothing gets a hint, and only now and then, so
+ * that a reader that finds the same leader again does not spin.
+ *
+ * The hint is NOT_LEADER_OR_FOLLOWER. Java and librdkafka then request metadata from this same broker, and stay. So every second
+ * hint of a Fetch names another replica to read from instead (KIP-392), which responds with the leader that it knows.
  */
 import type { Partition } from '../../replication/partition.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
@@ -12,20 +15,46 @@ import { mayBeReplaced } from './may-be-replaced.ts'
 
 export const HINT_INTERVAL_MS = 5000
 
-/** By client connection, on the monotonic clock. */
-const hintedAtMs = new WeakMap<RequestContext['channel'], number>()
+type HintServices = Pick<BrokerServices, 'clock' | 'config' | 'isHeard' | 'replicaSessions'>
 
-/** The partitions that get a hint in the response to a fetch that has waited and found nothing; null if there are none. */
+export interface ReplacementHints {
+  readonly partitions: ReadonlySet<Partition>
+  /** The number of earlier hints on the connection. */
+  readonly index: number
+}
+
+/** By client connection. The time is on the monotonic clock. */
+const lastHints = new WeakMap<RequestContext['channel'], { readonly atMs: number; readonly index: number }>()
+
+/** The hints for a fetch that has waited and found nothing; null if it gets none. */
 export function takeReplacementHints(
-  services: Pick<BrokerServices, 'clock' | 'isHeard' | 'replicaSessions'>,
+  services: HintServices,
   { channel }: Pick<RequestContext, 'channel'>,
   listPartitions: () => readonly Partition[],
-): ReadonlySet<Partition> | null {
+): ReplacementHints | null {
   if (services.isHeard()) return null
-  const nowMs = services.clock.monotonicMs()
-  if (nowMs - (hintedAtMs.get(channel) ?? -Infinity) < HINT_INTERVAL_MS) return null
+  const atMs = services.clock.monotonicMs()
+  const last = lastHints.get(channel)
+  if (last !== undefined && atMs - last.atMs < HINT_INTERVAL_MS) return null
   const partitions = listPartitions().filter((partition) => mayBeReplaced(services, partition))
   if (partitions.length === 0) return null
-  hintedAtMs.set(channel, nowMs)
-  return new Set(partitions)
+  const index = last === undefined ? 0 : last.index + 1
+  lastHints.set(channel, { atMs, index })
+  return { partitions: new Set(partitions), index }
+}
+
+/**
+ * The replica that this hint names, or null if the hint is the error. Only in-sync replicas that have stopped following take turns:
+ * the leader can commit nothing without them, so a reader misses nothing while it tries one that is down.
+ */
+export function findHintedReplica(
+  { config, replicaSessions }: HintServices,
+  { index }: ReplacementHints,
+  partition: Partition,
+): number | null {
+  if (index % 2 === 0) return null
+  const absent = partition.isr.filter(
+    (id) => id !== config.nodeId && !replicaSessions.isFollowing(id, partition.topicId, partition.index),
+  )
+  return absent[(index >> 1) % absent.length] ?? null
 }

@@ -103,7 +103,8 @@ function addReplacementHints({ services, context }: ShareCall, targets: readonly
   )
   if (hinted === null) return
   for (const target of targets)
-    if (hinted.has(partitionOf(target)!)) target.failure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
+    if (hinted.partitions.has(partitionOf(target)!))
+      target.failure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
 }
 
 function isAwaited({ memberId }: ShareSession, targets: readonly Target[]): boolean {

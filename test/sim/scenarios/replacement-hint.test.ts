@@ -20,7 +20,8 @@ async function start() {
   const fetch = async ({ topic = 'orders', fetchOffset = 1, maxWaitMs = 500, version = 12 } = {}) => {
     const topics = [{ topic, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1000 }] }]
     const response = await cluster.run(raw.call('Fetch', version, { maxWaitMs, minBytes: 1, topics }))
-    const [{ errorCode, records }] = response.responses[0].partitions
+    const [{ errorCode, records, preferredReadReplica }] = response.responses[0].partitions
+    if (preferredReadReplica >= 0) return `replica ${preferredReadReplica}`
     return records.length > 0 ? 'records' : errorByCode(errorCode).name
   }
   return { cluster, others, loseQuorum, fetch }
@@ -40,10 +41,15 @@ it('gives a hint only to a fetch that has waited and found nothing, of a partiti
 it('gives a connection one hint in each interval', async () => {
   const { cluster, loseQuorum, fetch } = await start()
   await loseQuorum()
-  const endMs = cluster.simulation.nowMs + 2.5 * HINT_INTERVAL_MS
+  const endMs = cluster.simulation.nowMs + 3.5 * HINT_INTERVAL_MS
   const results = []
   while (cluster.simulation.nowMs < endMs) results.push(await fetch())
-  expect(results.filter((name) => name !== 'NONE')).toHaveLength(3)
+  expect(results.filter((name) => name !== 'NONE')).toEqual([
+    'NOT_LEADER_OR_FOLLOWER',
+    'replica 2',
+    'NOT_LEADER_OR_FOLLOWER',
+    'replica 3',
+  ])
 })
 
 it('gives a worker hints without taking its job', async () => {

@@ -33,7 +33,7 @@ import type { OpenedFetch, Wanted } from './consumer-session.ts'
 import { LeaderHints, NO_HINT } from './leader-hints.ts'
 import { findCloserReplica } from './read-replica.ts'
 import { REMOTE_RETRY_MS, RemoteWaits } from './remote-waits.ts'
-import { takeReplacementHints } from '../../partitions/replacement-hint.ts'
+import { findHintedReplica, takeReplacementHints } from '../../partitions/replacement-hint.ts'
 import { storageErrorOf } from '../../storage-error.ts'
 import { HANDLE_LOCALLY, READ_ONLY } from '../api-declaration.ts'
 import type { ApiDeclaration } from '../api-declaration.ts'
@@ -160,10 +160,8 @@ async function handleFetch(
     if (exchange !== undefined && lease?.isEmpty === false) exchange.onSent = lease.release.bind(lease)
     services.counters.fetchedBytes += results.bytes
     const hasWaitedInVain = results.bytes === 0 && !results.hasError && request.maxWaitMs > 0 && !mayWait()
-    const slices = hasWaitedInVain
-      ? withReplacementHints(services, targets, results.slices, context)
-      : results.slices
-    return answer(services, opened, targets, slices, request.isolationLevel, context)
+    const hinted = hasWaitedInVain ? withReplacementHints(services, targets, context) : targets
+    return answer(services, opened, hinted, results.slices, request.isolationLevel, context)
   }
   // A function of its own, so that a waiting request keeps none of the records that were too few.
   const attempt = (
@@ -204,17 +202,20 @@ async function handleFetch(
 function withReplacementHints(
   services: BrokerServices,
   targets: readonly Target[],
-  slices: ReadResults['slices'],
   context: RequestContext,
-): ReadResults['slices'] {
-  if (context.apiVersion < REPLACEMENT_HINTS_SINCE_VERSION) return slices
-  const hinted = takeReplacementHints(services, context, () =>
+): readonly Target[] {
+  if (context.apiVersion < REPLACEMENT_HINTS_SINCE_VERSION) return targets
+  const hints = takeReplacementHints(services, context, () =>
     targets.flatMap(({ partition }) => partition ?? []),
   )
-  if (hinted === null) return slices
-  return slices.map((slice, index) =>
-    hinted.has(targets[index]!.partition!) ? 'NOT_LEADER_OR_FOLLOWER' : slice,
-  )
+  if (hints === null) return targets
+  return targets.map((target) => {
+    if (target.partition === null || !hints.partitions.has(target.partition)) return target
+    const closerReplica = findHintedReplica(services, hints, target.partition)
+    return closerReplica === null
+      ? { ...target, error: 'NOT_LEADER_OR_FOLLOWER' }
+      : { ...target, closerReplica }
+  })
 }
 
 /** On the monotonic clock. Long waits end together, so that a thousand idle consumers do not wake the broker one by one. */
