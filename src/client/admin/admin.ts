@@ -165,7 +165,7 @@ export class Admin {
   /** Adds partitions to topics. @throws {ClientError} `INVALID_PARTITIONS` and others. */
   async createPartitions(wanted: readonly NewPartitions[], options: ValidatingOptions = {}): Promise<void> {
     const validateOnly = isRequested(options)
-    return topics.createPartitions(this.#checked('createPartitions', options), wanted, {
+    return topics.createPartitions(this.#checked('createPartitions', options, wanted), wanted, {
       ...options,
       validateOnly,
     })
@@ -186,7 +186,10 @@ export class Admin {
    */
   async alterConfigs(changes: readonly ConfigChange[], options: ValidatingOptions = {}): Promise<void> {
     const validateOnly = isRequested(options)
-    return configs.alterConfigs(this.#checked('alterConfigs', options), changes, { ...options, validateOnly })
+    return configs.alterConfigs(this.#checked('alterConfigs', options, changes), changes, {
+      ...options,
+      validateOnly,
+    })
   }
 
   /** Deletes records from the beginning of partitions, in the order given. */
@@ -195,7 +198,7 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<RemainingRecords[]> {
     const calls = isRequested(options) ? await loadValidation() : records
-    return calls.deleteRecords(this.#checked('deleteRecords', options), deletions, options)
+    return calls.deleteRecords(this.#checked('deleteRecords', options, deletions), deletions, options)
   }
 
   /** Lists the transactional IDs of all running coordinators, sorted by ID. `onIncomplete` is told if some have none. */
@@ -251,7 +254,7 @@ export class Admin {
    */
   async abortTransaction(producer: ProducerDescription, options: ValidatingOptions = {}): Promise<void> {
     return (await loadModule(() => import('./admin-transactions.ts'))).abortTransaction(
-      this.#checked('abortTransaction', options),
+      this.#checked('abortTransaction', options, producer),
       producer,
       options,
     )
@@ -305,7 +308,7 @@ export class Admin {
     options: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
     const calls = isRequested(options) ? await loadValidation() : await loadReplicas()
-    return calls.electLeaders(this.#checked('electLeaders', options), partitions, options)
+    return calls.electLeaders(this.#checked('electLeaders', options, partitions), partitions, options)
   }
 
   /**
@@ -321,7 +324,7 @@ export class Admin {
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : await loadReplicas()
     return calls.alterPartitionReassignments(
-      this.#checked('alterPartitionReassignments', options),
+      this.#checked('alterPartitionReassignments', options, moves),
       moves,
       options,
     )
@@ -393,7 +396,12 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : groupOffsets
-    return calls.alterGroupOffsets(this.#checked('alterGroupOffsets', options), groupId, offsets, options)
+    return calls.alterGroupOffsets(
+      this.#checked('alterGroupOffsets', options, offsets),
+      groupId,
+      offsets,
+      options,
+    )
   }
 
   /**
@@ -408,7 +416,7 @@ export class Admin {
   ): Promise<void> {
     const calls = isRequested(options) ? await loadValidation() : groupOffsets
     return calls.deleteGroupOffsets(
-      this.#checked('deleteGroupOffsets', options),
+      this.#checked('deleteGroupOffsets', options, partitions),
       groupId,
       partitions,
       options,
@@ -454,7 +462,7 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const validateOnly = isRequested(options)
-    return queues.configureQueue(this.#checked('configureQueue', options), groupId, change, {
+    return queues.configureQueue(this.#checked('configureQueue', options, change), groupId, change, {
       ...options,
       validateOnly,
     })
@@ -485,7 +493,12 @@ export class Admin {
     offsets: readonly QueueOffset[],
     options: AdminOptions = {},
   ): Promise<void> {
-    return queues.alterQueueOffsets(this.#checked('alterQueueOffsets', options), groupId, offsets, options)
+    return queues.alterQueueOffsets(
+      this.#checked('alterQueueOffsets', options, offsets),
+      groupId,
+      offsets,
+      options,
+    )
   }
 
   /**
@@ -528,7 +541,7 @@ export class Admin {
    */
   async cancelJob(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).cancelJob(
-      this.#checked('cancelJob', options),
+      this.#checked('cancelJob', options, job),
       groupId,
       job,
       options,
@@ -547,7 +560,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<CancelledJobs> {
     return (await loadModule(() => import('./admin-jobs.ts'))).cancelJobs(
-      this.#checked('cancelJobs', options),
+      this.#checked('cancelJobs', options, jobs),
       groupId,
       jobs,
       options,
@@ -562,7 +575,7 @@ export class Admin {
    */
   async runJobNow(groupId: string, job: QueueOffset, options: AdminOptions = {}): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
-      this.#checked('runJobNow', options),
+      this.#checked('runJobNow', options, job),
       groupId,
       job,
       null,
@@ -584,7 +597,7 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<boolean> {
     return (await loadModule(() => import('./admin-jobs.ts'))).moveJob(
-      this.#checked('rescheduleJob', options),
+      this.#checked('rescheduleJob', options, job),
       groupId,
       job,
       { time: notBefore },
@@ -668,7 +681,7 @@ export class Admin {
    * @throws {ClientError} `SECURITY_DISABLED` if the broker has no authorizer.
    */
   async createAcls(bindings: readonly AclBinding[], options: AdminOptions = {}): Promise<void> {
-    return (await loadAcls()).createAcls(this.#checked('createAcls', options), bindings, options)
+    return (await loadAcls()).createAcls(this.#checked('createAcls', options, bindings), bindings, options)
   }
 
   /** Lists the ACLs that match the filter; by default all. */
@@ -681,7 +694,7 @@ export class Admin {
     filters: readonly AclFilter[],
     options: AdminOptions = {},
   ): Promise<Required<AclBinding>[]> {
-    return (await loadAcls()).deleteAcls(this.#checked('deleteAcls', options), filters, options)
+    return (await loadAcls()).deleteAcls(this.#checked('deleteAcls', options, filters), filters, options)
   }
 
   /** Whether this client's user has each permission. Needs none itself, and audits no denial. Kafka does not support it. */
@@ -710,7 +723,12 @@ export class Admin {
     limits: { readonly [Name in keyof QuotaLimits]?: QuotaLimits[Name] | undefined },
     options: ValidatingOptions = {},
   ): Promise<void> {
-    return (await loadQuotas()).alterQuotas(this.#checked('alterQuotas', options), entity, limits, options)
+    return (await loadQuotas()).alterQuotas(
+      this.#checked('alterQuotas', options, [entity, limits]),
+      entity,
+      limits,
+      options,
+    )
   }
 
   /** Lists the features that a broker supports, with the levels finalized in the cluster. */
@@ -896,8 +914,9 @@ export class Admin {
   }
 
   /** Every method gets its requests from here, so that none can skip the check of its options. */
-  #checked(method: keyof Admin, options: unknown): AdminRequests {
+  #checked(method: keyof Admin, options: unknown, items?: unknown): AdminRequests {
     this.#options.check(method, options)
+    this.#options.checkItems(method, items)
     return this.#requests
   }
 }

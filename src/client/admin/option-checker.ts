@@ -30,6 +30,12 @@ export class OptionChecker {
         this.#warn(method, option, known)
   }
 
+  /** @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a request for a dry run in an item, where the method would ignore it. */
+  checkItems(method: keyof Admin, items: unknown): void {
+    for (const item of [items].flat())
+      if (typeof item === 'object' && item !== null) rejectDryRun(`an item of ${method}`, item)
+  }
+
   #warn(method: string, option: string, known: object): void {
     const key = `${method} ${option}`
     if (this.#warned.has(key) || this.#warned.size === WARNINGS_MAX) return

@@ -100,9 +100,9 @@ afterAll(async () => {
 })
 
 /** Returns the call's error, if any, and the APIs of the requests by which it could have changed something. */
-async function call(method, options) {
+async function call(method, options, args = ALL[method]) {
   spy.mockClear()
-  const calling = client.admin()[method](...ALL[method], { timeoutMs: 2000, ...REQUIRED[method], ...options })
+  const calling = client.admin()[method](...args, { timeoutMs: 2000, ...REQUIRED[method], ...options })
   const error = await world.run(
     calling.then(
       () => null,
@@ -141,6 +141,17 @@ it.each(Object.keys(ALL))('%s changes nothing when a dry run is requested', asyn
     expect(misspelled.changes).toEqual([])
     if (!(method in READS)) expect(misspelled.error?.code).toBe('CLIENT_BAD_ARGUMENT')
   }
+})
+
+it.each(
+  Object.keys({ ...WITHOUT_DRY_RUN, ...DRY_RUNS }).filter((method) =>
+    ALL[method].flat().some((one) => typeof one === 'object'),
+  ),
+)('%s changes nothing when an item requests a dry run', async (method) => {
+  const mark = (one) =>
+    Array.isArray(one) ? one.map(mark) : typeof one === 'object' ? { ...one, validateOnly: true } : one
+  const { error, changes } = await call(method, {}, mark(ALL[method]))
+  expect([error?.code, changes]).toEqual(['CLIENT_BAD_ARGUMENT', []])
 })
 
 it.each(['register', 'delete', 'setSettings', 'import', 'importSubjects'])(
