@@ -40,14 +40,16 @@ interface Poll {
 export class WatchPoller {
   readonly #link: KeyLink
   readonly #pollId: string
-  /** Also the full watches, which `#items` lacks. */
-  readonly #all = new Set<PolledItem>()
+  /** Each with the `Cluster.generation` in which it began. Also the full watches, which `#items` lacks. */
+  readonly #all = new Map<PolledItem, number>()
   readonly #items = new PolledItems()
   readonly #idleConnections = Array.from({ length: CONNECTIONS_MAX }, (_, index) => index)
   readonly #inFlight = new Set<Poll>()
   /** The newest poll is in flight and covers everything that waits. */
   #isCovered = false
   #isScheduled = false
+  /** The `Cluster.generation` of the last response. */
+  #generation = 0
   readonly #closing = new AbortController()
   #closeError: Error | null = null
 
@@ -61,7 +63,7 @@ export class WatchPoller {
     if (this.#closeError !== null) throw this.#closeError
     if (this.#all.size >= REQUEST_ITEMS_MAX)
       throw badArgument(`Cannot wait for more than ${REQUEST_ITEMS_MAX} watches and locks in one client`)
-    this.#all.add(item)
+    this.#all.set(item, this.#link.cluster.generation)
     this.resume(item)
     return () => void this.#remove(item)
   }
@@ -77,7 +79,7 @@ export class WatchPoller {
   close(error: Error): void {
     this.#closeError = error
     this.#closing.abort()
-    for (const item of [...this.#all]) this.#fail(item, error)
+    for (const item of [...this.#all.keys()]) this.#fail(item, error)
   }
 
   #remove(item: PolledItem): boolean {
@@ -106,7 +108,9 @@ export class WatchPoller {
     this.#inFlight.add(poll)
     let needsPause: boolean
     try {
-      needsPause = this.#apply(poll, await this.#send(poll, connection))
+      const response = await this.#send(poll, connection)
+      this.#failWatchesOfPreviousCluster()
+      needsPause = this.#apply(poll, response)
     } catch (error) {
       needsPause = isTransient(error)
       if (!needsPause)
@@ -119,6 +123,19 @@ export class WatchPoller {
     this.#idleConnections.push(connection)
     if (poll.sequence === this.#items.sequence) this.#isCovered = false
     this.#schedule()
+  }
+
+  /** A revision of one cluster says nothing about another, so such a watch would miss changes. */
+  #failWatchesOfPreviousCluster(): void {
+    const { generation } = this.#link.cluster
+    if (generation === this.#generation) return
+    this.#generation = generation
+    for (const [item, began] of [...this.#all]) {
+      if (began === generation || 'key' in item) continue
+      const message = `Cannot watch ${show(item.prefix)}: the client has moved to another cluster; list the keys, and watch from the list's revision`
+      this.#fail(item, new CoordinationError('REVISION_COMPACTED', message))
+    }
+    this.#items.restart()
   }
 
   #nextPoll(): Poll {

@@ -24,7 +24,11 @@ type Entry = Decode | { readonly error: Error; readonly untilMs: number }
 export class SchemaDecoders {
   readonly #cluster: Cluster
   readonly #load: (id: number, options: SchemaCallOptions) => Promise<Decode>
-  readonly #entries = new Map<number, Entry>()
+  #entries = new Map<number, Entry>()
+  /** The `Cluster.generation` of the entries. */
+  #generation = 0
+  /** The decoders from the previous cluster. They serve the IDs that the present registry lacks. */
+  #previous: ReadonlyMap<number, Entry> = new Map()
   readonly #loads = new Map<number, Promise<void>>()
 
   constructor(cluster: Cluster, load: (id: number, options: SchemaCallOptions) => Promise<Decode>) {
@@ -52,10 +56,26 @@ export class SchemaDecoders {
   }
 
   #find(id: number): Decode | null {
+    if (this.#generation !== this.#cluster.generation) this.#changeCluster()
     const entry = this.#entries.get(id)
-    if (typeof entry === 'function') return entry
-    if (entry !== undefined && entry.untilMs > this.#cluster.ports.clock.monotonicMs()) throw entry.error
+    if (typeof entry === 'function' || entry === undefined) return entry ?? null
+    const isCurrent = entry.untilMs > this.#cluster.ports.clock.monotonicMs()
+    const previous = this.#previous.get(id)
+    if (typeof previous === 'function') {
+      // The next record tries again if this fails.
+      if (!isCurrent) this.#fetch(id, {}).catch(() => undefined)
+      return previous
+    }
+    if (isCurrent) throw entry.error
     return null
+  }
+
+  /** Another cluster can have another schema under an ID. A serializer from the previous cluster still writes its old ID. */
+  #changeCluster(): void {
+    const decoders = [...this.#previous, ...this.#entries].filter(([, entry]) => typeof entry === 'function')
+    this.#generation = this.#cluster.generation
+    this.#previous = new Map(decoders.slice(-DECODERS_MAX))
+    this.#entries = new Map()
   }
 
   async #waitFor(id: number): Promise<void> {

@@ -210,6 +210,44 @@ it.each(['a renewal', 'another call'])(
   },
 )
 
+it('ends a watch, whose revision would skip changes of the new cluster', async () => {
+  const { world, connect, moveTo } = await start()
+  const keys = connect('app').keys()
+  await world.run(keys.put('a', ''))
+  const watch = keys.watch('')
+  await world.run(watch.ready())
+  for (const key of ['b', 'c', 'd']) await world.run(world.side(world.west).client.keys().put(key, ''))
+  const next = watch.next().catch((error) => error)
+  await moveTo(world.west)
+  expect(await world.run(next)).toMatchObject({ code: 'REVISION_COMPACTED' })
+  const again = keys.watch('')
+  await world.run(keys.put('e', ''))
+  expect((await world.run(again.next())).value.changes).toMatchObject([{ key: 'e' }])
+})
+
+it('decodes with the schemas of the new cluster, and with the old ones that it lacks', async () => {
+  const { world, connect, moveTo } = await start()
+  const serdeOf = (client, subject, names) => {
+    const fields = names.map((name) => ({ name, type: 'int' }))
+    const schema = JSON.stringify({ type: 'record', name: 'Order', fields })
+    return world.run(client.schemas().serde({ subject, schema }))
+  }
+  const client = connect('app')
+  const order = { price: 100, quantity: 1 }
+  const old = [
+    await serdeOf(client, 'a', ['price', 'quantity']),
+    await serdeOf(client, 'b', ['quantity', 'price']),
+  ]
+  const current = await serdeOf(world.side(world.west).client, 'a', ['quantity', 'price'])
+  expect(current.id).toBe(old[0].id)
+  const { decode } = await world.run(client.schemas().deserializer())
+  for (const serde of old) await world.run(decode(serde.serialize(order)))
+  await moveTo(world.west)
+  await world.run(client.admin().listTopics())
+  expect(await world.run(decode(current.serialize(order)))).toEqual(order)
+  expect(await world.run(decode(old[1].serialize(order)))).toEqual(order)
+})
+
 it('makes a call that is not retried succeed in the new cluster', async () => {
   const { world, connect, moveTo, routes } = await start()
   const admin = connect('app', { bootstrap: `b1:${PORT}` }).admin()
