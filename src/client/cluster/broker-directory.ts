@@ -9,7 +9,7 @@
  * A suspect is a broker whose metadata may be stale: it gave a response that the metadata contradicts, or reported that it is cut
  * off from the controller. Suspects take turns, and a current response of any broker clears them.
  */
-import type { Random } from '../../env/index.ts'
+import type { Env } from '../../env/index.ts'
 import type { Address } from './address.ts'
 import { brokerAddress } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
@@ -17,6 +17,8 @@ import type { LinkPool } from './link-pool.ts'
 
 /** Each former broker that does not respond delays a failing update by a second. The most recent ones are kept. */
 const FORMER_BROKERS_MAX = 8
+/** After this long, the address of a former broker more likely belongs to another server, which should get no login. */
+const FORMER_BROKER_MS = 3_600_000
 
 export interface NodeInfo {
   readonly id: number
@@ -47,10 +49,10 @@ export interface Candidate {
 export class BrokerDirectory {
   readonly #bootstrap: readonly Address[]
   readonly #pool: LinkPool
-  readonly #random: Random
+  readonly #ports: Pick<Env, 'clock' | 'random'>
   #nodes: ReadonlyMap<number, NodeInfo> = new Map()
-  /** By broker ID, oldest first. */
-  readonly #former = new Map<number, Address>()
+  /** By broker ID, oldest first. The time is on the monotonic clock. */
+  readonly #former = new Map<number, { readonly address: Address; readonly untilMs: number }>()
   /** URLs that several brokers have, or had while one still has it: a connection in use keeps its key. */
   #sharedUrls: ReadonlySet<string> = new Set()
   /** The bootstrap address that last supplied metadata. It gives the transport and the path of the listed brokers. */
@@ -59,11 +61,11 @@ export class BrokerDirectory {
   readonly #suspects = new Map<string, number>()
   #suspicionCount = 0
 
-  constructor(bootstrap: readonly Address[], pool: LinkPool, random: Random) {
+  constructor(bootstrap: readonly Address[], pool: LinkPool, ports: Pick<Env, 'clock' | 'random'>) {
     this.#bootstrap = bootstrap
     this.#template = bootstrap[0]!
     this.#pool = pool
-    this.#random = random
+    this.#ports = ports
   }
 
   get nodes(): ReadonlyMap<number, NodeInfo> {
@@ -105,7 +107,8 @@ export class BrokerDirectory {
     const isShared = (url: string): boolean =>
       this.#sharedUrls.has(url) || urls.indexOf(url) !== urls.lastIndexOf(url)
     this.#sharedUrls = new Set(urls.filter(isShared))
-    for (const { id, address } of this.#nodes.values()) this.#former.set(id, address)
+    const untilMs = this.#ports.clock.monotonicMs() + FORMER_BROKER_MS
+    for (const { id, address } of this.#nodes.values()) this.#former.set(id, { address, untilMs })
     for (const { id } of found) this.#former.delete(id)
     for (const id of [...this.#former.keys()].slice(0, -FORMER_BROKERS_MAX)) this.#former.delete(id)
     this.#nodes = new Map(
@@ -127,6 +130,17 @@ export class BrokerDirectory {
     this.setBrokers([...kept.map((node) => ({ ...node, nodeId: node.id })), ...endpoints], source)
   }
 
+  /**
+   * Forgets the address of a former broker, because another server has it now.
+   *
+   * @returns False if the address is also listed or a bootstrap address.
+   */
+  forgetFormer({ address, key }: Candidate): boolean {
+    if (this.isBootstrap(address) || this.#listedKeys().has(key)) return false
+    for (const [id, former] of this.#former) if (former.address.url === address.url) this.#former.delete(id)
+    return true
+  }
+
   /** Forgets everything but the bootstrap addresses. */
   clear(): void {
     this.#nodes = new Map()
@@ -145,10 +159,13 @@ export class BrokerDirectory {
       if (!listed.has(key) && !isSpared(key)) this.#suspects.delete(key)
   }
 
-  /** Whether a listed broker has no connection, while another broker has one and can report its replacement. */
-  awaitsFailover(key: string): boolean {
+  /** Whether a listed broker refuses connections, while another broker has one and can report its replacement. */
+  awaitsFailover(): boolean {
     const connected = this.#pool.connectedKeys()
-    return this.#listedKeys().has(key) && connected.size > 0 && !connected.has(key)
+    const unreachable = this.#pool.unreachableKeys()
+    return (
+      connected.size > 0 && [...this.#listedKeys()].some((key) => unreachable.has(key) && !connected.has(key))
+    )
   }
 
   /** The listed brokers, the most promising first. Ties go by the end of the link's backoff, and then at random. */
@@ -159,7 +176,7 @@ export class BrokerDirectory {
       key,
       link: this.#pool.get(address, 'requests', key),
       suspicion: this.#suspects.get(key) ?? 0,
-      tieBreaker: this.#random.below(1 << 30),
+      tieBreaker: this.#ports.random.below(1 << 30),
     }))
     return ranked.sort(
       (a, b) =>
@@ -192,7 +209,11 @@ export class BrokerDirectory {
 
   /** The bootstrap addresses and those of former brokers, each once. */
   #otherAddresses(): Address[] {
-    const all = [...this.#bootstrap, ...[...this.#former.values()].reverse()]
+    const nowMs = this.#ports.clock.monotonicMs()
+    const former = [...this.#former.values()].flatMap(({ address, untilMs }) =>
+      nowMs < untilMs ? address : [],
+    )
+    const all = [...this.#bootstrap, ...former.reverse()]
     return all.filter(({ url }, index) => all.findIndex((other) => other.url === url) === index)
   }
 }

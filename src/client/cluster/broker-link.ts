@@ -127,6 +127,11 @@ export class BrokerLink {
     return sinceMs !== null && this.#ports.clock.monotonicMs() - sinceMs >= SILENCE_MS
   }
 
+  /** Whether the last connection attempt failed. @internal */
+  get isUnreachable(): boolean {
+    return this.#failureCount > 0
+  }
+
   /** When the pause after the last failure ends, on the monotonic clock. */
   get notBeforeMs(): number {
     return this.#notBeforeMs

@@ -61,8 +61,8 @@ export class Cluster {
     const monitor = (this.monitor = new Monitor(config.clientId, ports.logger))
     const closeTimeoutMs = config.closeTimeoutMs ?? config.requestTimeoutMs
     this.closeTimer = new CloseTimer(ports.clock, closeTimeoutMs, () => monitor.responseCount)
-    const pool = (this.#pool = new LinkPool((address, key) => this.#createPooledLink(address, key)))
-    const directory = (this.#directory = new BrokerDirectory(bootstrap, pool, ports.random))
+    const pool = (this.#pool = new LinkPool((address) => this.#createPooledLink(address)))
+    const directory = (this.#directory = new BrokerDirectory(bootstrap, pool, ports))
     this.outageLog = new OutageLog(ports, config, () => pool.silentKeys().size > 0)
     this.#source = new MetadataSource({
       ports,
@@ -84,6 +84,7 @@ export class Cluster {
         return isCutOff
       },
       suspect: (link) => void directory.suspect(link),
+      awaitsFailover: () => directory.awaitsFailover(),
       isConnected: () => pool.connectedKeys().size > 0,
       onFailed: (reason, error) =>
         this.outageLog.warn('Cannot refresh metadata', { event: 'client.metadata_failed', reason, error }),
@@ -329,10 +330,10 @@ export class Cluster {
     return link
   }
 
-  #createPooledLink(address: Address, key: string): BrokerLink {
+  #createPooledLink(address: Address): BrokerLink {
     const link = this.#createLink(address)
     link.onSilent = () => this.metadata.updateSoon('silent broker')
-    link.onUnreachable = () => this.metadata.poll(() => this.#directory.awaitsFailover(key))
+    link.onUnreachable = () => this.metadata.pollForFailover()
     return link
   }
 

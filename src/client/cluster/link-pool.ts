@@ -10,13 +10,13 @@ import type { BrokerLink } from './broker-link.ts'
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 
 export class LinkPool {
-  readonly #create: (address: Address, key: string) => BrokerLink
+  readonly #create: (address: Address) => BrokerLink
   /** By purpose and key. */
   readonly #links = new Map<string, BrokerLink>()
   readonly #keys = new WeakMap<BrokerLink, string>()
   #isClosed = false
 
-  constructor(create: (address: Address, key: string) => BrokerLink) {
+  constructor(create: (address: Address) => BrokerLink) {
     this.#create = create
   }
 
@@ -24,7 +24,7 @@ export class LinkPool {
     const name = `${purpose} ${key}`
     const known = this.#links.get(name)
     if (known !== undefined) return known
-    const link = this.#create(address, key)
+    const link = this.#create(address)
     this.#keys.set(link, key)
     if (this.#isClosed) link.close()
     else this.#links.set(name, link)
@@ -38,6 +38,11 @@ export class LinkPool {
   /** The brokers that have a connection, of any purpose. */
   connectedKeys(): ReadonlySet<string> {
     return this.#keysWhere((link) => link.ready !== null)
+  }
+
+  /** The brokers to which one of the links could not connect at its last attempt. */
+  unreachableKeys(): ReadonlySet<string> {
+    return this.#keysWhere((link) => link.isUnreachable)
   }
 
   /** The brokers that are silent on one of their connections. */

@@ -8,7 +8,7 @@
 import { sleep, within } from '../../base/wait.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { brokerError, ClientError } from '../client-error.ts'
+import { brokerError, ClientError, toError } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import { retry } from '../retry.ts'
 import type { Address } from './address.ts'
@@ -26,6 +26,9 @@ import type { LinkPool } from './link-pool.ts'
 import type { TopicsInUse } from './topics-in-use.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
+
+/** Neither a lost connection nor a proxy's request to start again (KIP-1102) shows that the address is dead. */
+const NEEDS_NEW_CONNECTION: ReadonlySet<string> = new Set(['CLIENT_DISCONNECTED', 'REBOOTSTRAP_REQUIRED'])
 
 type MetadataResponse = ResponseOf<'Metadata'>
 
@@ -169,7 +172,11 @@ export class MetadataSource {
       try {
         return await Promise.race([this.#ask(candidate), giveUp(candidate.address, clock.monotonicMs())])
       } catch (error) {
-        const offersOther = findOtherCluster(error) !== null && directory.isBootstrap(candidate.address)
+        const isOtherCluster = findOtherCluster(error) !== null
+        // A server that rejects the login at such an address says nothing about the credentials for this cluster.
+        if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
+          throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
+        const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
         if (offersOther && !ended.signal.aborted) onOtherCluster()
         throw error
       } finally {
@@ -202,8 +209,7 @@ export class MetadataSource {
       try {
         return await this.#requestTopics(link)
       } catch (error) {
-        // The loss of an old connection does not show that the address is dead.
-        if (!(error instanceof ClientError && error.code === 'CLIENT_DISCONNECTED')) throw error
+        if (!(error instanceof ClientError && NEEDS_NEW_CONNECTION.has(error.code))) throw error
         if (link.ready === ready) link.disconnect(error.message)
       }
     }

@@ -57,6 +57,8 @@ export interface UpdaterHost {
   update(reason: UpdateReason): Promise<boolean>
   suspect(link: BrokerLink): void
   isConnected(): boolean
+  /** Whether a listed broker refuses connections, while another broker can report its replacement. */
+  awaitsFailover(): boolean
   /** An update for which no caller waits has failed. */
   onFailed(reason: UpdateReason, error: Error): void
 }
@@ -84,7 +86,8 @@ export class MetadataUpdater {
   #usedAtMs = -Infinity
   /** Consecutive updates from cut-off brokers. */
   #cutOffCount = 0
-  #poll: { readonly isNeeded: () => boolean; count: number } | null = null
+  /** Updates at short intervals since a broker last became unreachable. */
+  #pollCount = POLLS_MAX
 
   constructor(
     ports: Pick<ClientPorts, 'clock' | 'random'>,
@@ -133,12 +136,11 @@ export class MetadataUpdater {
   }
 
   /**
-   * Updates at short intervals while `isNeeded` holds. A cluster replaces a broker that has exited within a fraction of a second,
+   * A broker has become unreachable: updates at short intervals until it is replaced. A cluster replaces a broker that has exited within a fraction of a second,
    * and the growing backoff of the failing requests would double that pause.
    */
-  poll(isNeeded: () => boolean): void {
-    if (!isNeeded()) return
-    this.#poll = { isNeeded, count: 0 }
+  pollForFailover(): void {
+    this.#pollCount = 0
     if (!this.#isRunning) this.#schedule()
   }
 
@@ -186,13 +188,12 @@ export class MetadataUpdater {
     const { clock, random } = this.#ports
     this.#alarm.clear()
     if (this.#isClosed || this.#updatedAtMs === -Infinity) return
-    const poll = this.#poll
     const ageMs = Math.max(AGE_PAUSE_MS, this.#config.metadataMaxAgeMs)
     let pending = this.#request('idle client', Math.max(this.#updatedAtMs, this.#failedAtMs) + ageMs)
-    if (poll !== null && poll.count++ < POLLS_MAX && poll.isNeeded()) {
-      const delayMs = backoffMs(this.#config.backoff, Math.min(poll.count, 2), random)
+    if (this.#pollCount < POLLS_MAX && this.#host.awaitsFailover()) {
+      const delayMs = backoffMs(this.#config.backoff, Math.min(this.#pollCount + 1, 2), random)
       pending = this.#request('unreachable broker', clock.monotonicMs() + delayMs)
-    } else this.#poll = null
+    }
     this.#alarm.set(pending.deadlineMs)
   }
 
@@ -200,10 +201,11 @@ export class MetadataUpdater {
     const pending = this.#pending
     if (pending === null || this.#isRunning) return
     const nowMs = this.#ports.clock.monotonicMs()
-    if (pending.reason === 'unreachable broker' && this.#poll?.isNeeded() !== true) {
+    if (pending.reason === 'unreachable broker' && !this.#host.awaitsFailover()) {
       this.#pending = null
       this.#schedule()
     } else if (this.#host.isConnected() && nowMs - this.#usedAtMs < UNUSED_MS) {
+      if (pending.reason === 'unreachable broker') this.#pollCount++
       pending.deadlineMs = nowMs
       void this.#run()
     } else this.#pending = null // The next use finds the metadata old.

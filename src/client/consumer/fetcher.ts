@@ -164,7 +164,7 @@ export class Fetcher {
     const isOutdated = ({ info, partitions }: AskedTopic): boolean =>
       partitions.some(({ partition }) => hasNewLeader(this.#cluster, info, partition))
     for (const [link, { topics }] of this.#underWay)
-      if (link.isSilent && topics.some(isOutdated)) this.#cluster.closeLink(link)
+      if ((link.ready === null || link.isSilent) && topics.some(isOutdated)) this.#cluster.closeLink(link)
     for (const partition of this.#partitions)
       if (partition.failureCount > 0 && this.#responses.resetBackoffForNewLeader(partition)) this.schedule()
   }

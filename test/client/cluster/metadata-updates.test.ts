@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { Client } from '../../../src/client/client.ts'
-import { silentLogger } from '../../../src/env/index.ts'
+import { NetworkError, silentLogger } from '../../../src/env/index.ts'
+import { CERTIFICATE_UNUSABLE } from '../../../src/env/tls.ts'
 import { apiList } from '../../../src/protocol/apis.ts'
+import { errorCode } from '../../../src/protocol/errors.ts'
 import { batchesOf, metadata, produced, ScriptedBroker } from '../scripted-broker.ts'
 
 const MINUTE_MS = 60_000
@@ -77,6 +79,74 @@ describe('the ID of the cluster', () => {
     )
     expect(broker.warnings).toEqual(['client.cluster_changed'])
   })
+})
+
+describe('a connection that fails in TLS', () => {
+  /** @param failure - Gets the URL of each new connection, and may throw. */
+  function connect(broker, failure, options = {}) {
+    const { clock, random } = broker.simulation.env('client')
+    const network = { connect: async (url, limits) => (failure(url), broker.network.connect(url, limits)) }
+    return new Client(
+      { clock, random, network, logger: silentLogger },
+      { bootstrap: 'in-process://scripted', ...options },
+    )
+  }
+
+  it('fails no send if it is to the address of a former broker, which the client then forgets', async () => {
+    let others = [{ nodeId: 2, host: 'former', port: 1 }]
+    const broker = await start({
+      Metadata: (request) => {
+        const response = metadata(request, 1)
+        return { ...response, brokers: [...response.brokers, ...others] }
+      },
+    })
+    let strangerCount = 0
+    const failure = (url) => {
+      if (url === 'in-process://former')
+        throw new NetworkError('NETWORK_TLS_FAILED', `stranger ${++strangerCount}`)
+    }
+    const producer = connect(broker, failure, { metadataMaxAgeMs: 1000 }).producer()
+    await broker.settled(producer.send(RECORD))
+    others = []
+    await broker.pass(5000)
+    broker.rules.ApiVersions = () => 'close'
+    dropConnections(broker)
+    strangerCount = 0
+    const sending = producer.send(RECORD).catch((error) => error)
+    await broker.pass(10_000)
+    delete broker.rules.ApiVersions
+    expect(await broker.settled(sending)).toMatchObject({ offset: 0 })
+    expect(strangerCount).toBe(1)
+  })
+
+  it('fails no send if getCertificate returned a certificate with the wrong key', async () => {
+    const broker = await start()
+    let isMismatched = false
+    const failure = () => {
+      if (isMismatched)
+        throw new NetworkError('NETWORK_TLS_FAILED', `Cannot connect: ${CERTIFICATE_UNUSABLE}`)
+    }
+    const getCertificate = () => ({ cert: 'certificate', key: 'key' })
+    const producer = connect(broker, failure, { tls: true, getCertificate }).producer()
+    await broker.settled(producer.send(RECORD))
+    isMismatched = true
+    dropConnections(broker)
+    const sending = producer.send(RECORD).catch((error) => error)
+    await broker.pass(2000)
+    isMismatched = false
+    expect(await broker.settled(sending)).toMatchObject({ offset: 0 })
+  })
+})
+
+it('reconnects when a proxy responds with REBOOTSTRAP_REQUIRED', async () => {
+  const broker = await start()
+  const client = broker.client()
+  await broker.settled(client.connect())
+  broker.rules.Metadata = (request, { connection }) => ({
+    ...metadata(request, 1),
+    errorCode: connection === broker.connections[0] ? errorCode('REBOOTSTRAP_REQUIRED') : 0,
+  })
+  expect(await broker.settled(client.producer().send(RECORD), 1000)).toMatchObject({ offset: 0 })
 })
 
 describe('a server that closes the connection at a version of ApiVersions', () => {

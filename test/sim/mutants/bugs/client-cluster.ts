@@ -55,7 +55,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'a transaction that began in one cluster gets an epoch of another',
     breaks: ['T1'],
     scenarios: [],
-    catcher: identity('fails its open transaction at the next initTransactions'),
+    catcher: identity('fails its open transaction at the next'),
   },
   {
     id: 'fenced-producer-starts-afresh',
@@ -76,7 +76,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'a client renews the lease of another holder that has the same ID in another cluster',
     breaks: ['K3'],
     scenarios: [],
-    catcher: identity('gives up a lock of the old cluster'),
+    catcher: identity('gives up a lock of the old cluster after'),
   },
   {
     id: 'suspects-come-first',
@@ -91,7 +91,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
   {
     id: 'stopped-brokers-are-forgotten',
     file: 'src/client/cluster/broker-directory.ts',
-    find: 'for (const { id, address } of this.#nodes.values()) this.#former.set(id, address)',
+    find: 'for (const { id, address } of this.#nodes.values()) this.#former.set(id, { address, untilMs })',
     replace: '',
     what: 'an update forgets the brokers that are stopped at that moment',
     breaks: ['S3'],
@@ -103,7 +103,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
   {
     id: 'hint-for-every-fetch',
     file: 'src/broker/partitions/replacement-hint.ts',
-    find: 'hintedAtMs.set(channel, nowMs)',
+    find: 'lastHints.set(channel, { atMs, index })',
     replace: '',
     what: 'a leader without a quorum fails every empty fetch, and its readers spin',
     breaks: ['CL2'],
