@@ -35,6 +35,8 @@ export interface Ownership {
   readonly sinceMs: number
   /** Offset that is begun next; null before the first. */
   next: number | null
+  /** When its last record was begun. */
+  begunMs: number
   /** Somebody else has got the partition since. */
   isUsurped: boolean
 }
@@ -98,7 +100,15 @@ export class GroupHistory {
     if (position !== null && position > state.doneEnd)
       this.#fault(`G4: ${member.name} begins in ${log} at ${position}, handled is ${state.doneEnd}`)
     const { nowMs } = this.#cluster.simulation
-    const ownership = { member, memberId: member.memberId, log, sinceMs: nowMs, next: null, isUsurped: false }
+    const ownership = {
+      member,
+      memberId: member.memberId,
+      log,
+      sinceMs: nowMs,
+      next: null,
+      begunMs: nowMs,
+      isUsurped: false,
+    }
     state.owners.add(ownership)
     this.count('assigned')
     return ownership
@@ -125,11 +135,12 @@ export class GroupHistory {
       this.#fault(`G4: ${where}, and what is before it was handled to ${state.doneEnd}`)
     this.#checkAlone(ownership, state, where)
     state.busy.add(ownership)
-    if (ownership.next !== null && offset !== ownership.next)
+    if (ownership.next !== null && offset !== ownership.next && !this.#repeatsAborted(ownership, offset))
       this.#fault(`own: ${where}, and ${ownership.next} comes next`)
     const value = new TextDecoder().decode(record.value ?? new Uint8Array())
     if ((state.values[offset] ??= value) !== value) this.#fault(`R16: ${where}, where another value was`)
     ownership.next = offset + 1
+    ownership.begunMs = this.#cluster.simulation.nowMs
     this.count('handled')
   }
 
@@ -183,6 +194,17 @@ export class GroupHistory {
         ((fields['event'] === 'group.member_timeout' && fields['member'] === member.memberId) ||
           (['group.session_expired', 'group.rejoin_timeout'].includes(fields['event'] as string) &&
             fields['memberId'] === member.memberId)),
+    )
+  }
+
+  /** A member that loses its coordinator aborts its handlers, and delivers their records again (docs/reference/client-behaviour.md). */
+  #repeatsAborted({ member, next, begunMs }: Ownership, offset: number): boolean {
+    return (
+      offset + 1 === next &&
+      this.#cluster.said.some(
+        ({ atMs, node, fields }) =>
+          atMs >= begunMs && node === member.name && fields['event'] === 'client.coordinator_lost',
+      )
     )
   }
 
