@@ -5,7 +5,9 @@ import { Client } from '../../../src/client/client.ts'
 import { text } from '../../../src/client/serde.ts'
 import { MirrorWorld } from '../support/mirror-world.ts'
 import { DIRECTORY, PORT, SimCluster } from '../support/sim-cluster.ts'
+import { TIERED, TieredWorld } from '../support/tiered-world.ts'
 
+const ONE_REPLICA = { 'default.replication.factor': '1', 'min.insync.replicas': '1' }
 const OPTIONS = { connectTimeoutMs: 1000, retryBackoffMs: 40, retryBackoffMaxMs: 400 }
 const record = (value) => ({ topic: 'orders', partition: 0, value })
 
@@ -290,6 +292,22 @@ it('follows the switch of a mirror and its return, and reads every record once',
   await world.run(client.close().then(() => reading))
   expect(seen).toEqual(['east', 'west', 'east again'].flatMap((place) => [place, `job in ${place}`]))
   expect(changes().filter(({ node }) => node === 'app')).toHaveLength(2)
+})
+
+it('continues in a cluster that was restored from the bucket under another ID', async () => {
+  const world = await TieredWorld.start('restored', { brokers: 1, settings: ONE_REPLICA })
+  const { cluster } = world
+  await cluster.createTopic('orders', { partitions: 1, configs: TIERED })
+  const producer = cluster.client('app').producer({ mayCreateTopics: false })
+  await world.run(producer.send(record('a')))
+  await world.run(world.admin.createRestorePoint({ timeoutMs: 20_000 }))
+  cluster.hosts[0].settings = { 'cluster.id': 'simulated-cluster-0002' }
+  await world.loseAllDisks()
+  const sending = producer.send(record('b'))
+  await world.run(world.admin.restoreFromBucket({ force: true }))
+  await world.run(sending)
+  expect((await world.read('orders')).map(([, , value]) => value)).toEqual(['a', 'b'])
+  expect(cluster.said.filter(({ fields }) => fields.event === 'client.cluster_changed')).toHaveLength(1)
 })
 
 it('continues after a quorum recovery, which keeps the ID of the cluster', async () => {
