@@ -19,7 +19,8 @@ const lines = blocksOf('sh').flatMap((block) => block.split(/\r?\n/))
 const [mode, ...extra] = process.argv.slice(2)
 
 if (mode === 'test') {
-  await run([find('npm test'), ...(extra.length > 0 ? ['--', ...extra] : [])].join(' '))
+  const output = await run([find('npm test'), ...(extra.length > 0 ? ['--', ...extra] : [])].join(' '))
+  assert.match(output, /Tests +\d+ passed/, 'No test has run')
 } else {
   assert.equal(mode, 'start', 'Cannot run the README: expected start or test')
   const broker = type(find('npm start'))
