@@ -22,13 +22,22 @@ const INTERACTIVE = ['-f', '-i', '+m', '+Z']
 const readme = readFileSync(join(REPOSITORY, 'README.md'), 'utf8')
 const { name, version, bin, scripts } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
 
+const VITEST = { name: 'vitest', version: '1.0.0' }
+
 function makeClone(): string {
   const clone = temporaryDirectory('readme')
-  writeFileSync(join(clone, 'package.json'), JSON.stringify({ name, version, bin, scripts }))
+  writeFileSync(
+    join(clone, 'package.json'),
+    JSON.stringify({ name, version, bin, scripts, devDependencies: { vitest: VITEST.version } }),
+  )
   writeFileSync(join(clone, 'README.md'), readme)
   symlinkSync(join(REPOSITORY, 'dist'), join(clone, 'dist'))
-  mkdirSync(join(clone, 'tools'))
-  writeFileSync(join(clone, 'tools/vitest'), '#!/bin/sh\necho "ran: vitest $*"\n', { mode: 0o755 })
+  mkdirSync(join(clone, 'node_modules/vitest'), { recursive: true })
+  writeFileSync(join(clone, 'node_modules/vitest/package.json'), JSON.stringify(VITEST))
+  writeFileSync(
+    join(clone, 'node_modules/vitest/vitest.mjs'),
+    "console.log('ran:', ...process.argv.slice(2))",
+  )
   return clone
 }
 
@@ -38,7 +47,7 @@ skipUnless(zsh())('an interactive zsh', () => {
     const [port] = await reservePorts(1)
     const inherited = process.env['PATH']!.split(delimiter).filter((path) => !path.endsWith('.bin'))
     const env = {
-      PATH: [join(cwd, 'tools'), ...inherited].join(delimiter),
+      PATH: inherited.join(delimiter),
       XDG_CONFIG_HOME: cwd,
       MILLRACE_LISTENERS: `PLAINTEXT://127.0.0.1:${port}`,
       MILLRACE_BOOTSTRAP: `127.0.0.1:${port}`,
@@ -74,7 +83,7 @@ skipUnless(zsh())('an interactive zsh', () => {
     await Promise.race([started, closed])
     expect(screen).toContain(`localhost:${port}`)
 
-    expect(await paste(test!)).toContain(`ran: ${scripts.test}`)
+    expect(await paste(test!)).toContain(scripts.test.replace(/^node \S+/, 'ran:'))
     const [, ...consumed] = await paste(tour!)
     expect(consumed.sort()).toEqual(readme.split('\n').sort())
   })

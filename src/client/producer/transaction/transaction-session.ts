@@ -60,8 +60,10 @@ const AFTER_TIMEOUT: ReadonlySet<string> = new Set([
 interface Call<A extends ApiName> {
   /** Completes "Cannot …". */
   readonly action: string
-  /** A function is evaluated for each attempt, and its request may go to any cluster. Any other belongs to the current epoch. */
-  readonly body: RequestInputOf<A> | (() => RequestInputOf<A>)
+  /** It belongs to the current epoch, and so to that epoch's cluster. */
+  readonly body?: RequestInputOf<A>
+  /** Instead of `body`: builds a request for whichever cluster an attempt goes to. */
+  readonly bodyInAnyCluster?: () => RequestInputOf<A>
   readonly errorCodes: (response: ResponseOf<A>) => readonly number[]
   /** Default: the transaction coordinator. */
   readonly coordinator?: GroupCoordinator
@@ -260,13 +262,17 @@ export class TransactionSession {
       this.#protocol ??= await this.#detectProtocol()
       // Naming the last epoch keeps a fenced producer from taking the ID back (KIP-360). A cluster that this producer has not used
       // accepts any epoch, unless another producer has the ID there.
-      const body = (): RequestInputOf<'InitProducerId'> => ({
+      const bodyInAnyCluster = (): RequestInputOf<'InitProducerId'> => ({
         transactionalId: this.transactionalId,
         transactionTimeoutMs: this.#config.timeoutMs,
         ...(this.#identities.get(this.#cluster.clusterId) ?? this.#identity),
       })
       this.#adopt(
-        await this.#call('InitProducerId', { action: 'initialize', body, errorCodes: topLevelCode }),
+        await this.#call('InitProducerId', {
+          action: 'initialize',
+          bodyInAnyCluster,
+          errorCodes: topLevelCode,
+        }),
       )
     } catch (thrown) {
       throw this.#sessionError(thrown)
@@ -274,7 +280,7 @@ export class TransactionSession {
   }
 
   async #detectProtocol(): Promise<1 | 2> {
-    const call = { action: 'initialize', body: () => SOFTWARE, errorCodes: topLevelCode }
+    const call = { action: 'initialize', bodyInAnyCluster: () => SOFTWARE, errorCodes: topLevelCode }
     const { finalizedFeatures } = await this.#call('ApiVersions', call)
     const feature = finalizedFeatures.find(({ name }) => name === 'transaction.version')
     return (feature?.maxVersionLevel ?? 0) >= 2 ? 2 : 1
@@ -314,10 +320,10 @@ export class TransactionSession {
     const deadlineMs = clock.monotonicMs() + this.#retryTimeoutMs
     const waitsMs = [...MARKER_WAITS_MS]
     const bodyFor = (): RequestInputOf<A> => {
-      if (typeof call.body === 'function') return call.body()
+      if (call.bodyInAnyCluster !== undefined) return call.bodyInAnyCluster()
       const change = this.findClusterChange()
       if (change !== null) throw change
-      return call.body
+      return call.body!
     }
     return coordinator.retried(attempted, { deadlineMs, signal }, async (timeoutMs) => {
       const options = { timeoutMs, signal: this.#closing.signal, versionMax: this.versionMax(api) }
