@@ -16,7 +16,7 @@
  * Limits. Two machines that share a directory over a network file system are not kept apart; Millrace wants a local
  * disk. Two containers that both take over the same stale `.lock` within the same millisecond are kept apart by
  * moving it aside under a name of one's own and looking at what was moved; a third that comes into that very
- * moment could slip in. On a file system without sockets (exFAT, some FUSE ones) only the abstract name protects. Any
+ * moment could slip in. On a file system without sockets (exFAT, some FUSE ones) only abstract names protect. Any
  * local user can bind the abstract name first and so keep a broker from starting; that harms no data.
  */
 import { createHash, randomUUID } from 'node:crypto'
@@ -63,14 +63,18 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
       }
     }
     case 'win32': {
-      const real = (await fs.realpath(directory)).toLowerCase()
-      const digest = createHash('sha256').update(real).digest('hex')
-      const server = await listen(`\\\\.\\pipe\\millrace-lock-${digest}`, directory)
+      const server = await listen(`\\\\.\\pipe\\millrace-lock-${await digestOf(directory)}`, directory)
       return once(() => closeServer(server))
     }
     default:
       return lockByOpening(directory)
   }
+}
+
+/** The same for every spelling of the directory's path. */
+async function digestOf(directory: string): Promise<string> {
+  const real = (await fs.realpath(directory)).toLowerCase()
+  return createHash('sha256').update(real).digest('hex')
 }
 
 async function lockByOpening(directory: string): Promise<DirectoryLock> {
@@ -109,7 +113,9 @@ async function takeSocketFile(directory: string): Promise<DirectoryLock> {
     } catch (error) {
       if (!(await hasNoSockets(error, ownPath))) throw error
       await fs.rm(ownPath, { force: true })
-      return { release: () => Promise.resolve() }
+      // Such a file system may ignore case, and report another inode for each spelling of a path.
+      const named = await listen(`\0millrace-lock-${await digestOf(directory)}`, directory)
+      return once(() => closeServer(named))
     }
     const ownInode = await inodeOf(ownPath)
     // `link` fails when the name exists, so of two that found nothing one gets it.

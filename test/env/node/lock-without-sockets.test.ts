@@ -1,5 +1,5 @@
 /** Locks a directory on Linux where binding a socket file fails with EIO, as on exFAT through FUSE. */
-import { readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { Server } from 'node:net'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { lockDirectory } from '../../../src/env/node/directory-lock.ts'
@@ -24,6 +24,16 @@ it.runIf(IS_LINUX)('a file system that makes a regular file instead is locked, a
   await expect(lockDirectory(directory)).rejects.toMatchObject({ code: 'FILE_LOCKED' })
   expect(readdirSync(directory)).toEqual([])
   await lock.release()
+})
+
+it.runIf(IS_LINUX)('it is locked under every spelling, although each has an inode of its own', async () => {
+  failSocketFiles({ leavesFile: true })
+  const root = temporaryDirectory('spellings')
+  for (const name of ['data', 'Data']) mkdirSync(`${root}/${name}`, { recursive: true })
+  const lock = await lockDirectory(`${root}/data`)
+  await expect(lockDirectory(`${root}/Data`)).rejects.toMatchObject({ code: 'FILE_LOCKED' })
+  await lock.release()
+  await (await lockDirectory(`${root}/Data`)).release()
 })
 
 it.runIf(IS_LINUX)('a failed disk is still reported', async () => {
