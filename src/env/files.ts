@@ -92,8 +92,12 @@ export interface FileSystem {
    */
   rename(from: string, to: string): Promise<void>
 
-  /** Removes a file or an empty directory; a missing one is no error. */
-  remove(path: string): Promise<void>
+  /**
+   * Removes a file or an empty directory; a missing one is no error.
+   *
+   * @param busyMsMax - How long to wait on Windows while another program has the file open. Default 30,000.
+   */
+  remove(path: string, busyMsMax?: number): Promise<void>
 
   /** Creates a directory (mode 0700) and its parents; an existing one is no error. */
   makeDirectory(path: string): Promise<void>

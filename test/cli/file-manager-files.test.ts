@@ -2,9 +2,10 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { localFiles } from '../../cli/server/local-files.ts'
 import { nodeEnv } from '../../src/env/node/index.ts'
+import { NodeFileSystem } from '../../src/env/node/node-file-system.ts'
 import { classifyEntry } from '../../src/log/fs/directory-entries.ts'
 import { hasNeverJoined } from '../../src/raft/metadata-log.ts'
 import { startBroker } from '../../src/testing.ts'
@@ -69,4 +70,18 @@ it('a directory that serves as a bucket lists only its objects', async () => {
   for (const key of ['a', '._orders/b']) await store.put(key, utf8('x'))
   litter(root)
   expect(await listNames(store)).toEqual(['._orders/', 'a'])
+})
+
+it('a start removes deleted logs without waiting, and takes no file of Finder for one', async () => {
+  const directory = temporaryDirectory('deleted')
+  await (await startBroker({ directory })).close()
+  const suffix = `-0.${'0'.repeat(32)}-delete`
+  mkdirSync(join(directory, `._topic${suffix}`))
+  writeFileSync(join(directory, `._gone${suffix}`), APPLE_DOUBLE)
+  const [list, remove] = ['list', 'remove'].map((method) => vi.spyOn(NodeFileSystem.prototype, method))
+  onTestFinished(() => vi.restoreAllMocks())
+  await (await startBroker({ directory })).close()
+  const callsOf = ({ mock }) => mock.calls.filter(([path]) => path.endsWith(suffix))
+  expect(callsOf(list)).toEqual([[expect.stringContaining('._topic')]])
+  expect(callsOf(remove)).toEqual([[expect.stringContaining('._topic'), 0]])
 })

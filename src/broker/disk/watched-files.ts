@@ -12,7 +12,7 @@ export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
     stat: (path) => watch(files.stat(path), path),
     list: (directory) => watch(files.list(directory), directory),
     rename: (from, to) => watch(files.rename(from, to), from),
-    remove: (path) => watch(files.remove(path), path),
+    remove: (path, busyMsMax) => watch(files.remove(path, busyMsMax), path),
     makeDirectory: (path) => watch(files.makeDirectory(path), path),
     syncDirectory: (directory) => watch(files.syncDirectory(directory), directory, true),
     space: (path) => watch(files.space(path), path),

@@ -71,11 +71,11 @@ export class BusyFiles {
   }
 
   /** Runs an operation that removes a file or an empty directory. */
-  remove<T>(path: string, operation: () => Promise<T>): Promise<T> {
+  remove<T>(path: string, operation: () => Promise<T>, busyMsMax = BUSY_MS_MAX): Promise<T> {
     if (!this.#isWindows) return operation()
     const isBusy: BusyTest = (errno) =>
       errno === 'ENOTEMPTY' ? this.#hasOnlyDeletePendingFiles(path) : REJECTIONS.includes(errno)
-    return this.#change([path], () => this.#releaseName(path, operation), isBusy)
+    return this.#change([path], () => this.#releaseName(path, operation), isBusy, busyMsMax)
   }
 
   /** Runs an operation that may create `path`. Missing permission on the directory is reported at once. */
@@ -95,13 +95,14 @@ export class BusyFiles {
     paths: readonly [string, ...string[]],
     operation: () => Promise<T>,
     isBusy: BusyTest,
+    busyMsMax = BUSY_MS_MAX,
   ): Promise<T> {
     const keys = paths.map(keyOf)
     // A directory also waits for changes inside it, which would otherwise be repeated in its successor.
     const earlier = [...this.#changes].filter((change) =>
       change.keys.some((other) => keys.some((key) => key.startsWith(other) || other.startsWith(key))),
     )
-    const result = this.#repeat(paths[0], earlier, operation, isBusy)
+    const result = this.#repeat(paths[0], earlier, operation, isBusy, busyMsMax)
     const end = (): boolean => this.#changes.delete(change)
     const change: Change = { keys, ended: result.then(end, end) }
     this.#changes.add(change)
@@ -138,6 +139,7 @@ export class BusyFiles {
     earlier: readonly Change[],
     operation: () => T | Promise<T>,
     isBusy: BusyTest,
+    busyMsMax = BUSY_MS_MAX,
   ): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     for (const { ended } of earlier) await ended
@@ -153,13 +155,13 @@ export class BusyFiles {
         isLastAttempt = !(await isBusy(errno))
         if (isLastAttempt) continue
         const waitedMs = this.#clock.monotonicMs() - startMs
-        if (waitedMs >= BUSY_MS_MAX) throw stillBusy(error, errno)
+        if (waitedMs >= busyMsMax) throw stillBusy(error, errno, busyMsMax)
         if (waitedMs >= WARN_AFTER_MS && !hasWarned) {
           hasWarned = true
           this.#logger.warn(`Cannot use a file: ${FILE_BUSY_HINT}; retrying`, {
             event: 'files.busy',
             path,
-            timeoutMs: BUSY_MS_MAX,
+            timeoutMs: busyMsMax,
           })
         }
       }
@@ -173,9 +175,9 @@ function keyOf(path: string): string {
   return `${path}/`.replace(/[\\/]+/g, '/').toLowerCase()
 }
 
-function stillBusy(cause: unknown, code: string): Error {
+function stillBusy(cause: unknown, code: string, busyMsMax: number): Error {
   const reason = cause instanceof Error ? cause.message : String(cause)
-  const message = `${reason}. Windows rejected it for ${BUSY_MS_MAX / 1000} s: ${FILE_BUSY_HINT}`
+  const message = `${reason}. Windows rejected it for ${busyMsMax / 1000} s: ${FILE_BUSY_HINT}`
   return Object.assign(new Error(message, { cause }), { code })
 }
 

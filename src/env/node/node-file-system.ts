@@ -158,14 +158,18 @@ export class NodeFileSystem implements FileSystem {
     })
   }
 
-  remove(path: string): Promise<void> {
+  remove(path: string, busyMsMax?: number): Promise<void> {
     return this.#attempt('Cannot remove', path, async () => {
       try {
-        await this.#busy.remove(path, async () => {
-          this.#held.check(path)
-          const stat = await fs.lstat(path)
-          await (stat.isDirectory() ? fs.rmdir(path) : fs.unlink(path))
-        })
+        await this.#busy.remove(
+          path,
+          async () => {
+            this.#held.check(path)
+            const stat = await fs.lstat(path)
+            await (stat.isDirectory() ? fs.rmdir(path) : fs.unlink(path))
+          },
+          busyMsMax,
+        )
       } catch (error) {
         if (toFileError(error, 'Cannot remove', path).code !== 'FILE_NOT_FOUND') throw error
       }

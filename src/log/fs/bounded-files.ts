@@ -57,8 +57,8 @@ export class BoundedFileSystem implements FileSystem {
     await renaming
   }
 
-  async remove(path: string): Promise<void> {
-    await this.#files.remove(path)
+  async remove(path: string, busyMsMax?: number): Promise<void> {
+    await this.#files.remove(path, busyMsMax)
     for (const handle of this.#handlesOf(path)) handle.unlinked()
   }
 

@@ -1,17 +1,18 @@
 /** Removes a directory recursively, if it exists. Not atomic: a crash leaves part of it. */
 import { FileError, type FileSystem } from '../../env/index.ts'
 
-export async function removeTree(files: FileSystem, directory: string): Promise<void> {
+/** @param busyMsMax - As for `FileSystem.remove`. */
+export async function removeTree(files: FileSystem, directory: string, busyMsMax?: number): Promise<void> {
   if ((await files.stat(directory)) === null) return
   for (const name of await files.list(directory)) {
     const path = `${directory}/${name}`
     try {
       // Tried before descending, so that a symbolic link is removed and its target is not.
-      await files.remove(path)
+      await files.remove(path, busyMsMax)
     } catch (error) {
       if (!(error instanceof FileError) || error.code !== 'FILE_NOT_EMPTY') throw error
-      await removeTree(files, path)
+      await removeTree(files, path, busyMsMax)
     }
   }
-  await files.remove(directory)
+  await files.remove(directory, busyMsMax)
 }

@@ -1,4 +1,5 @@
 /** Finds and opens the logs of a data directory at startup, and quarantines those that are corrupt or missing. Control plane. */
+import { isFileManagerFile } from '../../base/file-manager-files.ts'
 import { sleep } from '../../base/wait.ts'
 import { type OffsetCheckpoint, partitionKey } from '../fs/checkpoint-file.ts'
 import {
@@ -42,7 +43,7 @@ export interface LoaderHost {
   readonly logs: ReadonlyMap<string, { readonly topicId: string }>
   readonly highWatermarks: OffsetCheckpoint
   open(topic: string, partition: number, topicId: string, startup: LogStartupState): Promise<unknown>
-  removeTree(directory: string): Promise<void>
+  removeTree(directory: string, busyMsMax?: number): Promise<void>
 }
 
 export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promise<void> {
@@ -58,7 +59,12 @@ export async function loadLogs(ports: LogManagerPorts, host: LoaderHost): Promis
     found.set(name, await host.dataDirectory.readCheckpoint(name))
   const recoveryPoints = found.get(RECOVERY_POINT_CHECKPOINT)!
   const names = await files.list(path)
-  for (const name of names.filter(isDeletedDirectoryName)) await host.removeTree(`${path}/${name}`)
+  for (const name of names.filter(isDeletedDirectoryName)) {
+    // A topic's name can start like a file that macOS adds, so only the kind of entry tells them apart.
+    if (isFileManagerFile(name) && (await files.stat(`${path}/${name}`))?.kind !== 'directory') continue
+    // The start does not wait for another program that has a file of a deleted log open.
+    await host.removeTree(`${path}/${name}`, 0)
+  }
   const logNames = new Set<string>()
   const listings = new Map<string, readonly string[]>()
   const list = async (directory: string): Promise<readonly string[]> => {

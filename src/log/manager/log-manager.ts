@@ -72,6 +72,9 @@ export interface SetAsideRecords extends SetAsideFile {
   readonly isRestored: boolean
 }
 
+/** How long the removal of a deleted log waits for a file that another program has open. A long wait would count as a stalled disk. */
+const DELETED_BUSY_MS_MAX = 3000
+
 export class LogManager {
   readonly dataDirectory: LogDirectory
   readonly maintenance: LogMaintenance
@@ -545,7 +548,7 @@ export class LogManager {
           this.#options.configFor?.(topic) ?? DEFAULT_LOG_CONFIG,
           startup,
         ),
-      removeTree: (directory) => this.#removeTree(this.#ports.files, directory),
+      removeTree: (directory, busyMsMax) => this.#removeTree(this.#ports.files, directory, busyMsMax),
     })
   }
 
@@ -680,9 +683,9 @@ export class LogManager {
     return config.durability === 'memory' ? this.#options.memoryFiles : this.#ports.files
   }
 
-  async #removeTree(files: FileSystem, directory: string): Promise<void> {
+  async #removeTree(files: FileSystem, directory: string, busyMsMax = DELETED_BUSY_MS_MAX): Promise<void> {
     try {
-      await removeTree(files, directory)
+      await removeTree(files, directory, busyMsMax)
       await this.#guarded(() => files.syncDirectory(this.dataDirectory.path))
     } catch (error) {
       this.#ports.logger.warn('Cannot remove a deleted log; retrying at the next startup', {

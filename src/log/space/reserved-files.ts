@@ -71,7 +71,7 @@ export function withReserve(
     rename: (from, to) => retrying('essential')(0, () => files.rename(from, to)),
     stat: (path) => files.stat(path),
     list: (directory) => files.list(directory),
-    remove: (path) => files.remove(path),
+    remove: (path, busyMsMax) => files.remove(path, busyMsMax),
     makeDirectory: (path) => files.makeDirectory(path),
     syncDirectory: (directory) => files.syncDirectory(directory),
     space: (path) => files.space(path),

@@ -57,6 +57,12 @@ describe('on Windows', () => {
     expect(clock.monotonicMs()).toBeLessThan(BUSY_MS_MAX + 1000)
   })
 
+  it('a removal can have a shorter time limit', async () => {
+    const { busy, clock, operation } = setUp()
+    await expect(busy.remove(`${root}/a`, operation('remove', Infinity), 3000)).rejects.toThrow('for 3 s')
+    expect(clock.monotonicMs()).toBeLessThan(4000)
+  })
+
   it('later operations on the path wait, and those on other paths do not', async () => {
     const { busy, done, operation } = setUp()
     await Promise.all([
