@@ -35,10 +35,11 @@ export async function describePlace(
     pid: process.pid,
     clusterId: broker.clusterId,
     nodeId: broker.nodeId,
-    listeners: broker.listeners.map(({ name, host, port, securityProtocol }) => {
+    listeners: broker.listeners.map((bound) => {
+      const { name, host, port, securityProtocol } = bound
       const scheme = securityProtocol?.endsWith('SSL') === true ? 'wss' : 'ws'
       const protocol = config.listeners.find((listener) => listener.name === name)?.protocol ?? 'any'
-      const address = `${reachable(host)}:${port}`
+      const address = `${reachable(bound)}:${port}`
       return {
         name,
         host,
@@ -65,16 +66,22 @@ function findConsoleUrl({ listeners }: Broker, config: BrokerConfig): string | n
   const listener = listeners.find(({ name }) => name === spec?.name)
   if (config.consoleMode === 'off' || listener === undefined) return null
   const scheme = listener.securityProtocol?.endsWith('SSL') === true ? 'https' : 'http'
-  return `${scheme}://${reachable(listener.host)}:${listener.port}/`
+  return `${scheme}://${reachable(listener)}:${listener.port}/`
 }
 
-/** An address of this machine that leads to `host`. */
-function reachable(host: string): string {
+/** An address of this machine that leads to the listener. */
+function reachable({ host, isIpv6LoopbackTaken }: Broker['listeners'][number]): string {
+  if (isIpv6LoopbackTaken === true) return host
   if (host === '0.0.0.0' || host === '::' || host === '127.0.0.1') return 'localhost'
   return host.includes(':') ? `[${host}]` : host
 }
 
 const KAFKA_PORT = 9092
+
+/** Whether a command finds the listener without `-b`. The address is 127.0.0.1 only where `localhost` may lead elsewhere. */
+function isDefaultAddress(listener: Place['listeners'][number] | undefined): boolean {
+  return listener?.port === KAFKA_PORT && listener.bootstrap?.startsWith('127.0.0.1:') !== true
+}
 
 export function bootstrapOf(brokers: readonly Place[]): string {
   return brokers.map(({ listeners: [first] }) => first?.bootstrap ?? first?.url).join(',')
@@ -131,7 +138,7 @@ export async function printPlace(
   const [first] = place.listeners
   const address = first?.bootstrap ?? first?.url ?? null
   const where =
-    profileFlag(access) ?? (address === null || first?.port === KAFKA_PORT ? '' : ` -b ${shellWord(address)}`)
+    profileFlag(access) ?? (address === null || isDefaultAddress(first) ? '' : ` -b ${shellWord(address)}`)
   if (place.isDedicatedController === true) await row('Role', 'controller; clients connect to the brokers')
   else if (access === undefined && place.isSecured === true)
     await row('Try it', 'save the address, CA and login in a profile: npx millrace profile set --help')
@@ -172,8 +179,7 @@ export async function printClusterPlace(
   await row('Cluster', `${brokers[0]!.clusterId}, processes ${brokers.map(({ pid }) => pid).join(', ')}`)
   for (const [title, value] of securityRows(access, bootstrap)) await row(title, value)
   await out.line()
-  const where =
-    profileFlag(access) ?? (listeners[0]?.port === KAFKA_PORT ? '' : ` -b ${shellWord(bootstrap)}`)
+  const where = profileFlag(access) ?? (isDefaultAddress(listeners[0]) ? '' : ` -b ${shellWord(bootstrap)}`)
   await row('Try it', `npx millrace topic create events${where}`)
   await row('', `npx millrace topic describe events${where}`)
   await row('', 'Then kill one of the processes, and describe the topic again')

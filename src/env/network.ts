@@ -219,6 +219,8 @@ export interface ConnectOptions {
 export interface Listener {
   readonly host: string
   readonly port: number
+  /** With `addsIpv6Loopback`: another program has the port on `::1`. @internal */
+  readonly isIpv6LoopbackTaken?: boolean
   /** Open connections now. */
   readonly connectionCount: number
   /** Stops accepting. Connections that are open stay open; close them first or after. */

@@ -38,14 +38,14 @@ import { isKafkaDirectory, kafkaDirectoryProblem } from './kafka-directory.ts'
 import { findStartProblems } from './start-problems.ts'
 import { applyDefaultListener, checkZooKeeper, withStandardAuthorizer } from './zookeeper-settings.ts'
 
-const IPV6_LOOPBACK_KEY = staticConfigShape.addsIpv6Loopback.name
-
 export const brokerTable: ConfigTable = brokerConfigTable(staticConfigShape)
 
 export interface BrokerConfig
   extends ConfigOf<typeof staticConfigShape>, ClusterConfig, Topology, ListenerEntries {
   /** The settings that were given, by any source: the static defaults of topics are among them. */
   readonly given: ConfigEntries
+  /** Whether a listener on 127.0.0.1 also serves `::1`. */
+  readonly addsIpv6Loopback: boolean
   /** Ignored settings and ambiguous values. `startBroker` logs them. */
   readonly warnings: readonly string[]
   /** `log.dir` as written, if quotes, escapes, a comment or `~` make it differ from `dataDirectory`; otherwise null. */
@@ -143,7 +143,7 @@ function load(sources: ConfigSources): { config: BrokerConfig; given: GivenSetti
   const config = {
     ...typed,
     ...topology,
-    addsIpv6Loopback: typed.addsIpv6Loopback || !(given.has('listeners') || given.has(IPV6_LOOPBACK_KEY)),
+    addsIpv6Loopback: typed.ipv6Loopback === 'auto' ? !given.has('listeners') : typed.ipv6Loopback === 'true',
     given: entries,
     listenerOverrides: new Map(overrides.map(([name, { value }]) => [name.toLowerCase(), value])),
     warnings: report.warnings,

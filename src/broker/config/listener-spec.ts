@@ -107,6 +107,8 @@ export interface BoundListener extends ListenerSecurity {
   /** What clients are told. */
   readonly advertisedHost: string
   readonly advertisedPort: number
+  /** `localhost` may lead to another program, which has the port on `::1`. @internal */
+  readonly isIpv6LoopbackTaken?: true
 }
 
 /** Whether a listener takes connections to any address of its machine: it does not say then which that is. */

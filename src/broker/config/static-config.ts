@@ -6,7 +6,7 @@
  * Names are Kafka's where Kafka has one.
  */
 import { connectionLimitShape } from '../../metadata/config-limits.ts'
-import { booleanConfig, intConfig, longConfig } from '../../metadata/config-table.ts'
+import { booleanConfig, intConfig, longConfig, wordConfig } from '../../metadata/config-table.ts'
 import type { ConfigDefinition } from '../../metadata/config-table.ts'
 import { runtimeConfigShape } from '../../metadata/config-runtime.ts'
 import { REGISTRATION_TEXT_LENGTH_MAX } from '../../metadata/limits.ts'
@@ -128,12 +128,13 @@ export const staticConfigShape = {
     'any://127.0.0.1:9092',
     'Addresses to bind. any and named listeners serve Kafka over TCP, WebSocket and HTTP on one port; kafka serves only TCP; http only WebSocket and HTTP. Port 0 picks a free port. A PLAINTEXT listener, the default, does not authenticate clients; see listener.security.protocol.map.',
   ),
-  addsIpv6Loopback: booleanConfig({
+  ipv6Loopback: wordConfig({
     name: 'listeners.ipv6.loopback.enable',
-    fallback: 'false',
+    words: ['auto', 'true', 'false'],
+    fallback: 'auto',
     update: 'read-only',
     documentation:
-      'Whether a listener on 127.0.0.1 also serves ::1 where it can, so that localhost always leads to it. Its clients count as 127.0.0.1 in ACLs, quotas, limits and logs. The default is true if neither listeners nor --host is given.',
+      'Whether a listener on 127.0.0.1 also serves ::1 where it can, so that localhost always leads to it. Its clients count as 127.0.0.1 in ACLs, quotas, limits and logs. auto means true if neither listeners nor --host is given.',
   }),
   advertisedListeners: listenersConfig(
     'advertised.listeners',

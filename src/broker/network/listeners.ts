@@ -260,6 +260,7 @@ export class Listeners {
         advertisedHost: advertised?.host ?? reachableHost(spec.host),
         // An advertised port of 0 stands for the port that was bound.
         advertisedPort: advertised === undefined || advertised.port === 0 ? listener.port : advertised.port,
+        ...(listener.isIpv6LoopbackTaken === true && { isIpv6LoopbackTaken: true }),
       }
       this.#listeners.push({ bound, listener })
       if (advertised === undefined && isEveryAddress(spec.host))

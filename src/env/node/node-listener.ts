@@ -68,6 +68,8 @@ export class NodeListener implements Listener {
   readonly #accept: (connection: Connection) => void
   readonly #logUnexpected: LogUnexpected
   readonly #server: Server
+  /** @internal */
+  isIpv6LoopbackTaken = false
   /** See `addsIpv6Loopback`. It shares every count and limit with `#server`. */
   #ipv6Server: Server | null = null
   readonly #door: HttpDoor | null
@@ -206,7 +208,8 @@ export class NodeListener implements Listener {
       this.#ipv6Server = server
     } catch (error) {
       // Windows reports EACCES for a port that another program holds exclusively.
-      if (['EADDRINUSE', 'EACCES'].includes(errnoOf(error)))
+      this.isIpv6LoopbackTaken = ['EADDRINUSE', 'EACCES'].includes(errnoOf(error))
+      if (this.isIpv6LoopbackTaken)
         this.#logger.warn(
           `Cannot listen on [::1]:${port}: the address is in use, so clients of localhost:${port} may reach another program. Stop that program, choose another port, or connect to 127.0.0.1:${port}`,
           { event: 'network.ipv6_loopback_in_use', port },

@@ -1,7 +1,8 @@
 /** `millrace start` serves both addresses of `localhost`, unless it is given an address. */
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { reservePorts } from '../../support/free-ports.ts'
 import { startMillrace } from '../../support/manual.ts'
 import { withReason } from '../../support/programs.ts'
 import { HAS_IPV6_LOOPBACK } from '../../support/systems.ts'
@@ -32,5 +33,15 @@ describe.runIf(HAS_IPV6_LOOPBACK)(withReason('start', HAS_IPV6_LOOPBACK ? null :
     const listeners = (place.brokers ?? [place]).map((broker) => broker.listeners[0])
     expect(listeners.map(({ host }) => host)).toEqual(expected.map(() => '127.0.0.1'))
     expect(await Promise.all(listeners.map(({ port }) => accepts('::1', port)))).toEqual(expected)
+  })
+
+  it('prints 127.0.0.1 if another program has the port on ::1', async () => {
+    const [port] = await reservePorts(1)
+    const other = createServer().listen(port, '::1')
+    onTestFinished(() => void other.close())
+    await once(other, 'listening')
+    const command = startMillrace(['start', '--ephemeral', '--port', `${port}`])
+    onTestFinished(async () => void (await command.kill('SIGTERM')))
+    expect(await command.line((line) => line.includes('Try it'))).toContain(`-b 127.0.0.1:${port}`)
   })
 })
