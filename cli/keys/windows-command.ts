@@ -24,12 +24,14 @@ const BATCH_FILE = /\.(bat|cmd)$/i
 /** cmd.exe does not expand the `%` in a variable's value, and has no way to escape one on its command line. */
 const LINE_VARIABLE = 'MILLRACE_LOCK_COMMAND'
 const PLAIN_ARGUMENT = /^[\w#$*+\-./:?@\\]+$/
+/** The limit of cmd.exe. */
+const LINE_LENGTH_MAX = 8191
 const TASKKILL_MS_MAX = 10_000
 
 /**
  * Runs a batch file through cmd.exe, and leaves any other command as it is.
  *
- * @throws {Error} If an argument of a batch file has a line break, at which cmd.exe would drop the rest.
+ * @throws {Error} If an argument of a batch file has a line break or the line is too long, because cmd.exe would drop the rest.
  */
 export function windowsCommand(command: Invocation, isFile = isExistingFile): Invocation {
   const { program, args, env } = command
@@ -37,11 +39,14 @@ export function windowsCommand(command: Invocation, isFile = isExistingFile): In
   if (file === undefined || !BATCH_FILE.test(file)) return command
   if (args.some((argument) => /[\r\n]/.test(argument)))
     throw new Error('it is a batch file, whose arguments cannot contain line breaks')
+  const line = [`"${file}"`, ...args.map(quote)].join(' ')
+  if (line.length > LINE_LENGTH_MAX)
+    throw new Error(`it is a batch file, whose command line cannot exceed ${LINE_LENGTH_MAX} characters`)
   return {
     program: systemProgram('cmd.exe', env),
     // /d skips the user's AutoRun commands, and /v:off leaves `!` alone.
     args: ['/d', '/v:off', '/s', '/c', `"%${LINE_VARIABLE}%"`],
-    env: { ...env, [LINE_VARIABLE]: [`"${file}"`, ...args.map(quote)].join(' ') },
+    env: { ...env, [LINE_VARIABLE]: line },
     windowsVerbatimArguments: true,
   }
 }

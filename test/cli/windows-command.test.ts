@@ -27,6 +27,7 @@ describe('windowsCommand()', () => {
 
   it('rejects an argument that cmd.exe would truncate', () => {
     expect(() => invoke('npm', 'a\nb')).toThrow('line breaks')
+    expect(() => invoke('npm', 'a'.repeat(9000))).toThrow('8191 characters')
   })
 })
 

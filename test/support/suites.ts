@@ -38,7 +38,6 @@ export const LONG_RUNNING: readonly string[] = [
   'test/cli/cluster/moves.test.ts',
   'test/cli/keys.test.ts',
   'test/cli/mirror/state.test.ts',
-  'test/cli/queue/queue.test.ts',
   'test/cli/topic/topics.test.ts',
   'test/client/admin/admin-groups.test.ts',
   'test/client/browser-bundle.test.ts',
