@@ -132,7 +132,9 @@ export class MetadataSource {
   async #findReply(mayChangeCluster: boolean): Promise<Reply> {
     const { directory } = this.#parts
     const candidates = directory.rankAll()
-    const outcome = await this.#askInTurn(candidates)
+    const ended = new AbortController()
+    const outcome = await this.#askInTurn(candidates, ended.signal)
+    ended.abort()
     this.#throwIfClosed()
     this.denial = null
     if (outcome.kind === 'answered') return outcome.value
@@ -154,17 +156,17 @@ export class MetadataSource {
     })
   }
 
-  async #askInTurn(candidates: readonly Candidate[]): Promise<Hedged<Reply>> {
+  /** Never rejects. @param ended - Cancels the timers of the attempts that are still running. */
+  async #askInTurn(candidates: readonly Candidate[], ended: AbortSignal): Promise<Hedged<Reply>> {
     const { ports, config, directory } = this.#parts
     const { clock } = ports
     const endedAtMs = new Map<Candidate, number>()
-    const ended = new AbortController()
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
     // Once a bootstrap address offers another cluster, a silent broker gets `connectTimeoutMs` instead of the request timeout.
     const giveUp = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
-      await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended.signal)
+      await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
       const message = `Cannot connect to ${label}: no response within ${config.connectTimeoutMs} ms`
       throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
     }
@@ -177,14 +179,13 @@ export class MetadataSource {
         if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
           throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
         const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
-        if (offersOther && !ended.signal.aborted) onOtherCluster()
+        if (offersOther && !ended.aborted) onOtherCluster()
         throw error
       } finally {
         endedAtMs.set(candidate, clock.monotonicMs())
       }
     }
     const outcome = await hedged(clock, candidates.map(attemptOf), HEDGE_PATIENCE_MS)
-    ended.abort()
     if (outcome.kind === 'answered' || outcome.errors.some(isDenial)) return outcome
     // A lost machine takes long to fail, and a broker that refused before that may have started since. That matters where the
     // failure is final: at the first connection, and before a move to another cluster.

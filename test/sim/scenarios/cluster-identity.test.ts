@@ -95,6 +95,21 @@ describe('a producer', () => {
     expect(changes()).toEqual([])
   })
 
+  it('stays if its broker has started again while a silent address was being tried', async () => {
+    const { world, connect, changes } = await start()
+    const bootstrap = [`b1:${PORT}`, `w1:${PORT}`, `lost:${PORT}`]
+    const producer = connect('app', { bootstrap, connectTimeoutMs: 10_000 }).producer()
+    await world.run(producer.send(record('a')))
+    world.simulation.node('lost').powerCut()
+    world.killAll(world.east, 'crash')
+    const sending = producer.send(record('b'))
+    await world.pass(2000)
+    await world.reviveAll(world.east)
+    await world.run(sending)
+    await world.pass(20_000)
+    expect(changes()).toEqual([])
+  })
+
   it('leaves a silent cluster after connectTimeoutMs', async () => {
     const { world, routes, connect } = await start()
     const producer = connect('app').producer()
