@@ -1,6 +1,7 @@
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import { expect, it, onTestFinished } from 'vitest'
+import { IS_WINE } from './systems.ts'
 import { TcpProxy } from './tcp-proxy.ts'
 
 /** One end of a connection: what it has received, how it ended, and waiting for either. */
@@ -87,7 +88,8 @@ it('resets a connection that begins with what it refuses, and no other', async (
   await other.server.until(() => other.server.received === 'here is a client')
 })
 
-it('a reset is one at both ends', async () => {
+// Under Wine, resetAndDestroy() on an outgoing connection ends it in good order.
+it.skipIf(IS_WINE)('a reset is one at both ends', async () => {
   const { proxy, open } = await connected()
   const { client, server } = await open()
   client.socket.write('a')
@@ -96,18 +98,21 @@ it('a reset is one at both ends', async () => {
   await Promise.all([client, server].map((end) => end.until(() => end.ending === 'reset')))
 })
 
-it('of a connection that has vanished one end is reset and the other stays open until it is healed, and new ones work', async () => {
-  const { proxy, open } = await connected()
-  const { client, server } = await open()
-  client.socket.write('a')
-  await server.until(() => server.received === 'a')
-  proxy.vanish('back')
-  await server.until(() => server.ending === 'reset')
-  client.socket.write('into the void')
-  const fresh = await open()
-  fresh.client.socket.write('b')
-  await fresh.server.until(() => fresh.server.received === 'b')
-  expect(client.ending).toBe('open')
-  proxy.heal()
-  await client.until(() => client.ending === 'reset')
-})
+it.skipIf(IS_WINE)(
+  'of a connection that has vanished one end is reset and the other stays open until it is healed, and new ones work',
+  async () => {
+    const { proxy, open } = await connected()
+    const { client, server } = await open()
+    client.socket.write('a')
+    await server.until(() => server.received === 'a')
+    proxy.vanish('back')
+    await server.until(() => server.ending === 'reset')
+    client.socket.write('into the void')
+    const fresh = await open()
+    fresh.client.socket.write('b')
+    await fresh.server.until(() => fresh.server.received === 'b')
+    expect(client.ending).toBe('open')
+    proxy.heal()
+    await client.until(() => client.ending === 'reset')
+  },
+)

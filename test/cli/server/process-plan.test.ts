@@ -1,3 +1,4 @@
+import { resolve } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { nodeFlagsOf } from '../../../cli/server/process-heap.ts'
 import { planProcesses } from '../../../cli/server/process-plan.ts'
@@ -31,9 +32,9 @@ describe('planProcesses()', () => {
     const configs = await configsOf(3, KAFKA_STYLE)
 
     expect(configs.map(({ nodeId, dataDirectory }) => [nodeId, dataDirectory])).toEqual([
-      [2, '/data'],
-      [10_002, '/data/process2'],
-      [20_002, '/data/process3'],
+      [2, resolve('/data')],
+      [10_002, resolve('/data/process2')],
+      [20_002, resolve('/data/process3')],
     ])
     for (const { quorumVoters, rack } of configs) {
       expect(quorumVoters.map(({ nodeId }) => nodeId)).toEqual([1, 2, 3])
