@@ -82,6 +82,12 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
 
 export const COMMAND_CORRECTIONS: readonly Correction[] = [
   {
+    levels: [1, 2, 3, 4, 5, 6],
+    covers: /^(stopped|damaged) \d+: dump .* \.json\.\d+\.producerId: \d+ became \d+$/,
+    note: 'Every new cluster now issues producer IDs from a random number',
+    recurs: true,
+  },
+  {
     levels: [4],
     covers: /^mirrored \d+: topic describe copied .*\.leaderEpoch: 0 became 100001$/,
     note: 'leader epochs of a mirrored or restored partition continue at least 100,000 above',
