@@ -27,6 +27,11 @@ const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true 
     title: /tells the logger when it loses its broker while it finds out where to begin/,
     reason: 'A failure that repeats during an outage is logged once.',
   },
+  {
+    file: 'test/client/queue/leases.test.ts',
+    title: /rejects invalid arguments by name, before it connects/,
+    reason: 'The error for validateOnly now says that the call has no dry run. Its code is the same.',
+  },
 ]
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
