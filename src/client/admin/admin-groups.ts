@@ -60,8 +60,12 @@ export async function listGroups(
   // The next attempt reports a failed update.
   const beforeRetry = (): Promise<void> =>
     abortable(cluster.metadata.update('request failed'), attempted, signal).catch(() => undefined)
+  let lastFailures: ItemFailure[] = []
   return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async () => {
-    const timeoutMs = requests.attemptMs(Math.max(1, deadlineMs - clock.monotonicMs()))
+    const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())
+    // An attempt without time would time out at every broker, and so hide the one that failed.
+    if (lastFailures.length > 0 && leftMs <= 1) throwFailures(attempted, lastFailures)
+    const timeoutMs = requests.attemptMs(leftMs)
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       groupsOf(requests, brokerId, options, timeoutMs),
     )
@@ -76,6 +80,7 @@ export async function listGroups(
     }
     const mayPass = failures.every(({ error }) => error.retriable)
     if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)
+    lastFailures = failures
     return RETRY
   })
 }

@@ -101,7 +101,17 @@ export class AdminRequests {
     options: AdminOptions,
     read: (timeoutMs: number) => Promise<T>,
   ): Promise<T> {
-    return this.#repeat(attempted, options, null, (leftMs) => read(this.attemptMs(leftMs)))
+    let failure: ClientError | null = null
+    return this.#repeat(attempted, options, null, async (leftMs) => {
+      // An attempt without time would time out at every broker, and so hide the one that failed.
+      if (failure !== null && leftMs <= 1) throw failure
+      try {
+        return await read(this.attemptMs(leftMs))
+      } catch (error) {
+        if (error instanceof ClientError) failure = error
+        throw error
+      }
+    })
   }
 
   /** The timeout of one attempt at a read that is retried, so that a half-open connection cannot use up a long call. */

@@ -75,8 +75,11 @@ export async function readGroupPositions(
   const leftMs = (): number => Math.max(1, deadlineMs - clock.monotonicMs())
   const groups = new Map<string, GroupPositions>()
   const attempted = 'Cannot read positions'
+  let reading: PositionReading | null = null
   return retry(cluster, { attempted, signal, mayRetry: () => false }, async (attempt) => {
     await requests.refresh({ signal, timeoutMs: leftMs() })
+    // An attempt without time would time out at every broker, and so hide the one that failed.
+    if (reading !== null && leftMs() <= 1) return reading
     const sent = { signal, timeoutMs: requests.attemptMs(leftMs()) }
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       readBroker(requests, brokerId, query.types, sent),
@@ -89,13 +92,12 @@ export async function readGroupPositions(
     const awaitsLeader = gap !== null && clock.monotonicMs() < leaderDeadlineMs
     if (awaitsLeader) deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + LAST_ATTEMPT_MS)
     const mayPass = awaitsLeader || failures.some(({ error }) => error.retriable)
-    if (!mayPass || attempt >= attemptsMax || clock.monotonicMs() >= deadlineMs)
-      return {
-        groups: [...groups.values()].sort((a, b) => (a.groupId < b.groupId ? -1 : 1)),
-        failures: failures.sort((a, b) => (a.item < b.item ? -1 : 1)),
-        gap,
-      }
-    return RETRY
+    reading = {
+      groups: [...groups.values()].sort((a, b) => (a.groupId < b.groupId ? -1 : 1)),
+      failures: failures.sort((a, b) => (a.item < b.item ? -1 : 1)),
+      gap,
+    }
+    return mayPass && attempt < attemptsMax && clock.monotonicMs() < deadlineMs ? RETRY : reading
   })
 }
 
