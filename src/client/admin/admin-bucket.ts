@@ -101,7 +101,9 @@ export async function manageBucket(
     action === 'CLAIM' ? 'Cannot claim the bucket' : `Cannot ${action.toLowerCase()} restore points`
   const call = { ...options, timeoutMs: options.timeoutMs ?? RESTORE_TIMEOUT_MS }
   const response = await requests.change('ManageBucket', attempted, call, (timeoutMs) => ({
-    ...{ action: BucketAction[action], pointId, timeoutMs },
+    action: BucketAction[action],
+    pointId,
+    timeoutMs,
   }))
   checkOutcome(attempted, response.errorCode, response.errorMessage)
   return response.points.map((point) => ({
@@ -180,7 +182,10 @@ export async function restoreFromBucket(
       withSchemas: onSchemas !== undefined,
       validateOnly: options.validateOnly ?? false,
       timeoutMs,
-      ...{ pointId: point, atMs: Math.floor(atMs ?? -1), isRehearsal: rehearse, allowsPartial: allowPartial },
+      pointId: point,
+      atMs: Math.floor(atMs ?? -1),
+      isRehearsal: rehearse,
+      allowsPartial: allowPartial,
     }),
     TAKEOVER_MS,
   )

@@ -97,7 +97,10 @@ export async function alterGroupOffsets(
   const failures: ItemFailure[] = []
   for (const some of pieces(groupId, offsets)) {
     const body = {
-      ...{ groupId, generationIdOrMemberEpoch: NOBODY, memberId: '', groupInstanceId: null },
+      groupId,
+      generationIdOrMemberEpoch: NOBODY,
+      memberId: '',
+      groupInstanceId: null,
       topics: Array.from(byTopic(some), ([name, places]) => ({
         name,
         partitions: places.map(({ partition, offset, metadata }) => ({

@@ -107,7 +107,9 @@ export async function groupsOf(
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode)
   const groups = answer.groups
     .map(({ groupId, protocolType, groupState, groupType }) => ({
-      ...{ groupId, protocolType, coordinator: brokerId },
+      groupId,
+      protocolType,
+      coordinator: brokerId,
       kind: kindOf(groupType),
       state: groupState === '' ? null : groupState,
     }))
@@ -201,13 +203,20 @@ async function describeConsumerGroup(
     if (coordinator.isPassing(group.errorCode)) return null
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
     return {
-      ...{ groupId, kind: 'consumer', state: group.groupState, protocolType: CONSUMER_TYPE },
+      groupId,
+      kind: 'consumer',
+      state: group.groupState,
+      protocolType: CONSUMER_TYPE,
       assignor: group.assignorName === '' ? null : group.assignorName,
       epoch: group.groupEpoch,
       coordinator: coordinator.nodeId!,
       members: group.members.map((one) => ({
-        ...{ memberId: one.memberId, instanceId: one.instanceId, clientId: one.clientId },
-        ...{ clientHost: one.clientHost, rack: one.rackId, epoch: one.memberEpoch },
+        memberId: one.memberId,
+        instanceId: one.instanceId,
+        clientId: one.clientId,
+        clientHost: one.clientHost,
+        rack: one.rackId,
+        epoch: one.memberEpoch,
         assignment: partitionsOf(one.assignment),
         target: partitionsOf(one.targetAssignment),
       })),
@@ -241,13 +250,21 @@ async function describeClassicGroup(
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode)
     const isOfConsumers = group.protocolType === CONSUMER_TYPE
     return {
-      ...{ groupId, kind: 'classic', state: group.groupState, protocolType: group.protocolType },
+      groupId,
+      kind: 'classic',
+      state: group.groupState,
+      protocolType: group.protocolType,
       assignor: group.protocolData === '' ? null : group.protocolData,
       epoch: null,
       coordinator: coordinator.nodeId!,
       members: group.members.map((one): GroupMember => ({
-        ...{ memberId: one.memberId, instanceId: one.groupInstanceId, clientId: one.clientId },
-        ...{ clientHost: one.clientHost, rack: null, epoch: null, target: null },
+        memberId: one.memberId,
+        instanceId: one.groupInstanceId,
+        clientId: one.clientId,
+        clientHost: one.clientHost,
+        rack: null,
+        epoch: null,
+        target: null,
         assignment: isOfConsumers
           ? (readClassicAssignment(one.memberAssignment)?.sort(byPlace) ?? null)
           : null,

@@ -26,7 +26,11 @@ export async function addVoter(
   const attempted = `Cannot add voter ${nodeId}`
   const voterDirectoryId = options.directoryId ?? (await directoryOf(requests, nodeId, attempted, options))
   const answer = await requests.change('AddRaftVoter', attempted, options, (timeoutMs) => ({
-    ...{ clusterId: null, timeoutMs, voterId: nodeId, voterDirectoryId, listeners: [] },
+    clusterId: null,
+    timeoutMs,
+    voterId: nodeId,
+    voterDirectoryId,
+    listeners: [],
   }))
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
 }
@@ -39,7 +43,9 @@ export async function removeVoter(
   const attempted = `Cannot remove voter ${nodeId}`
   const voterDirectoryId = options.directoryId ?? ZERO_UUID
   const answer = await requests.change('RemoveRaftVoter', attempted, options, () => ({
-    ...{ clusterId: null, voterId: nodeId, voterDirectoryId },
+    clusterId: null,
+    voterId: nodeId,
+    voterDirectoryId,
   }))
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
 }

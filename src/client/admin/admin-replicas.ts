@@ -108,8 +108,11 @@ export async function listPartitionReassignments(
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, answer.errorMessage)
   return answer.topics.flatMap(({ name, partitions: moving }) =>
     moving.map(({ partitionIndex, replicas, addingReplicas, removingReplicas }) => ({
-      ...{ topic: name, partition: partitionIndex, replicas },
-      ...{ adding: addingReplicas, removing: removingReplicas },
+      topic: name,
+      partition: partitionIndex,
+      replicas,
+      adding: addingReplicas,
+      removing: removingReplicas,
     })),
   )
 }

@@ -25,10 +25,17 @@ const UNSET = -1
 const STRUCTURES_SINCE_VERSION = 6
 
 const NEW_TOPIC = {
-  ...{ name: true, partitions: true, replicationFactor: true, assignments: true, configs: true },
+  name: true,
+  partitions: true,
+  replicationFactor: true,
+  assignments: true,
+  configs: true,
 } as const satisfies Record<keyof NewTopic, true>
 const CREATE_OPTIONS = {
-  ...{ timeoutMs: true, signal: true, validateOnly: true, ifNotExists: true },
+  timeoutMs: true,
+  signal: true,
+  validateOnly: true,
+  ifNotExists: true,
 } as const satisfies Record<keyof CreateTopicsOptions, true>
 
 type Cursor = NonNullable<RequestInputOf<'DescribeTopicPartitions'>['cursor']>

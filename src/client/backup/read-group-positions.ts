@@ -148,7 +148,9 @@ async function readConsumerGroups(
     const failed = all.find(({ errorCode }) => errorCode !== 0)
     if (failed !== undefined) return failure(listing, failed.errorCode)
     const offsets = all.map(({ topic, partitionIndex: partition, committedOffset: offset, metadata }) => ({
-      ...{ topic, partition, offset },
+      topic,
+      partition,
+      offset,
       metadata: metadata ?? '',
     }))
     return positionsOf(listing, offsets, [])

@@ -178,8 +178,13 @@ export class ClassicMember {
     const joined = await this.#request(
       'JoinGroup',
       {
-        ...{ groupId: group, memberId: this.memberId, groupInstanceId: instanceId },
-        ...{ sessionTimeoutMs, rebalanceTimeoutMs: handlerTimeoutMs, protocolType: PROTOCOL_TYPE, protocols },
+        groupId: group,
+        memberId: this.memberId,
+        groupInstanceId: instanceId,
+        sessionTimeoutMs,
+        rebalanceTimeoutMs: handlerTimeoutMs,
+        protocolType: PROTOCOL_TYPE,
+        protocols,
       },
       waitMs,
     )

@@ -99,15 +99,17 @@ export interface GroupConfig {
 
 const GROUP_OPTIONS = {
   ...SHARED_OPTIONS,
-  ...{ group: true, instanceId: true, commit: true, commitIntervalMs: true, handlerTimeoutMs: true },
-  ...{
-    assignor: true,
-    protocol: true,
-    sessionTimeoutMs: true,
-    onAssigned: true,
-    onRevoked: true,
-    onLost: true,
-  },
+  group: true,
+  instanceId: true,
+  commit: true,
+  commitIntervalMs: true,
+  handlerTimeoutMs: true,
+  assignor: true,
+  protocol: true,
+  sessionTimeoutMs: true,
+  onAssigned: true,
+  onRevoked: true,
+  onLost: true,
 } as const satisfies Record<keyof GroupConsumerOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */

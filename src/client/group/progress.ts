@@ -116,17 +116,24 @@ export class Progress {
     const failure = this.#overdue.get(`${topic}-${partition}`)?.failure ?? null
     this.#overdue.delete(`${topic}-${partition}`)
     const owned = {
-      ...{ topic, partition, topicId, committed, done: committed, defaultMetadata },
-      ...{
-        floor: 0,
-        origin: null,
-        failure,
-        lost: new AbortController(),
-        hand: 0,
-        staleHand: 0,
-        handSinceMs: 0,
-      },
-      ...{ isLeaving: false, isGone: false, isHeld: false, isPaused: false, isOverdue: false },
+      topic,
+      partition,
+      topicId,
+      committed,
+      done: committed,
+      defaultMetadata,
+      floor: 0,
+      origin: null,
+      failure,
+      lost: new AbortController(),
+      hand: 0,
+      staleHand: 0,
+      handSinceMs: 0,
+      isLeaving: false,
+      isGone: false,
+      isHeld: false,
+      isPaused: false,
+      isOverdue: false,
     }
     const partitions = this.#partitions.get(topic) ?? new Map<number, Owned>()
     this.#partitions.set(topic, partitions.set(partition, owned))

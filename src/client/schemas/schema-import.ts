@@ -180,7 +180,9 @@ export class SchemaImport {
     }
     const assumed = trial?.assumed.map((one) => ({
       ...toBody({ type: one.type, schema: one.schema, references: one.references }),
-      ...{ subject: one.subject, version: one.version, id: one.id },
+      subject: one.subject,
+      version: one.version,
+      id: one.id,
     }))
     try {
       const target = `/subjects/${subjectPath(subject)}/versions${query({ import: true, validateOnly: trial !== null })}`

@@ -117,7 +117,10 @@ export class Table<K = string, V = ConsumedBytes> {
     this.#consumer = new Consumer<Key<K>, Value<V>>(
       cluster,
       {
-        ...{ topics: [topic], from: 'beginning', isolation, onDeserializeError },
+        topics: [topic],
+        from: 'beginning',
+        isolation,
+        onDeserializeError,
         key: {
           deserialize: (bytes) =>
             bytes && wrapAsync(readKey(copyOf(bytes)), (key) => ({ id: idOf(bytes), key })),
