@@ -47,12 +47,12 @@ export async function listGroupOffsets(
       const sent = { timeoutMs, signal: options.signal, versionMax: FETCH_BY_NAME_VERSION_MAX }
       const answer = await coordinator.request('OffsetFetch', bodyFor, sent)
       const group = answer.groups[0] ?? answer
-      if (coordinator.isPassing(group.errorCode)) return null
+      if (coordinator.handleTransientError(group.errorCode)) return null
       if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode)
       const offsets: CommittedOffset[] = []
       for (const { name: topic, partitions } of group.topics) {
         for (const { partitionIndex: partition, committedOffset, metadata, errorCode } of partitions) {
-          if (coordinator.isPassing(errorCode)) return null
+          if (coordinator.handleTransientError(errorCode)) return null
           if (errorCode !== 0)
             throw brokerError(`${attempted} in ${topic}-${partition}`, errorCode, null, { topic, partition })
           const isNone = committedOffset < 0
@@ -113,7 +113,8 @@ export async function alterGroupOffsets(
     const topics = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const sent = { timeoutMs, signal: options.signal, versionMax: COMMIT_BY_NAME_VERSION_MAX }
       const answer = await coordinator.request('OffsetCommit', () => body, sent)
-      const isPassing = ({ errorCode }: { errorCode: number }): boolean => coordinator.isPassing(errorCode)
+      const isPassing = ({ errorCode }: { errorCode: number }): boolean =>
+        coordinator.handleTransientError(errorCode)
       return answer.topics.some(({ partitions }) => partitions.some(isPassing)) ? null : answer.topics
     })
     for (const { name, partitions } of topics) {
@@ -171,7 +172,7 @@ export async function deleteGroupOffsets(
   const answer = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
     const sent = { timeoutMs, signal: options.signal }
     const found = await coordinator.request('OffsetDelete', () => ({ groupId, topics }), sent)
-    return coordinator.isPassing(found.errorCode) ? null : found
+    return coordinator.handleTransientError(found.errorCode) ? null : found
   })
   if (errorByCode(answer.errorCode).name === 'NON_EMPTY_GROUP')
     throw await nonEmptyError(requests, coordinator, attempted, options)

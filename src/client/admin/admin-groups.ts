@@ -164,7 +164,7 @@ export async function describeShareGroup(
     const sent = { timeoutMs, signal: options.signal }
     const response = await coordinator.request('ShareGroupDescribe', () => body, sent)
     const group = only(response.groups, attempted)
-    if (coordinator.isPassing(group.errorCode)) return null
+    if (coordinator.handleTransientError(group.errorCode)) return null
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
     return {
       groupId,
@@ -200,7 +200,7 @@ async function describeConsumerGroup(
     const sent = { timeoutMs, signal: options.signal }
     const answer = await coordinator.request('ConsumerGroupDescribe', () => body, sent)
     const group = only(answer.groups, attempted)
-    if (coordinator.isPassing(group.errorCode)) return null
+    if (coordinator.handleTransientError(group.errorCode)) return null
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
     return {
       groupId,
@@ -243,7 +243,7 @@ async function describeClassicGroup(
     const sent = { timeoutMs, signal: options.signal }
     const answer = await coordinator.request('DescribeGroups', () => ({ groups: [groupId] }), sent)
     const group = only(answer.groups, attempted)
-    if (coordinator.isPassing(group.errorCode)) return null
+    if (coordinator.handleTransientError(group.errorCode)) return null
     // Brokers that have no error for it call a group dead that they do not know (before v6).
     const isMissing = group.errorCode === 0 && group.groupState === 'Dead'
     if (isMissing) throw new ClientError('GROUP_ID_NOT_FOUND', `${attempted}: there is no such group`)
@@ -294,7 +294,7 @@ export async function deleteGroups(
       const { name } = errorByCode(errorCode)
       if (name === 'GROUP_ID_NOT_FOUND' && wasUnsure) return 0
       isUnsure = wasUnsure || name === 'COORDINATOR_NOT_AVAILABLE'
-      return coordinator.isPassing(errorCode) ? null : errorCode
+      return coordinator.handleTransientError(errorCode) ? null : errorCode
     })
     const { name } = errorByCode(code)
     if (name === 'NON_EMPTY_GROUP') throw await nonEmptyError(requests, coordinator, attempted, options)
@@ -362,7 +362,7 @@ export function repeated<T>(
   attempt: (timeoutMs: number) => Promise<T | null>,
 ): Promise<T> {
   const deadlineMs = requests.cluster.ports.clock.monotonicMs() + requests.timeoutMs(options)
-  return coordinator.retried(attempted, { deadlineMs, signal: options.signal }, attempt)
+  return coordinator.withRetries(attempted, { deadlineMs, signal: options.signal }, attempt)
 }
 
 /** The one answer to a question about one group. */

@@ -122,7 +122,7 @@ export function describePartitions(
     const sent = { timeoutMs, signal: options.signal }
     const response = await coordinator.request('DescribeShareGroupOffsets', () => body, sent)
     const group = only(response.groups, attempted)
-    if (coordinator.isPassing(group.errorCode)) return null
+    if (coordinator.handleTransientError(group.errorCode)) return null
     if (group.errorCode !== 0) throw brokerError(attempted, group.errorCode, group.errorMessage)
     return group.topics
       .flatMap(({ topicName, partitions }) => partitions.map((one) => partitionOf(topicName, one)))
@@ -339,7 +339,7 @@ export async function changeEmptyGroup<R extends { errorCode: number; errorMessa
   const [result] = await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
     repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const response = await send(coordinator, timeoutMs)
-      if (coordinator.isPassing(response.errorCode)) return null
+      if (coordinator.handleTransientError(response.errorCode)) return null
       if (errorByCode(response.errorCode).name === 'NON_EMPTY_GROUP')
         throw await nonEmptyError(requests, coordinator, attempted, options)
       if (response.errorCode !== 0) throw brokerError(attempted, response.errorCode, response.errorMessage)

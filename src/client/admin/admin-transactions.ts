@@ -70,7 +70,7 @@ export function describeTransactions(
       timeoutMs,
     })
     const found = only(response.transactionStates, attempted)
-    if (coordinator.isPassing(found.errorCode) || found.errorCode !== 0)
+    if (coordinator.handleTransientError(found.errorCode) || found.errorCode !== 0)
       throw brokerError(attempted, found.errorCode)
     return {
       transactionalId: found.transactionalId,
@@ -105,7 +105,8 @@ export async function fenceProducers(
         timeoutMs,
       })
       if (errorCode === INVALID_TRANSACTION_TIMEOUT && transactionTimeoutMs > 1) continue
-      if (coordinator.isPassing(errorCode) || errorCode !== 0) throw brokerError(attempted, errorCode)
+      if (coordinator.handleTransientError(errorCode) || errorCode !== 0)
+        throw brokerError(attempted, errorCode)
       return true
     }
   })

@@ -213,7 +213,7 @@ export class BrokerLink {
     const delayMs = this.#notBeforeMs - clock.monotonicMs()
     try {
       if (delayMs > 0) await pause(clock, delayMs, this.#attempted(), this.#closing.signal)
-      const ready = await this.#watched(() => this.#openWithFallback())
+      const ready = await this.#reportSilenceDuring(() => this.#openWithFallback())
       this.#failureCount = 0
       this.#ready = ready
       this.#monitor.counters.connections.open++
@@ -238,7 +238,7 @@ export class BrokerLink {
   }
 
   /** Tells of silence while `open` is under way. */
-  async #watched<T>(open: () => Promise<T>): Promise<T> {
+  async #reportSilenceDuring<T>(open: () => Promise<T>): Promise<T> {
     const { clock } = this.#ports
     const onSilent = (): void => {
       cancel = clock.after(SILENCE_MS, onSilent)
@@ -504,10 +504,10 @@ export class ReadyLink {
       throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
     }
     const found = theirs === undefined ? 'none' : `${theirs.first} to ${theirs.last}`
-    const wanted = `${ours.first} to ${Math.min(ours.last, versionMax)}`
+    const expected = `${ours.first} to ${Math.min(ours.last, versionMax)}`
     throw new ClientError(
       'CLIENT_UNSUPPORTED_BY_BROKER',
-      `Cannot send ${api} to ${this.#link.address.label}: the broker supports versions ${found}, expected ${wanted}`,
+      `Cannot send ${api} to ${this.#link.address.label}: the broker supports versions ${found}, expected ${expected}`,
     )
   }
 
@@ -525,14 +525,14 @@ export class ReadyLink {
     const timeoutMs = options.timeoutMs ?? this.#config.requestTimeoutMs
     try {
       const { expectedMs, signal } = options
-      const answer = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
-      this.honourThrottle(answer)
+      const response = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
+      this.honourThrottle(response)
       if (
         this.renewToken === null ||
-        !isRepeatableDenial(api, answer) ||
-        options.isDenialFinal?.(answer as never) === true
+        !isRepeatableDenial(api, response) ||
+        options.isDenialFinal?.(response as never) === true
       )
-        return answer
+        return response
       await abortable(this.renewToken(), `Cannot send ${api}`, signal)
       // Through the link, because a token of another user needs a new connection.
       return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
@@ -575,19 +575,19 @@ async function handshake(
   const { key, versions } = apis.ApiVersions
   let version = firstVersion
   for (let attempt = 1; ; attempt++) {
-    const answer = await channel.call('ApiVersions', version, SOFTWARE, { timeoutMs, signal })
+    const response = await channel.call('ApiVersions', version, SOFTWARE, { timeoutMs, signal })
     const ranges = new Map<number, VersionRange>()
-    for (const { apiKey, minVersion, maxVersion } of answer.apiKeys) {
+    for (const { apiKey, minVersion, maxVersion } of response.apiKeys) {
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     const own = ranges.get(key)
     // The server may reset on the latest version although it lists that version. Version 3 still has the features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
-    if (answer.errorCode === 0) return ranges
+    if (response.errorCode === 0) return ranges
     const attempted = `Cannot negotiate API versions with ${channel.remote}`
-    if (answer.errorCode !== UNSUPPORTED_VERSION || attempt === HANDSHAKE_ATTEMPTS_MAX || version === 0) {
-      throw brokerError(attempted, answer.errorCode)
+    if (response.errorCode !== UNSUPPORTED_VERSION || attempt === HANDSHAKE_ATTEMPTS_MAX || version === 0) {
+      throw brokerError(attempted, response.errorCode)
     }
     const offered = ranges.get(key)?.last ?? 0
     version = offered < version ? Math.max(0, offered) : 0

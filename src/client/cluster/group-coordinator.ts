@@ -23,7 +23,7 @@ export type CoordinatorKind = keyof typeof KEY_TYPES
 const KEYS_SINCE_VERSION = 4
 
 /** The group is, or may be, coordinated by another broker than the one that was asked. */
-const ELSEWHERE: ReadonlySet<number> = new Set(
+const COORDINATOR_MOVED: ReadonlySet<number> = new Set(
   (['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'] as const).map(errorCode),
 )
 const LOADING = errorCode('COORDINATOR_LOAD_IN_PROGRESS')
@@ -83,9 +83,9 @@ export class GroupCoordinator {
   }
 
   /** Whether an error is the coordinator's own state and passes; looks for another one next time if it may be elsewhere. */
-  isPassing(code: number): boolean {
-    if (ELSEWHERE.has(code)) this.#nodeId = null
-    return ELSEWHERE.has(code) || code === LOADING
+  handleTransientError(code: number): boolean {
+    if (COORDINATOR_MOVED.has(code)) this.#nodeId = null
+    return COORDINATOR_MOVED.has(code) || code === LOADING
   }
 
   /**
@@ -94,7 +94,7 @@ export class GroupCoordinator {
    * @param attempt - Null, or a retriable error thrown: again after a pause.
    * @throws {ClientError} `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, and what `attempt` throws that will not pass.
    */
-  async retried<T>(
+  async withRetries<T>(
     attempted: string,
     { deadlineMs, signal }: { deadlineMs: number; signal?: AbortSignal | undefined },
     attempt: (timeoutMs: number) => Promise<T | null>,
@@ -126,15 +126,15 @@ export class GroupCoordinator {
 
   /** All who look for it wait for the same answer; that one of them gives up is nothing to the others. */
   #find(api: ApiName, signal: AbortSignal | undefined): Promise<number> {
-    this.#finding ??= this.#ask().finally(() => (this.#finding = null))
+    this.#finding ??= this.#requestCoordinator().finally(() => (this.#finding = null))
     return abortable(this.#finding, `Cannot send ${api}`, signal)
   }
 
-  async #ask(): Promise<number> {
+  async #requestCoordinator(): Promise<number> {
     const { groupId } = this
     const attempted = `Cannot find the coordinator of ${this.#subject}`
     const keyType = KEY_TYPES[this.#kind]
-    const answer = await askAnyBroker(
+    const response = await askAnyBroker(
       this.#cluster,
       'FindCoordinator',
       (ready) => {
@@ -146,7 +146,7 @@ export class GroupCoordinator {
       },
       {},
     )
-    const found = answer.coordinators[0] ?? answer
+    const found = response.coordinators[0] ?? response
     if (found.errorCode !== 0) throw brokerError(attempted, found.errorCode, found.errorMessage)
     // Its address comes with metadata, which knows the way for this kind of connection.
     const known = this.#cluster.nodes.get(found.nodeId)

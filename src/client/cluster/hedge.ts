@@ -33,14 +33,14 @@ export function hedged<T>(
     const beginNext = (): void => {
       cancelTimer()
       if (isDone || begunCount === attempts.length) return
-      const place = begunCount++
+      const index = begunCount++
       if (begunCount < attempts.length) cancelTimer = clock.after(staggerMs, beginNext)
-      attempts[place]!().then(
+      attempts[index]!().then(
         (value) => {
           if (!isDone) settle({ kind: 'answered', value })
         },
         (thrown: unknown) => {
-          errors[place] = toError(thrown)
+          errors[index] = toError(thrown)
           failedCount++
           if (isDone) return
           if (failedCount === attempts.length) settle({ kind: 'failed', errors })

@@ -64,7 +64,7 @@ export class MetadataSource {
   readonly #parts: SourceParts
   readonly #probe: AddressProbe
   /** A broker with a live session that a probe has found. The next update begins with its list of brokers. */
-  #found: ProbeResult | null = null
+  #probeResult: ProbeResult | null = null
   #isCutOff = false
   /** Since when `link` has supplied the updates, on the monotonic clock. */
   #sameLinkSinceMs = 0
@@ -105,7 +105,7 @@ export class MetadataSource {
 
   async #update(): Promise<boolean> {
     const { directory, ports, config } = this.#parts
-    if (this.#found !== null) this.#setBrokers(this.#found)
+    if (this.#probeResult !== null) this.#setBrokers(this.#probeResult)
     // Kafka and earlier releases do not report being cut off, and name the same leaders for as long as they are asked.
     if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
       directory.suspect(this.link)
@@ -119,14 +119,14 @@ export class MetadataSource {
     if (response.cutOffNodeId < 0) {
       directory.clearSuspects(suspicionCount)
       this.#probe.stop()
-      this.#found = null
+      this.#probeResult = null
       return false
     }
     const probing = this.#leaveCutOffBroker(reply.link)
     if (!isFirst) return true
     // A command may make only one request, which should not go to the cut-off broker.
     await within(ports.clock, Math.min(HEDGE_PATIENCE_MS, config.connectTimeoutMs / 2), probing)
-    return this.#found === null ? true : this.#update()
+    return this.#probeResult === null ? true : this.#update()
   }
 
   /** @param mayChangeCluster - False once the cluster has changed in this update. */
@@ -134,7 +134,7 @@ export class MetadataSource {
     const { directory } = this.#parts
     const candidates = directory.rankAll()
     const ended = new AbortController()
-    const outcome = await this.#askInTurn(candidates, ended.signal)
+    const outcome = await this.#requestInTurn(candidates, ended.signal)
     ended.abort()
     this.#throwIfClosed()
     this.denial = null
@@ -158,7 +158,7 @@ export class MetadataSource {
   }
 
   /** Never rejects. @param ended - Cancels the timers of the attempts that are still running. */
-  async #askInTurn(candidates: readonly Candidate[], ended: AbortSignal): Promise<Hedged<Reply>> {
+  async #requestInTurn(candidates: readonly Candidate[], ended: AbortSignal): Promise<Hedged<Reply>> {
     const { ports, config, directory } = this.#parts
     const { clock } = ports
     const lastErrors = new Map<Candidate, Error>()
@@ -169,7 +169,7 @@ export class MetadataSource {
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
     // Once a bootstrap address offers another cluster, a silent broker gets `connectTimeoutMs` instead of the request timeout.
-    const giveUp = async ({ label }: Address, startMs: number): Promise<never> => {
+    const timeOut = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
       await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
       const message = `Cannot connect to ${label}: no response within ${config.connectTimeoutMs} ms`
@@ -177,7 +177,10 @@ export class MetadataSource {
     }
     const attemptOf = (candidate: Candidate) => async (): Promise<Reply> => {
       try {
-        return await Promise.race([this.#ask(candidate), giveUp(candidate.address, clock.monotonicMs())])
+        return await Promise.race([
+          this.#requestFrom(candidate),
+          timeOut(candidate.address, clock.monotonicMs()),
+        ])
       } catch (error) {
         const isOtherCluster = findOtherCluster(error) !== null
         // A server that rejects the login at such an address says nothing about the credentials for this cluster.
@@ -205,7 +208,7 @@ export class MetadataSource {
     }
   }
 
-  async #ask({ address, key }: Candidate): Promise<Reply> {
+  async #requestFrom({ address, key }: Candidate): Promise<Reply> {
     const { pool, config } = this.#parts
     let link = pool.get(address, 'requests', key)
     // Behind a longer request this one would time out, which closes their connection.
@@ -293,7 +296,7 @@ export class MetadataSource {
     const { generation } = this
     const found = await this.#probe.find(directory.unlistedAddresses())
     if (found === null || !this.#isCutOff || generation !== this.generation) return
-    this.#found = found
+    this.#probeResult = found
     this.#parts.onBetterSource()
   }
 
@@ -318,7 +321,7 @@ export class MetadataSource {
   }
 
   #setBrokers({ address, response }: ProbeResult): void {
-    this.#found = null
+    this.#probeResult = null
     this.#parts.directory.setBrokers(response.brokers, address)
     this.controllerId = response.controllerId
   }

@@ -48,13 +48,13 @@ export function topicInfo(name: string, topic: ResponseOf<'Metadata'>['topics'][
  * The newer of each partition: a broker that lags behind tells old leaders, and of a topic that has grown fewer partitions. By
  * their number producers choose where a key goes, so it must not go back and forth.
  */
-export function newestOf(known: TopicInfo | null, told: TopicInfo): TopicInfo {
-  if (known === null || known.topicId !== told.topicId) return told
-  const partitions = told.partitions.map((one, index) => {
+export function newestOf(known: TopicInfo | null, reported: TopicInfo): TopicInfo {
+  if (known === null || known.topicId !== reported.topicId) return reported
+  const partitions = reported.partitions.map((one, index) => {
     const before = known.partitions[index]
     return before !== undefined && before.leaderEpoch > one.leaderEpoch ? before : one
   })
-  return { ...told, partitions: [...partitions, ...known.partitions.slice(partitions.length)] }
+  return { ...reported, partitions: [...partitions, ...known.partitions.slice(partitions.length)] }
 }
 
 export function hasTopicId(topic: Pick<TopicInfo, 'topicId'>): boolean {

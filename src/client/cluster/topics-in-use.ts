@@ -25,7 +25,7 @@ const DELETED_MAX = 1_000
 
 const UNKNOWN_TOPIC = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
 
-type ToldTopic = ResponseOf<'Metadata'>['topics'][number]
+type ReportedTopic = ResponseOf<'Metadata'>['topics'][number]
 
 export interface TopicInUse {
   /** What was last known, also of a topic that is gone: whoever says so may lag behind, and its leaders know. */
@@ -47,7 +47,7 @@ export class TopicsInUse {
   readonly #topics = new Map<string, TopicInUse>()
   /** Ids are never given again, so what is said of these is old. Oldest first. */
   readonly #deletedIds = new Set<string>()
-  #answeredAtMs = -Infinity
+  #lastUpdateAtMs = -Infinity
 
   get count(): number {
     return this.#topics.size
@@ -57,8 +57,8 @@ export class TopicsInUse {
   use(name: string, nowMs: number): TopicInUse {
     let topic = this.#topics.get(name)
     if (topic === undefined) {
-      const untold = { info: null, errorCode: 0, unknownSinceMs: Infinity, isGone: false }
-      topic = { ...untold, isOfPreviousCluster: false, mayCreate: false, usedAtMs: nowMs }
+      const unreported = { info: null, errorCode: 0, unknownSinceMs: Infinity, isGone: false }
+      topic = { ...unreported, isOfPreviousCluster: false, mayCreate: false, usedAtMs: nowMs }
       if (name.length <= TOPIC_NAME_LENGTH_MAX) this.#topics.set(name, topic)
     }
     topic.usedAtMs = nowMs
@@ -76,8 +76,8 @@ export class TopicsInUse {
   }
 
   /** Applies a response about all topics in use. */
-  learn(told: readonly ToldTopic[], nowMs: number): void {
-    for (const one of told) {
+  learn(reported: readonly ReportedTopic[], nowMs: number): void {
+    for (const one of reported) {
       const topic = this.#topics.get(one.name ?? '')
       if (topic === undefined) continue
       const isDeleted = this.#deletedIds.has(one.topicId)
@@ -100,9 +100,9 @@ export class TopicsInUse {
   forgetUnused(nowMs: number): void {
     for (const [name, topic] of this.#topics) {
       const idleMs = presentInfo(topic) === null ? 0 : IDLE_MS
-      if (topic.usedAtMs < Math.min(this.#answeredAtMs, nowMs - idleMs)) this.#topics.delete(name)
+      if (topic.usedAtMs < Math.min(this.#lastUpdateAtMs, nowMs - idleMs)) this.#topics.delete(name)
     }
-    this.#answeredAtMs = nowMs
+    this.#lastUpdateAtMs = nowMs
   }
 
   /** The client has moved to another cluster. A copy of a cluster can have the same topic IDs. */

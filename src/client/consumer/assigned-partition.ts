@@ -17,7 +17,7 @@ import { ReadSource } from './read-source.ts'
 /** `position`, while it has to be looked up. */
 export const UNKNOWN = -1
 /** `askedGeneration`, while no fetch is under way. */
-export const NOT_ASKED = -1
+export const NOT_IN_FLIGHT = -1
 
 /** The position at which reading started or last jumped. Each jump creates a new object. */
 export interface Origin {
@@ -28,7 +28,7 @@ export interface Origin {
 }
 
 /** Records that were decoded and not yet all handed out. */
-export interface Current<K, V> {
+export interface DecodedRecords<K, V> {
   readonly partition: AssignedPartition
   /** The partition's, when they were decoded: after a jump they are not wanted any more. */
   readonly generation: number
@@ -57,24 +57,24 @@ export class AssignedPartition {
   #isReset = false
   generation = 0
   /** Generation for which a fetch is under way, or `NOT_ASKED`. */
-  askedGeneration = NOT_ASKED
+  inFlightGeneration = NOT_IN_FLIGHT
   /** The application has just come here, by a seek or a resume: its fetch must not stand behind a long poll. */
-  isAwaited = true
+  needsPromptFetch = true
   isPaused = false
   /** @internal A worker of `run` has its records. This outlasts a jump, because a handler may still be running. */
-  isLent = false
+  isHeldByWorker = false
   /** @internal Set while it waits to retry a record. */
   cancelBackoff: Cancel | null = null
   /** @internal */
   readonly deferral = new Deferral()
   /** @internal Decoded records that remain from its last turn. They come before `chunks`. */
-  leftover: Current<unknown, unknown> | null = null
+  leftover: DecodedRecords<unknown, unknown> | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /** Of the topic in whose log the position is, once its leader has answered a fetch; null: whichever has the name. */
   topicId: string | null
   /** A group has assigned it, with the id of its topic, and will take it away when that is no more. */
-  readonly isTopicGiven: boolean
+  readonly hasAssignedTopicId: boolean
   /** Since when its leaders say that their log ends before the position, on the monotonic clock; Infinity: they do not. */
   beyondEndSinceMs = Infinity
   /** Highest that was told since the log was last found cut, or `UNKNOWN`. */
@@ -101,7 +101,7 @@ export class AssignedPartition {
     this.topic = topic
     this.partition = partition
     this.topicId = topicId
-    this.isTopicGiven = topicId !== null
+    this.hasAssignedTopicId = topicId !== null
     this.start = start
     this.fetchBytesMax = fetchBytesMax
     if (typeof start === 'number') this.jump(start)
@@ -116,12 +116,12 @@ export class AssignedPartition {
 
   /** @internal Whether it is neither delivered nor fetched now. */
   get isStopped(): boolean {
-    return this.isPaused || this.isLent || this.cancelBackoff !== null
+    return this.isPaused || this.isHeldByWorker || this.cancelBackoff !== null
   }
 
   /** @internal Whether the application is known to have work in it. */
   get isBusy(): boolean {
-    if (this.isLent) return true
+    if (this.isHeldByWorker) return true
     return !this.isStopped && (this.heldBytes > 0 || this.fetchOffset < this.highWatermark)
   }
 
@@ -139,18 +139,18 @@ export class AssignedPartition {
 
   resume(): void {
     this.isPaused = false
-    this.isAwaited = true
+    this.needsPromptFetch = true
   }
 
   jump(offset: number): void {
     this.generation++
-    this.isAwaited = true
+    this.needsPromptFetch = true
     this.position = offset
     this.origin = { offset, isReset: this.#isReset }
     this.fetchOffset = offset
     this.lastFetchedEpoch = -1
     this.guess.forget()
-    if (!this.isTopicGiven) this.topicId = null
+    if (!this.hasAssignedTopicId) this.topicId = null
     this.beyondEndSinceMs = Infinity
     this.endBackoff()
     this.deferral.end()

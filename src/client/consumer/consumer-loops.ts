@@ -4,7 +4,7 @@
  *
  * Invariant: each record goes to one call of `next`, in the order of the calls, whoever else waits or leaves meanwhile.
  */
-import type { Current } from './assigned-partition.ts'
+import type { DecodedRecords } from './assigned-partition.ts'
 import type { BatchLimit } from './batch-limit.ts'
 import type { ConsumerBatch, ConsumerRecord } from './consumer-options.ts'
 
@@ -27,34 +27,34 @@ export interface LoopSource<K, V> {
   next<T>(
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
-    take: (found: Current<K, V>) => T,
+    take: (found: DecodedRecords<K, V>) => T,
   ): Promise<T | null>
   /** Whether the rest of them may be handed out now. */
-  isServable(current: Current<K, V>): boolean
+  isServable(current: DecodedRecords<K, V>): boolean
   /** Whether the loop has run for so long that it must call `next`, which yields to the event loop. */
   mustYield(): boolean
   /** Takes the rest of them back. */
-  keep(current: Current<K, V>): void
+  keep(current: DecodedRecords<K, V>): void
 }
 
 /**
  * Calls of `next` that come while one waits (after a time-out in `Promise.race`, say) get theirs in turn, as from an async
  * generator. Costs nothing while there is one at a time.
  */
-export class Turns {
-  isTaken = false
-  readonly #line: (() => void)[] = []
+export class FifoLock {
+  isLocked = false
+  readonly #waiters: (() => void)[] = []
 
   /** Null: it is the caller's turn, until it calls `pass`. */
-  take(): Promise<void> | null {
-    if (this.isTaken) return new Promise((resolve) => this.#line.push(resolve))
-    this.isTaken = true
+  acquire(): Promise<void> | null {
+    if (this.isLocked) return new Promise((resolve) => this.#waiters.push(resolve))
+    this.isLocked = true
     return null
   }
 
-  pass(): void {
-    const next = this.#line.shift()
-    if (next === undefined) this.isTaken = false
+  release(): void {
+    const next = this.#waiters.shift()
+    if (next === undefined) this.isLocked = false
     else next()
   }
 }
@@ -64,8 +64,8 @@ export function recordLoop<K, V>(
   signal: AbortSignal | undefined,
 ): AsyncIterableIterator<ConsumerRecord<K, V>> {
   type Result = IteratorResult<ConsumerRecord<K, V>, undefined>
-  const turns = new Turns()
-  let current: Current<K, V> | null = null
+  const lock = new FifoLock()
+  let current: DecodedRecords<K, V> | null = null
   let isDone = false
   source.claim()
   const leave = (): Result => {
@@ -77,7 +77,7 @@ export function recordLoop<K, V>(
     }
     return { done: true, value: undefined }
   }
-  const take = (from: Current<K, V>): Result => {
+  const take = (from: DecodedRecords<K, V>): Result => {
     const { records, nextOffset } = from.batch
     const record = records[from.index++]!
     const isLast = from.index === records.length
@@ -88,8 +88,8 @@ export function recordLoop<K, V>(
   const isServable = (): boolean =>
     current !== null && source.isServable(current) && signal?.aborted !== true && !source.mustYield()
   const fetchNext = async (): Promise<Result> => {
-    const turn = turns.take()
-    if (turn !== null) await turn
+    const waiting = lock.acquire()
+    if (waiting !== null) await waiting
     try {
       if (isDone) return leave()
       if (current !== null && isServable()) return take(current)
@@ -100,12 +100,12 @@ export function recordLoop<K, V>(
       leave()
       throw error
     } finally {
-      turns.pass()
+      lock.release()
     }
   }
   return {
     next: () =>
-      current !== null && !turns.isTaken && isServable() ? Promise.resolve(take(current)) : fetchNext(),
+      current !== null && !lock.isLocked && isServable() ? Promise.resolve(take(current)) : fetchNext(),
     return: async () => leave(),
     [Symbol.asyncIterator]() {
       return this
@@ -119,7 +119,7 @@ export function batchLoop<K, V>(
   signal: AbortSignal | undefined,
 ): AsyncIterableIterator<ConsumerBatch<K, V>> {
   type Result = IteratorResult<ConsumerBatch<K, V>, undefined>
-  const turns = new Turns()
+  const lock = new FifoLock()
   let isDone = false
   source.claim()
   const leave = (): Result => {
@@ -130,7 +130,7 @@ export function batchLoop<K, V>(
     isDone = true
     return { done: true, value: undefined }
   }
-  const take = (current: Current<K, V>): Result => {
+  const take = (current: DecodedRecords<K, V>): Result => {
     const { batch, index, partition } = current
     const end = Math.min(batch.records.length, index + limit.recordsMax)
     const nextOffset = batch.records[end]?.offset ?? batch.nextOffset
@@ -143,8 +143,8 @@ export function batchLoop<K, V>(
   }
   return {
     next: async () => {
-      const turn = turns.take()
-      if (turn !== null) await turn
+      const waiting = lock.acquire()
+      if (waiting !== null) await waiting
       try {
         if (!isDone) limit.end()
         return isDone ? leave() : ((await source.next(signal, () => isDone, take)) ?? leave())
@@ -152,7 +152,7 @@ export function batchLoop<K, V>(
         leave()
         throw error
       } finally {
-        turns.pass()
+        lock.release()
       }
     },
     return: async () => leave(),

@@ -14,7 +14,7 @@ import { onAbort } from '../../base/on-abort.ts'
 import type { CodecName } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { AssignedPartition, UNKNOWN } from './assigned-partition.ts'
-import type { Current, Origin } from './assigned-partition.ts'
+import type { DecodedRecords, Origin } from './assigned-partition.ts'
 import { Activity } from '../activity.ts'
 import { abortable } from '../backoff.ts'
 import { checkPartitions } from '../check-options.ts'
@@ -57,7 +57,7 @@ export interface ReadOptions {
  * Bytes that a loop gets before what has come meanwhile is looked at: without it a loop that never waits would keep
  * everything else from running until all that was fetched ahead is read. Some 2 ms of work.
  */
-const TURN_BYTES_MAX = 2 * 1024 * 1024
+const YIELD_AFTER_BYTES = 2 * 1024 * 1024
 
 /** What a skipped record counts towards that: its exceptions are slow, and a topic full of them must not delay heartbeats. */
 const BAD_RECORD_BYTES = 16 * 1024
@@ -90,11 +90,16 @@ interface Member {
 /** @internal The consumer, as the workers of a group's `run` see it. They read several partitions at once. */
 export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next'> {
   /** Ends a worker's turn, which began when it set `isLent`. The remaining records are kept for the partition's next turn. */
-  giveBack(current: Current<K, V>): void
+  endTurn(current: DecodedRecords<K, V>): void
   /** Neither delivers nor fetches the partition for this long, or until a seek or the next loop. */
   backOff(partition: AssignedPartition, delayMs: number): void
   /** As `DeadLetterWriter.copy`, for one of these records. */
-  copy(current: Current<K, V>, offset: number, reason: string, topic: string): Promise<ClientError | null>
+  copy(
+    current: DecodedRecords<K, V>,
+    offset: number,
+    reason: string,
+    topic: string,
+  ): Promise<ClientError | null>
 }
 
 /** Reads partitions without a group, in one loop at a time. Create one with `client.consumer()`. */
@@ -124,7 +129,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
   /** The partition that is looked at next, so that each has its turn. */
-  #turn = 0
+  #nextPartitionIndex = 0
   /** The partition that has the turn, and when that ends, on the monotonic clock. */
   #turnOwner: AssignedPartition | null = null
   #turnEndMs = 0
@@ -135,7 +140,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** It was told what to read, be it nothing: then more will follow. */
   #isAssigned: boolean
   /** Bytes of the chunks that the loop has finished in this turn. */
-  #turnBytes = 0
+  #bytesSinceYield = 0
   readonly #source: LoopSource<K, V> = {
     claim: () => this.#claim(),
     release: () => {
@@ -247,10 +252,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** Removes partitions and discards their prefetched records; the others keep their positions. */
   unassign(partitions: readonly TopicPartition[]): void {
     this.#checkOpen()
-    const isLeft = ({ topic, partition }: TopicPartition): boolean =>
+    const isKept = ({ topic, partition }: TopicPartition): boolean =>
       !partitions.some((one) => one.topic === topic && one.partition === partition)
-    for (const one of this.#partitions) if (!isLeft(one)) one.jump(UNKNOWN) // what is under way or decoded is not wanted
-    this.#partitions = this.#partitions.filter(isLeft)
+    for (const one of this.#partitions) if (!isKept(one)) one.jump(UNKNOWN) // what is under way or decoded is not wanted
+    this.#partitions = this.#partitions.filter(isKept)
     this.#fetcher.assign(this.#partitions)
     this.#wakeUp()
   }
@@ -299,11 +304,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   async endOffsets(options: ReadOptions = {}): Promise<(TopicPartition & { readonly offset: number })[]> {
     await this.ready(options)
-    const answers = await this.#resolver.lookUp(
+    const results = await this.#resolver.lookUp(
       this.assignment.map((one) => ({ ...one, timestamp: LATEST })),
       options.signal,
     )
-    return answers.map(({ query, offset, error }) => {
+    return results.map(({ query, offset, error }) => {
       if (error !== null) throw error
       return { topic: query.topic, partition: query.partition, offset }
     })
@@ -330,11 +335,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   workerSource(): WorkerSource<K, V> {
     return {
       ...this.#source,
-      giveBack: (current) => {
+      endTurn: (current) => {
         const { partition } = current
-        partition.isLent = false
+        partition.isHeldByWorker = false
         if (current.index < current.batch.records.length) this.#keep(current)
-        else partition.isAwaited = true
+        else partition.needsPromptFetch = true
         this.#turnOwner = null
         this.#progressed()
       },
@@ -380,7 +385,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   async #next<T>(
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
-    take: (found: Current<K, V>) => T,
+    take: (found: DecodedRecords<K, V>) => T,
   ): Promise<T | null> {
     for (;;) {
       if (this.#slice.isOver()) await this.#slice.pause()
@@ -389,8 +394,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (!this.#isAssigned) throw new ClientError('CLIENT_BAD_ARGUMENT', NOTHING_TO_READ)
       if (this.#interruption !== null) throw this.#interruption
       this.#resolver.throwIfFailed()
-      if (this.#turnBytes >= TURN_BYTES_MAX) {
-        await this.#endTurn()
+      if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) {
+        await this.#yieldToEventLoop()
         continue
       }
       const found = this.#find()
@@ -414,16 +419,16 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** The next records of the partition whose turn it is; a promise when the caller must wait and look again. */
-  #find(): Current<K, V> | Promise<unknown> | null {
+  #find(): DecodedRecords<K, V> | Promise<unknown> | null {
     const nowMs = this.#slice.checkedAtMs
     const owner = this.#turnOwner
     if (owner !== null && owner.leftover !== null && !owner.isStopped && nowMs < this.#turnEndMs)
       return this.#read(owner)
     const count = this.#partitions.length
     for (let step = 0; step < count; step++) {
-      const partition = this.#partitions[(this.#turn + step) % count]!
+      const partition = this.#partitions[(this.#nextPartitionIndex + step) % count]!
       if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
-      let found: Current<K, V> | Promise<unknown> | null
+      let found: DecodedRecords<K, V> | Promise<unknown> | null
       try {
         found = this.#read(partition)
       } catch (error) {
@@ -432,7 +437,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         throw error
       }
       if (found === null) continue
-      this.#turn = (this.#turn + step + 1) % count
+      this.#nextPartitionIndex = (this.#nextPartitionIndex + step + 1) % count
       if (found instanceof Promise) return found
       partition.deferral.end()
       this.#turnOwner = partition
@@ -451,12 +456,12 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** As `#find`, for one partition. */
-  #read(partition: AssignedPartition): Current<K, V> | Promise<unknown> | null {
+  #read(partition: AssignedPartition): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
       if (leftover.chunk.isRead) this.#fetcher.schedule() // It no longer counts as buffered.
-      return leftover as Current<K, V>
+      return leftover as DecodedRecords<K, V>
     }
     for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
       if (chunk.badRecord !== null) {
@@ -464,8 +469,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         chunk.skipBadRecord()
         this.#member?.onSkipped(partition, partition.position, chunk.nextOffset)
         partition.position = chunk.nextOffset
-        this.#turnBytes += BAD_RECORD_BYTES
-        if (this.#turnBytes >= TURN_BYTES_MAX) return this.#endTurn()
+        this.#bytesSinceYield += BAD_RECORD_BYTES
+        if (this.#bytesSinceYield >= YIELD_AFTER_BYTES) return this.#yieldToEventLoop()
       }
       if (chunk.awaited !== null) break
       const missing = chunk.findMissingCodec(this.#codecs)
@@ -473,7 +478,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const records = chunk.read(this.#config, this.#codecs)
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {
-        this.#turnBytes += chunk.size
+        this.#bytesSinceYield += chunk.size
         partition.currentChunk() // drops it
         this.#fetcher.schedule()
       }
@@ -511,7 +516,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     partition.cancelBackoff = this.#cluster.ports.clock.after(delayMs, () => {
       partition.endBackoff()
       // A retry can wait for a long poll to end. Interrupting that would cost a connection for each attempt.
-      partition.isAwaited = false
+      partition.needsPromptFetch = false
       this.#progressed()
     })
   }
@@ -552,20 +557,20 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
-  #endTurn(): Promise<void> {
+  #yieldToEventLoop(): Promise<void> {
     return new Promise((resolve) => {
       this.#cluster.ports.clock.endOfTurn(() => {
-        this.#turnBytes = 0
+        this.#bytesSinceYield = 0
         resolve()
       })
     })
   }
 
-  #isServable({ partition, generation }: Current<K, V>): boolean {
+  #isServable({ partition, generation }: DecodedRecords<K, V>): boolean {
     return partition.generation === generation && !partition.isPaused && !this.isClosed
   }
 
-  #keep(current: Current<K, V>): void {
+  #keep(current: DecodedRecords<K, V>): void {
     if (current.partition.generation === current.generation) current.partition.leftover = current
   }
 
@@ -628,7 +633,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       forget = onAbort(signal, resolve)
     })
     forget()
-    this.#turnBytes = 0
+    this.#bytesSinceYield = 0
   }
 
   #wakeUp(): void {

@@ -13,12 +13,12 @@ const RACKS_SINCE_VERSION = 11
 const CONSUMER_REPLICA_ID = -1
 const NO_EPOCH = -1
 
-export interface AskedTopic {
+export interface RequestedTopic {
   readonly info: TopicInfo
   readonly partitions: readonly AssignedPartition[]
 }
 
-export interface FetchTerms {
+export interface FetchParameters {
   /** Of the request. */
   readonly version: number
   /** Bytes of the answer, soft by a batch. */
@@ -26,13 +26,16 @@ export interface FetchTerms {
   /** How long the broker may wait for records, in ms. */
   readonly maxWaitMs: number
   /** The broker may answer as a follower, or say who is closer. */
-  readonly namesRack: boolean
+  readonly sendsRack: boolean
   /** Replaces the fetch offset of the only partition; null for none. */
   readonly guessedOffset: number | null
 }
 
 /** Groups partitions by topic. The cluster must know the topics. */
-export function topicsOf(cluster: Cluster, partitions: readonly AssignedPartition[]): readonly AskedTopic[] {
+export function topicsOf(
+  cluster: Cluster,
+  partitions: readonly AssignedPartition[],
+): readonly RequestedTopic[] {
   const topics = new Map<string, { info: TopicInfo; partitions: AssignedPartition[] }>()
   for (const partition of partitions) {
     const known = topics.get(partition.topic)
@@ -44,8 +47,8 @@ export function topicsOf(cluster: Cluster, partitions: readonly AssignedPartitio
 
 export function fetchRequest(
   config: Pick<ConsumerConfig<never, never>, 'isReadCommitted' | 'minBytes' | 'rack'>,
-  topics: readonly AskedTopic[],
-  { version, maxBytes, maxWaitMs, namesRack, guessedOffset }: FetchTerms,
+  topics: readonly RequestedTopic[],
+  { version, maxBytes, maxWaitMs, sendsRack, guessedOffset }: FetchParameters,
 ): RequestInputOf<'Fetch'> {
   const { minBytes, isReadCommitted, rack } = config
   const sendsEpochs = version >= LAST_VERSION_WITH_NAMES && guessedOffset === null
@@ -55,7 +58,7 @@ export function fetchRequest(
     minBytes,
     maxBytes,
     isolationLevel: isReadCommitted ? 1 : 0,
-    rackId: namesRack && rack !== null && version >= RACKS_SINCE_VERSION ? rack : '',
+    rackId: sendsRack && rack !== null && version >= RACKS_SINCE_VERSION ? rack : '',
     topics: topics.map(({ info, partitions }) => ({
       topic: info.name,
       topicId: info.topicId,

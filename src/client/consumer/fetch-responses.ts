@@ -15,9 +15,9 @@ import type { BrokerLink } from '../cluster/broker-link.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { sourceOf } from './fetch-request.ts'
-import type { AskedTopic } from './fetch-request.ts'
+import type { RequestedTopic } from './fetch-request.ts'
 import { FetchedChunk } from './fetched-chunk.ts'
-import { logCut, mayLagBehind, positionGone, topicRemade } from './offset-reset.ts'
+import { handleTruncation, mayLagBehind, handleOutOfRange, handleTopicRecreated } from './offset-reset.ts'
 import { isAboutLeader } from '../producer/produce-outcome.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import type { TopicInfo } from '../cluster/topic-info.ts'
@@ -25,12 +25,12 @@ import type { TopicInfo } from '../cluster/topic-info.ts'
 /** How long a partition may be unknown to all brokers before that is an error, in ms: a leader may be moving. */
 const UNKNOWN_PARTITION_WAIT_MS = 10_000
 /** Largest batch that is asked for after a cut one, in bytes; brokers take 1 MiB unless told otherwise. */
-const CUT_BATCH_BYTES_MAX = 64 * 1024 * 1024
+const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
-type PartitionAnswer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
 /** A partition as it was when it was asked for. */
-export interface Asked {
+export interface RequestedPartition {
   readonly partition: AssignedPartition
   readonly generation: number
   /** The broker was asked because the leader has said that it is closer. */
@@ -38,8 +38,8 @@ export interface Asked {
 }
 
 export interface SentFetch {
-  readonly asked: readonly Asked[]
-  readonly namesRack: boolean
+  readonly requested: readonly RequestedPartition[]
+  readonly sendsRack: boolean
   /** Where a fetch of one partition began that was sent before the response to the previous one; null for other fetches. */
   readonly guessedOffset: number | null
 }
@@ -58,32 +58,42 @@ export class FetchResponses {
     this.#config = config
   }
 
-  take(answer: ResponseOf<'Fetch'>, topics: readonly AskedTopic[], fetch: SentFetch, link: BrokerLink): void {
+  apply(
+    response: ResponseOf<'Fetch'>,
+    topics: readonly RequestedTopic[],
+    fetch: SentFetch,
+    link: BrokerLink,
+  ): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
-    const asked = new Map(fetch.asked.map((each) => [each.partition, each]))
+    const requested = new Map(fetch.requested.map((each) => [each.partition, each]))
     let mustRefresh = false
-    for (const topic of answer.responses) {
+    for (const topic of response.responses) {
       const found = topics.find(({ info }) =>
         topic.topic === '' ? info.topicId === topic.topicId : info.name === topic.topic,
       )
       for (const one of topic.partitions) {
         const partition = found?.partitions.find((candidate) => candidate.partition === one.partitionIndex)
-        const as = partition && asked.get(partition)
-        if (partition === undefined || as?.generation !== partition.generation) continue
+        const sent = partition && requested.get(partition)
+        if (partition === undefined || sent?.generation !== partition.generation) continue
         if (fetch.guessedOffset !== null) {
           // An error may be the guess's fault. If it is not, the ordinary fetch that follows gets it too.
           // The memory bound allows for one oversized batch, which the fetch ahead may have brought.
           const isUsable = one.errorCode === 0 && partition.error === null && !this.#isOversized(one)
           if (!partition.guess.continues(isUsable ? one.records : null, partition)) continue
         }
-        if (this.#isAnotherLog(partition, found!.info, one)) continue
-        if (fetch.namesRack && this.#isForLeader(as, one, nowMs)) continue
-        if (one.errorCode === 0) this.#takeRecords(partition, one)
+        if (this.#handleRecreatedTopic(partition, found!.info, one)) continue
+        if (fetch.sendsRack && this.#handleRedirect(sent, one, nowMs)) continue
+        if (one.errorCode === 0) this.#bufferRecords(partition, one)
         else {
           const { topicId } = found!.info
-          const askedFor = { topic: partition.topic, topicId, partition: partition.partition }
-          const hasNews = this.#cluster.learnLeader(askedFor, one.currentLeader, answer.nodeEndpoints)
-          mustRefresh = this.#refused(partition, one, nowMs) && !hasNews ? true : mustRefresh
+          const fetched = { topic: partition.topic, topicId, partition: partition.partition }
+          const hasLearnedLeader = this.#cluster.learnLeader(
+            fetched,
+            one.currentLeader,
+            response.nodeEndpoints,
+          )
+          mustRefresh =
+            this.#handlePartitionError(partition, one, nowMs) && !hasLearnedLeader ? true : mustRefresh
         }
       }
     }
@@ -91,13 +101,13 @@ export class FetchResponses {
   }
 
   /** Whether a leader has answered for a topic that was made anew under the name: the position is none in its log (RP-21). */
-  #isAnotherLog(partition: AssignedPartition, info: TopicInfo, one: PartitionAnswer): boolean {
+  #handleRecreatedTopic(partition: AssignedPartition, info: TopicInfo, one: PartitionResponse): boolean {
     const { name } = errorByCode(one.errorCode)
     if (!hasTopicId(info) || (name !== 'NONE' && name !== 'OFFSET_OUT_OF_RANGE')) return false
     partition.topicId ??= info.topicId
     if (partition.topicId === info.sourceTopicId) partition.topicId = info.topicId
     if (partition.topicId === info.topicId) return false
-    topicRemade(partition, this.#config.onOutOfRange, this.#cluster.ports.logger)
+    handleTopicRecreated(partition, this.#config.onOutOfRange, this.#cluster.ports.logger)
     return true
   }
 
@@ -105,7 +115,11 @@ export class FetchResponses {
    * Whether the answer to a fetch that named the rack is to be had from elsewhere, or again of the leader alone; false: it
    * counts. A replica that is behind could make a log look cut, or an offset out of range.
    */
-  #isForLeader({ partition, isAtReplica }: Asked, one: PartitionAnswer, nowMs: number): boolean {
+  #handleRedirect(
+    { partition, isAtReplica }: RequestedPartition,
+    one: PartitionResponse,
+    nowMs: number,
+  ): boolean {
     const { source } = partition
     const { preferredReadReplica } = one
     const { name } = errorByCode(one.errorCode)
@@ -114,39 +128,39 @@ export class FetchResponses {
       return true
     }
     if (name === 'NONE' && preferredReadReplica >= 0) {
-      const isSound = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
-      if (isSound && this.#cluster.nodes.has(preferredReadReplica))
-        source.sentOn(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
+      const isValid = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
+      if (isValid && this.#cluster.nodes.has(preferredReadReplica))
+        source.setPreferredReplica(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
       else source.stayWithLeader(nowMs) // sent in a circle, or to a broker of which nobody knows where it is
       return true
     }
-    if (name === 'NONE') source.served(one.records?.length ?? 0, nowMs)
-    else if (isAtReplica || name === 'OFFSET_NOT_AVAILABLE') source.refused(nowMs)
+    if (name === 'NONE') source.fetchSucceeded(one.records?.length ?? 0, nowMs)
+    else if (isAtReplica || name === 'OFFSET_NOT_AVAILABLE') source.fetchRejected(nowMs)
     return false
   }
 
-  #takeRecords(partition: AssignedPartition, one: PartitionAnswer): void {
+  #bufferRecords(partition: AssignedPartition, one: PartitionResponse): void {
     partition.failureCount = 0
     partition.unknownSinceMs = Infinity
     // A new leader learns late how far its predecessor had come (docs/development/faults.md R7): what was committed once, is.
     partition.highWatermark = Math.max(partition.highWatermark, one.highWatermark)
     partition.beyondEndSinceMs = Infinity
     if (one.divergingEpoch.endOffset >= 0) {
-      logCut(partition, one.divergingEpoch.endOffset, this.#config.onOutOfRange)
+      handleTruncation(partition, one.divergingEpoch.endOffset, this.#config.onOutOfRange)
       return
     }
     const { records } = one
     if (records === null || records.length === 0) return
-    const cutSize = findCutBatchSize(records)
-    if (cutSize !== null) {
-      if (cutSize > CUT_BATCH_BYTES_MAX) {
+    const partialBatchSize = findCutBatchSize(records)
+    if (partialBatchSize !== null) {
+      if (partialBatchSize > PARTIAL_BATCH_BYTES_MAX) {
         partition.error = new ClientError(
           'CLIENT_CORRUPT_BATCH',
-          `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${cutSize} bytes, expected at most ${CUT_BATCH_BYTES_MAX}`,
+          `Cannot read the batch at offset ${partition.fetchOffset} of ${nameOf(partition)}: it claims ${partialBatchSize} bytes, expected at most ${PARTIAL_BATCH_BYTES_MAX}`,
           fetchLocation(partition),
         )
       }
-      partition.fetchBytesMax = Math.max(partition.fetchBytesMax, cutSize)
+      partition.fetchBytesMax = Math.max(partition.fetchBytesMax, partialBatchSize)
       return
     }
     partition.fetchBytesMax = this.#config.partitionBytesMax
@@ -174,12 +188,12 @@ export class FetchResponses {
     }
   }
 
-  #isOversized({ records }: PartitionAnswer): boolean {
+  #isOversized({ records }: PartitionResponse): boolean {
     return records !== null && records.length > this.#config.partitionBytesMax
   }
 
   /** Handles an error that concerns one partition; returns whether to look for its leader again. */
-  #refused(partition: AssignedPartition, one: PartitionAnswer, nowMs: number): boolean {
+  #handlePartitionError(partition: AssignedPartition, one: PartitionResponse, nowMs: number): boolean {
     const { name, retriable } = errorByCode(one.errorCode)
     if (name === 'OFFSET_OUT_OF_RANGE') {
       if (this.#cluster.nodes.size > 1 && mayLagBehind(partition, one.highWatermark, nowMs)) {
@@ -194,7 +208,7 @@ export class FetchResponses {
         this.backOff(partition, nowMs) // what was fetched is handed out first: it is nowhere else any more
         return false
       }
-      positionGone(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
+      handleOutOfRange(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
       return false
     }
     const error = brokerError(
@@ -215,10 +229,10 @@ export class FetchResponses {
     return retriable
   }
 
-  requestFailed(asked: readonly Asked[], error: Error): void {
+  requestFailed(requested: readonly RequestedPartition[], error: Error): void {
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     const isFinal = !(error instanceof ClientError) || !error.retriable
-    for (const { partition, generation, isAtReplica } of asked) {
+    for (const { partition, generation, isAtReplica } of requested) {
       if (partition.generation !== generation) continue
       if (isAtReplica) partition.source.stayWithLeader(nowMs)
       if (isAtReplica && !isFinal) continue // its leader can be asked at once
@@ -233,7 +247,7 @@ export class FetchResponses {
               })
     }
     if (isFinal) return
-    this.#cluster.monitor.retrying('fetch', Math.max(1, asked[0]!.partition.failureCount), error)
+    this.#cluster.monitor.retrying('fetch', Math.max(1, requested[0]!.partition.failureCount), error)
     this.#cluster.outageLog.warn('Cannot fetch records; retrying', { event: 'client.fetch_retry', error })
     this.#cluster.metadata.updateSoon('request failed')
   }

@@ -189,12 +189,16 @@ export class FetchedChunk {
   /**
    * Reads some records on; fewer than there are, or none where all of a part was skipped.
    *
-   * @param wantedCount - It stops after this many records, at least 1.
+   * @param requestedCount - It stops after this many records, at least 1.
    * @throws {ClientError} `CLIENT_CORRUPT_BATCH`. What was read before the trouble is returned first;
    *   the calls after that throw, and `nextOffset` is where the trouble begins.
    */
-  read<K, V>(options: ChunkOptions<K, V>, codecs: CodecSet, wantedCount = Infinity): ConsumerRecord<K, V>[] {
-    const recordsMax = Math.min(wantedCount, RECORDS_PER_PART)
+  read<K, V>(
+    options: ChunkOptions<K, V>,
+    codecs: CodecSet,
+    requestedCount = Infinity,
+  ): ConsumerRecord<K, V>[] {
+    const recordsMax = Math.min(requestedCount, RECORDS_PER_PART)
     if (this.#settling !== null) return this.#takeSettled(recordsMax) as ConsumerRecord<K, V>[]
     if (this.#failure !== null) throw this.#failure
     const records: ConsumerRecord<K, V>[] = []

@@ -14,7 +14,7 @@
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
-import { NOT_ASKED, UNKNOWN } from './assigned-partition.ts'
+import { NOT_IN_FLIGHT, UNKNOWN } from './assigned-partition.ts'
 import { Alarm } from '../../base/alarm.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
 import { brokerError, toError } from '../client-error.ts'
@@ -23,7 +23,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { Purpose } from '../cluster/link-pool.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import { fetchRequest, LAST_VERSION_WITH_NAMES, topicsOf, sourceOf } from './fetch-request.ts'
-import type { AskedTopic } from './fetch-request.ts'
+import type { RequestedTopic } from './fetch-request.ts'
 import { CUT_OFF_CHECK_MS } from '../cluster/metadata-updater.ts'
 import { hasNewLeader } from '../cluster/stale-metadata.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
@@ -34,7 +34,7 @@ import type { SentFetch } from './fetch-responses.ts'
  * How long a broker may hold a fetch that leaves out partitions whose buffers are full, in ms: a long poll for the idle
  * ones would keep the busy ones waiting after the application has read them.
  */
-const CROWDED_WAIT_MS = 10
+const FULL_BUFFER_WAIT_MS = 10
 
 /** Connections to a broker: one for what is usual, one for what cannot wait behind that. */
 const LANE_COUNT = 2
@@ -71,21 +71,21 @@ type FetcherConfig = Pick<
 >
 
 /** What one fetch is to ask for. */
-interface Group {
+interface PlannedFetch {
   readonly partitions: AssignedPartition[]
   /** The broker may answer as a follower, or say who is closer. */
-  readonly namesRack: boolean
+  readonly sendsRack: boolean
 }
 
-interface FetchUnderWay extends SentFetch {
+interface InFlightFetch extends SentFetch {
   /** Bytes that it may bring. */
   readonly maxBytes: number
   /** With the metadata by which it was sent. */
-  readonly topics: readonly AskedTopic[]
+  readonly topics: readonly RequestedTopic[]
   /** Nobody waits for its answer any more. */
   isDropped: boolean
   /** The guess that was sent behind it, and takes its place in the lane. */
-  next: FetchUnderWay | null
+  next: InFlightFetch | null
 }
 
 export class Fetcher {
@@ -96,9 +96,9 @@ export class Fetcher {
   readonly #purposes: readonly Purpose[]
   readonly #onProgress: () => void
   #partitions: readonly AssignedPartition[] = []
-  readonly #underWay = new Map<BrokerLink, FetchUnderWay>()
+  readonly #inFlight = new Map<BrokerLink, InFlightFetch>()
   /** Where the next fetch begins among the partitions, so that each comes first in turn. */
-  #turn = 0
+  #firstPartitionIndex = 0
   /** Since when `prefetchBytesMax` is used up, on the monotonic clock; Infinity while there is room. */
   #fullSinceMs = Infinity
   #isScheduled = false
@@ -144,7 +144,7 @@ export class Fetcher {
 
   /** Drops the fetches in progress and closes the connections. What was fetched is kept. */
   suspend(): void {
-    for (const link of [...this.#underWay.keys()]) this.#abandon(link)
+    for (const link of [...this.#inFlight.keys()]) this.#abandon(link)
     this.#release()
   }
 
@@ -161,9 +161,9 @@ export class Fetcher {
   }
 
   #retryAtNewLeaders(): void {
-    const isOutdated = ({ info, partitions }: AskedTopic): boolean =>
+    const isOutdated = ({ info, partitions }: RequestedTopic): boolean =>
       partitions.some(({ partition }) => hasNewLeader(this.#cluster, info, partition))
-    for (const [link, { topics }] of this.#underWay)
+    for (const [link, { topics }] of this.#inFlight)
       if ((link.ready === null || link.isSilent) && topics.some(isOutdated)) this.#cluster.closeLink(link)
     for (const partition of this.#partitions)
       if (partition.failureCount > 0 && this.#responses.resetBackoffForNewLeader(partition)) this.schedule()
@@ -173,25 +173,28 @@ export class Fetcher {
     if (this.#isSuspended) return
     const nowMs = this.#cluster.ports.clock.monotonicMs()
     this.#leaveSilentReplicas()
-    this.#makeWay(nowMs)
+    this.#freeLaneForPromptFetch(nowMs)
     const count = this.#partitions.length
-    const groups = new Map<BrokerLink, Group>()
-    let crowded: Set<number> | undefined
+    const plans = new Map<BrokerLink, PlannedFetch>()
+    let brokersWithFullBuffers: Set<number> | undefined
     const aheadBytesMax = PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax
-    let room = this.#config.prefetchBytesMax
-    for (const { heldBytes } of this.#partitions) room -= heldBytes
-    for (const { maxBytes, next } of this.#underWay.values()) room -= maxBytes + (next?.maxBytes ?? 0)
-    if (room <= 0 && this.#isStarved()) room = this.#config.partitionBytesMax
-    this.#fullSinceMs = room > 0 ? Infinity : Math.min(this.#fullSinceMs, nowMs)
+    let budgetBytes = this.#config.prefetchBytesMax
+    for (const { heldBytes } of this.#partitions) budgetBytes -= heldBytes
+    for (const { maxBytes, next } of this.#inFlight.values()) budgetBytes -= maxBytes + (next?.maxBytes ?? 0)
+    if (budgetBytes <= 0 && this.#isStarved()) budgetBytes = this.#config.partitionBytesMax
+    this.#fullSinceMs = budgetBytes > 0 ? Infinity : Math.min(this.#fullSinceMs, nowMs)
     const isOverdrawn = nowMs >= this.#fullSinceMs + FULL_MS_MAX
     let mustRefresh = false
     const lanesByNode = new Map<number, readonly BrokerLink[] | null>()
     for (let index = 0; index < count; index++) {
-      const partition = this.#partitions[(this.#turn + index) % count]!
+      const partition = this.#partitions[(this.#firstPartitionIndex + index) % count]!
       if (!canBeFetched(partition)) continue
-      if (partition.bufferedBytes >= aheadBytesMax || (isOverdrawn && !this.#mayOverdraw(partition, -room))) {
-        crowded ??= new Set()
-        crowded.add(sourceOf(this.#cluster, partition, nowMs))
+      if (
+        partition.bufferedBytes >= aheadBytesMax ||
+        (isOverdrawn && !this.#mayOverdraw(partition, -budgetBytes))
+      ) {
+        brokersWithFullBuffers ??= new Set()
+        brokersWithFullBuffers.add(sourceOf(this.#cluster, partition, nowMs))
         continue
       }
       if (partition.notBeforeMs > nowMs) {
@@ -199,7 +202,7 @@ export class Fetcher {
         continue
       }
       let lanes: readonly BrokerLink[] | null = null
-      if (this.#isOfItsTopic(partition)) {
+      if (this.#hasExpectedTopicId(partition)) {
         const nodeId = sourceOf(this.#cluster, partition, nowMs)
         lanes = lanesByNode.get(nodeId) ?? this.#lanesTo(nodeId)
         lanesByNode.set(nodeId, lanes)
@@ -212,57 +215,58 @@ export class Fetcher {
         mustRefresh = true
         continue
       }
-      const namesRack = this.#config.rack !== null && partition.source.mayBeSentOn(nowMs)
+      const sendsRack = this.#config.rack !== null && partition.source.maySendRack(nowMs)
       const isFree = (lane: BrokerLink): boolean =>
-        !this.#underWay.has(lane) && (groups.get(lane)?.namesRack ?? namesRack) === namesRack
+        !this.#inFlight.has(lane) && (plans.get(lane)?.sendsRack ?? sendsRack) === sendsRack
       const link = lanes.find(isFree)
       if (link === undefined) continue
-      const group = groups.get(link)
-      if (group === undefined) groups.set(link, { partitions: [partition], namesRack })
-      else group.partitions.push(partition)
+      const plan = plans.get(link)
+      if (plan === undefined) plans.set(link, { partitions: [partition], sendsRack })
+      else plan.partitions.push(partition)
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
     // A leader that is cut off gives no hint to a fetch that does not wait or that finds records of another partition.
-    if (groups.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
-    this.#turn = count === 0 ? 0 : (this.#turn + 1) % count
-    for (const [link, group] of groups) {
+    if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
+    this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
+    for (const [link, plan] of plans) {
       if (isOverdrawn) {
         // A broker returns the first batch whatever the limit.
-        this.#fetch(link, group, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
+        this.#fetch(link, plan, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
         continue
       }
-      if (room <= 0) {
+      if (budgetBytes <= 0) {
         this.#alarm.set(Math.min(this.#fullSinceMs, nowMs) + FULL_MS_MAX)
         return // what the application reads makes room and schedules
       }
-      let wanted = 0
+      let requestedBytes = 0
       let largest = 0
-      for (const { fetchBytesMax } of group.partitions) {
-        wanted += fetchBytesMax
+      for (const { fetchBytesMax } of plan.partitions) {
+        requestedBytes += fetchBytesMax
         largest = Math.max(largest, fetchBytesMax)
       }
-      const bytesMax = Math.min(room, wanted, FETCH_BYTES_MAX)
-      room -= bytesMax
+      const bytesMax = Math.min(budgetBytes, requestedBytes, FETCH_BYTES_MAX)
+      budgetBytes -= bytesMax
       const { maxWaitMs } = this.#config
-      const isCrowded = crowded?.has(sourceOf(this.#cluster, group.partitions[0]!, nowMs)) === true
-      const waitMs = isCrowded ? Math.min(CROWDED_WAIT_MS, maxWaitMs) : maxWaitMs
-      this.#fetch(link, group, Math.max(bytesMax, largest), waitMs, nowMs)
+      const hasFullBuffers =
+        brokersWithFullBuffers?.has(sourceOf(this.#cluster, plan.partitions[0]!, nowMs)) === true
+      const waitMs = hasFullBuffers ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
+      this.#fetch(link, plan, Math.max(bytesMax, largest), waitMs, nowMs)
     }
     if (this.#config.rack !== null) return
-    for (const [link, fetch] of this.#underWay) {
-      const offset = fetch.maxBytes <= room ? this.#findGuess(link, fetch, nowMs) : null
+    for (const [link, fetch] of this.#inFlight) {
+      const offset = fetch.maxBytes <= budgetBytes ? this.#findGuess(link, fetch, nowMs) : null
       if (offset === null) continue
-      room -= fetch.maxBytes
-      const topics = topicsOf(this.#cluster, [fetch.asked[0]!.partition])
+      budgetBytes -= fetch.maxBytes
+      const topics = topicsOf(this.#cluster, [fetch.requested[0]!.partition])
       fetch.next = { ...fetch, topics, guessedOffset: offset }
       this.#send(link, fetch.next, 0)
     }
   }
 
   /** The offset of a fetch to send behind `fetch`; null if none should follow it yet. */
-  #findGuess(link: BrokerLink, fetch: FetchUnderWay, nowMs: number): number | null {
-    const { partition, generation } = fetch.asked[0]!
-    if (fetch.next !== null || fetch.asked.length > 1 || generation !== partition.generation) return null
+  #findGuess(link: BrokerLink, fetch: InFlightFetch, nowMs: number): number | null {
+    const { partition, generation } = fetch.requested[0]!
+    if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
     const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
     if (isStopped || error !== null || failureCount > 0 || link.ready?.throttleMs() !== 0) return null
     // The fetch under way counts as unread.
@@ -272,7 +276,7 @@ export class Fetcher {
       Math.min(fetch.guessedOffset ?? Infinity, fetchOffset),
       highWatermark,
     )
-    if (offset === null || !this.#partitions.includes(partition) || !this.#isOfItsTopic(partition))
+    if (offset === null || !this.#partitions.includes(partition) || !this.#hasExpectedTopicId(partition))
       return null
     // One guess after the other never frees the lane, which another partition of the broker may need.
     const nodeId = sourceOf(this.#cluster, partition, nowMs)
@@ -285,7 +289,7 @@ export class Fetcher {
   /** Whether all that lies here is of partitions that are paused: nothing that is read will make room for the others. */
   #isStarved(): boolean {
     return (
-      this.#underWay.size === 0 &&
+      this.#inFlight.size === 0 &&
       this.#partitions.every(({ isStopped, heldBytes }) => isStopped || heldBytes === 0)
     )
   }
@@ -305,18 +309,18 @@ export class Fetcher {
    * Frees a lane where all are taken while the application waits for a place that none of them asks for. What that lane
    * asked for is asked again.
    */
-  #makeWay(nowMs: number): void {
+  #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
-      if (!partition.isAwaited || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
+      if (!partition.needsPromptFetch || !canBeFetched(partition) || partition.notBeforeMs > nowMs) continue
       const lanes = this.#lanesTo(sourceOf(this.#cluster, partition, nowMs))
-      if (lanes === null || lanes.some((lane) => !this.#underWay.has(lane))) continue
+      if (lanes === null || lanes.some((lane) => !this.#inFlight.has(lane))) continue
       this.#abandon(lanes.at(-1)!)
     }
   }
 
   /** Drops the fetches of a lane, and closes its connection. */
   #abandon(link: BrokerLink): void {
-    while (this.#underWay.has(link)) this.#forget(link)
+    while (this.#inFlight.has(link)) this.#removeInFlight(link)
     this.#cluster.closeLink(link)
   }
 
@@ -324,8 +328,8 @@ export class Fetcher {
    * A throttled consumer gains nothing from guesses. The broker holds one that is already sent and answers no ping meanwhile, so
    * after a long throttle it would seem to hang. The quota also applies to the next connection.
    */
-  #stopGuessing(link: BrokerLink, fetch: FetchUnderWay, throttleMs: number): void {
-    for (const { partition } of fetch.asked) partition.guess.pause()
+  #stopGuessing(link: BrokerLink, fetch: InFlightFetch, throttleMs: number): void {
+    for (const { partition } of fetch.requested) partition.guess.pause()
     const isLong = throttleMs >= Math.min(SILENCE_MS, this.#cluster.config.requestTimeoutMs)
     if (isLong && fetch.next !== null) this.#abandon(link)
   }
@@ -333,13 +337,13 @@ export class Fetcher {
   /** Gives up replicas that owe an answer and are silent: whatever the cluster thinks of them, the leader has it all. */
   #leaveSilentReplicas(): void {
     if (this.#config.rack === null) return
-    for (const [link, { asked }] of this.#underWay)
-      if (link.isSilent && asked.some(({ isAtReplica }) => isAtReplica)) this.#cluster.closeLink(link)
+    for (const [link, { requested }] of this.#inFlight)
+      if (link.isSilent && requested.some(({ isAtReplica }) => isAtReplica)) this.#cluster.closeLink(link)
   }
 
   /** What a group has assigned is read of that very topic: it will say what is to be read of one that has taken the name. */
-  #isOfItsTopic({ topic, topicId, isTopicGiven }: AssignedPartition): boolean {
-    return !isTopicGiven || this.#cluster.findTopic(topic)?.topicId === topicId
+  #hasExpectedTopicId({ topic, topicId, hasAssignedTopicId }: AssignedPartition): boolean {
+    return !hasAssignedTopicId || this.#cluster.findTopic(topic)?.topicId === topicId
   }
 
   /** The ways to a broker; null when no broker has that id. */
@@ -351,53 +355,55 @@ export class Fetcher {
   /** Asks at once where there is a connection, so that the broker works while the application does. */
   #fetch(
     link: BrokerLink,
-    { partitions, namesRack }: Group,
+    { partitions, sendsRack }: PlannedFetch,
     maxBytes: number,
     maxWaitMs: number,
     nowMs: number,
   ): void {
-    const asked = partitions.map((partition) => ({
+    const requested = partitions.map((partition) => ({
       partition,
       generation: partition.generation,
       isAtReplica: partition.source.replicaId(nowMs) !== null,
     }))
-    const fetch: FetchUnderWay = {
+    const fetch: InFlightFetch = {
       maxBytes,
       topics: topicsOf(this.#cluster, partitions),
-      asked,
-      namesRack,
+      requested,
+      sendsRack,
       guessedOffset: null,
       isDropped: false,
       next: null,
     }
-    this.#underWay.set(link, fetch)
+    this.#inFlight.set(link, fetch)
     for (const partition of partitions) {
-      partition.askedGeneration = partition.generation
-      partition.isAwaited = false
+      partition.inFlightGeneration = partition.generation
+      partition.needsPromptFetch = false
     }
     this.#send(link, fetch, maxWaitMs)
   }
 
-  #send(link: BrokerLink, fetch: FetchUnderWay, maxWaitMs: number): void {
+  #send(link: BrokerLink, fetch: InFlightFetch, maxWaitMs: number): void {
     const { topics } = fetch
     const failed = (error: Error): void => {
-      if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.asked, error)
-      else fetch.asked[0]!.partition.guess.forget() // An ordinary fetch follows, and reports an error that lasts.
+      if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
+      else fetch.requested[0]!.partition.guess.forget() // An ordinary fetch follows, and reports an error that lasts.
     }
     const { ready } = link
-    const ask = (now: ReadyLink) => this.#request(now, topics, fetch, maxWaitMs)
-    const answered =
-      ready !== null && ready.throttleMs() === 0 ? ask(ready) : link.unthrottled('Cannot fetch').then(ask)
-    answered.then(
-      (answer) => {
-        if (!this.#forget(link, fetch)) return
-        if (answer.errorCode === 0) this.#responses.take(answer, topics, fetch, link)
-        else failed(brokerError('Cannot fetch', answer.errorCode))
-        if (answer.throttleTimeMs > 0) this.#stopGuessing(link, fetch, answer.throttleTimeMs)
+    const sendOn = (connection: ReadyLink) => this.#request(connection, topics, fetch, maxWaitMs)
+    const responding =
+      ready !== null && ready.throttleMs() === 0
+        ? sendOn(ready)
+        : link.unthrottled('Cannot fetch').then(sendOn)
+    responding.then(
+      (response) => {
+        if (!this.#removeInFlight(link, fetch)) return
+        if (response.errorCode === 0) this.#responses.apply(response, topics, fetch, link)
+        else failed(brokerError('Cannot fetch', response.errorCode))
+        if (response.throttleTimeMs > 0) this.#stopGuessing(link, fetch, response.throttleTimeMs)
         this.#progressed()
       },
       (thrown: unknown) => {
-        if (!this.#forget(link, fetch)) return
+        if (!this.#removeInFlight(link, fetch)) return
         failed(toError(thrown))
         this.#progressed()
       },
@@ -411,23 +417,23 @@ export class Fetcher {
   }
 
   /** The fetch of a lane is over; false if it was before, or the fetcher is closed. */
-  #forget(link: BrokerLink, fetch = this.#underWay.get(link)!): boolean {
+  #removeInFlight(link: BrokerLink, fetch = this.#inFlight.get(link)!): boolean {
     if (fetch.isDropped || this.#isClosed) return false
     fetch.isDropped = true
-    const first = this.#underWay.get(link)!
+    const first = this.#inFlight.get(link)!
     if (first !== fetch) {
       // A guess that ends before the fetch ahead of it is of no use.
       first.next = null
-      fetch.asked[0]!.partition.guess.forget()
+      fetch.requested[0]!.partition.guess.forget()
       return false
     }
     if (fetch.next !== null) {
-      this.#underWay.set(link, fetch.next)
+      this.#inFlight.set(link, fetch.next)
       return true
     }
-    this.#underWay.delete(link)
-    for (const { partition, generation } of fetch.asked) {
-      if (partition.askedGeneration === generation) partition.askedGeneration = NOT_ASKED
+    this.#inFlight.delete(link)
+    for (const { partition, generation } of fetch.requested) {
+      if (partition.inFlightGeneration === generation) partition.inFlightGeneration = NOT_IN_FLIGHT
     }
     return true
   }
@@ -435,8 +441,8 @@ export class Fetcher {
   /** @throws {ClientError} As `ReadyLink.request`, and by its promise alone: nobody could catch it at the end of a turn. */
   async #request(
     ready: ReadyLink,
-    topics: readonly AskedTopic[],
-    { maxBytes, namesRack, guessedOffset }: FetchUnderWay,
+    topics: readonly RequestedTopic[],
+    { maxBytes, sendsRack, guessedOffset }: InFlightFetch,
     maxWaitMs: number,
   ): Promise<ResponseOf<'Fetch'>> {
     const versionMax = topics.every(({ info }) => hasTopicId(info)) ? Infinity : LAST_VERSION_WITH_NAMES
@@ -445,7 +451,7 @@ export class Fetcher {
       version,
       maxBytes,
       maxWaitMs,
-      namesRack,
+      sendsRack,
       guessedOffset,
     })
     // A guess is answered after the fetch ahead of it, which the broker may hold.
@@ -457,6 +463,6 @@ export class Fetcher {
 
 /** Whether there is a reason to ask for the partition: it is wanted, and what comes next is not under way. */
 function canBeFetched(partition: AssignedPartition): boolean {
-  const { isStopped, error, fetchOffset, askedGeneration, generation } = partition
-  return !isStopped && error === null && fetchOffset !== UNKNOWN && askedGeneration !== generation
+  const { isStopped, error, fetchOffset, inFlightGeneration, generation } = partition
+  return !isStopped && error === null && fetchOffset !== UNKNOWN && inFlightGeneration !== generation
 }

@@ -31,7 +31,7 @@ export function mayLagBehind(partition: AssignedPartition, highWatermark: number
 }
 
 /** The log does not have the offset. @param logStartOffset - Where it begins; -1: unknown. */
-export function positionGone(
+export function handleOutOfRange(
   partition: AssignedPartition,
   logStartOffset: number,
   onOutOfRange: OnOutOfRange,
@@ -62,7 +62,11 @@ export function positionGone(
 }
 
 /** What this consumer read from `endOffset` on is no longer in the log (KIP-320). */
-export function logCut(partition: AssignedPartition, endOffset: number, onOutOfRange: OnOutOfRange): void {
+export function handleTruncation(
+  partition: AssignedPartition,
+  endOffset: number,
+  onOutOfRange: OnOutOfRange,
+): void {
   partition.highWatermark = UNKNOWN // a log that is cut below what was committed is another one
   if (onOutOfRange !== 'error') {
     partition.seek(Math.min(endOffset, partition.fetchOffset), true)
@@ -76,7 +80,11 @@ export function logCut(partition: AssignedPartition, endOffset: number, onOutOfR
 }
 
 /** The topic was deleted, and another has its name: all of that is new to this consumer, whatever its offsets are (docs/development/faults.md RP-21). */
-export function topicRemade(partition: AssignedPartition, onOutOfRange: OnOutOfRange, logger: Logger): void {
+export function handleTopicRecreated(
+  partition: AssignedPartition,
+  onOutOfRange: OnOutOfRange,
+  logger: Logger,
+): void {
   partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {
     const fields = { topic: partition.topic, partition: partition.partition }

@@ -46,7 +46,7 @@ export class PositionResolver {
   /** The application has changed what is to be found out: an error of the attempt under way does not count. */
   #isStartOutdated = false
   #startError: Error | null = null
-  #isStartErrorTold = false
+  #isStartErrorReported = false
   #hasFoundTopics = false
 
   constructor(cluster: Cluster, config: ResolverConfig, topics: TopicMatcher, host: ResolverHost) {
@@ -63,13 +63,13 @@ export class PositionResolver {
 
   throwIfFailed(): void {
     if (this.#startError === null) return
-    this.#isStartErrorTold = true
+    this.#isStartErrorReported = true
     throw this.#startError
   }
 
   /** A call after a reported failure tries again: the topic may exist by now. */
   retryIfReported(): void {
-    if (this.#startError !== null && this.#isStartErrorTold) this.start()
+    if (this.#startError !== null && this.#isStartErrorReported) this.start()
   }
 
   metadataChanged(): void {
@@ -101,7 +101,7 @@ export class PositionResolver {
       return
     }
     this.#startError = null
-    this.#isStartErrorTold = false
+    this.#isStartErrorReported = false
     this.#mustStartAgain = false
     this.#starting = this.#findStarts()
       .catch((thrown: unknown) => {

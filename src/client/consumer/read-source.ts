@@ -24,54 +24,54 @@ export const LEADER_STAY_MS = 30_000
 export const REPLICA_IDLE_MS = 10_000
 
 /** So many refusals by replicas in a row, and the leader is asked without a rack: it and they do not agree. */
-const REFUSALS_MAX = 2
+const REJECTIONS_MAX = 2
 
 export class ReadSource {
   #replicaId: number | null = null
   /** End of the lease, on the monotonic clock: then the leader is asked anew who is closest. */
   #leaseEndMs = 0
   /** When the replica was named or last had records, on the monotonic clock. */
-  #broughtAtMs = 0
+  #lastRecordsAtMs = 0
   /** No rack is named before this, on the monotonic clock. */
   #leaderOnlyUntilMs = 0
   /** By replicas, since one of them has answered. */
-  #refusalCount = 0
+  #rejectionCount = 0
 
   /** The broker to read from; null: the leader. @param nowMs - On the monotonic clock, as all times here. */
   replicaId(nowMs: number): number | null {
-    const isOver = nowMs >= this.#leaseEndMs || nowMs - this.#broughtAtMs >= REPLICA_IDLE_MS
+    const isOver = nowMs >= this.#leaseEndMs || nowMs - this.#lastRecordsAtMs >= REPLICA_IDLE_MS
     if (this.#replicaId !== null && isOver) this.#replicaId = null
     return this.#replicaId
   }
 
   /** Whether the leader may say that another replica is closer. */
-  mayBeSentOn(nowMs: number): boolean {
+  maySendRack(nowMs: number): boolean {
     return nowMs >= this.#leaderOnlyUntilMs
   }
 
   /** The leader has said who is closest. @param leaseMs - How long that counts. */
-  sentOn(replicaId: number, nowMs: number, leaseMs: number): void {
+  setPreferredReplica(replicaId: number, nowMs: number, leaseMs: number): void {
     this.#replicaId = replicaId
     this.#leaseEndMs = nowMs + leaseMs
-    this.#broughtAtMs = nowMs
+    this.#lastRecordsAtMs = nowMs
   }
 
   /** A replica has answered as a leader would have. @param bytes - Of records. */
-  served(bytes: number, nowMs: number): void {
-    this.#refusalCount = 0
-    if (bytes > 0) this.#broughtAtMs = nowMs
+  fetchSucceeded(bytes: number, nowMs: number): void {
+    this.#rejectionCount = 0
+    if (bytes > 0) this.#lastRecordsAtMs = nowMs
   }
 
   /** A replica cannot answer now: it has no such partition any more, or is in another epoch. */
-  refused(nowMs: number): void {
+  fetchRejected(nowMs: number): void {
     this.#replicaId = null
-    if (++this.#refusalCount >= REFUSALS_MAX) this.stayWithLeader(nowMs)
+    if (++this.#rejectionCount >= REJECTIONS_MAX) this.stayWithLeader(nowMs)
   }
 
   /** A replica is gone, or what it says has to be heard from the leader. */
   stayWithLeader(nowMs: number): void {
     this.#replicaId = null
-    this.#refusalCount = 0
+    this.#rejectionCount = 0
     this.#leaderOnlyUntilMs = nowMs + LEADER_STAY_MS
   }
 

@@ -37,44 +37,48 @@ export async function lookUpStarts(
     }
   }
   // A partition that the coordinator assigned exists, or will be revoked: the metadata is behind.
-  const sound = known.filter(
-    (partition) => partition.error === null && (!partition.isTopicGiven || hasPartition(cluster, partition)),
+  const valid = known.filter(
+    (partition) =>
+      partition.error === null && (!partition.hasAssignedTopicId || hasPartition(cluster, partition)),
   )
-  for (const partition of sound) partition.error = findAbsence(cluster, partition)
-  const unknown = sound.filter(({ position, error }) => position === UNKNOWN && error === null)
-  const endless = untilEnd
-    ? sound.filter(({ endOffset, error }) => endOffset === UNKNOWN && error === null)
+  for (const partition of valid) partition.error = findMissingPartitionError(cluster, partition)
+  const unknown = valid.filter(({ position, error }) => position === UNKNOWN && error === null)
+  const withoutEnd = untilEnd
+    ? valid.filter(({ endOffset, error }) => endOffset === UNKNOWN && error === null)
     : []
   const generations = unknown.map(({ generation }) => generation)
   const queries = unknown.map((partition) => queryFor(partition, partition.start))
-  const ends = [...new Set([...unknown, ...endless])].map((partition) => queryFor(partition, 'end'))
+  const ends = [...new Set([...unknown, ...withoutEnd])].map((partition) => queryFor(partition, 'end'))
   const needsEnds = untilEnd || unknown.some(({ start }) => typeof start === 'object')
-  const [startAnswers, endAnswers] = await Promise.all([lookUp(queries), lookUp(needsEnds ? ends : [])])
+  const [startResults, endResults] = await Promise.all([lookUp(queries), lookUp(needsEnds ? ends : [])])
   const endOf = new Map(
-    endAnswers.map((answer) => [`${answer.query.topic}-${answer.query.partition}`, answer]),
+    endResults.map((result) => [`${result.query.topic}-${result.query.partition}`, result]),
   )
-  for (const partition of endless) {
+  for (const partition of withoutEnd) {
     const end = endOf.get(`${partition.topic}-${partition.partition}`)!
     if (end.error === null) partition.endOffset = end.offset
     else if (!end.error.retriable) partition.error = end.error
   }
   for (const [index, partition] of unknown.entries()) {
     if (partition.generation !== generations[index]) continue
-    const { offset, error } = startAnswers[index]!
+    const { offset, error } = startResults[index]!
     const end = endOf.get(`${partition.topic}-${partition.partition}`)
     if (error === null && offset >= 0) partition.jump(offset)
     else if (error === null && end?.error === null)
       partition.jump(end.offset) // nothing at or after that time
     else if (error !== null && !error.retriable) partition.error = error
   }
-  if (sound.length < known.length) return true
+  if (valid.length < known.length) return true
   return partitions.some(
     ({ position, endOffset, error }) =>
       error === null && (position === UNKNOWN || (untilEnd && endOffset === UNKNOWN)),
   )
 }
 
-function findAbsence(cluster: Cluster, { topic, partition }: AssignedPartition): ClientError | null {
+function findMissingPartitionError(
+  cluster: Cluster,
+  { topic, partition }: AssignedPartition,
+): ClientError | null {
   const count = cluster.findTopic(topic)?.partitions.length ?? 0
   if (partition < count) return null
   const message = `Cannot read ${topic}-${partition}: the topic has partitions 0 to ${count - 1}`

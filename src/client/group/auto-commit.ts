@@ -5,7 +5,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { GroupConfig } from './group-options.ts'
 import type { Membership } from './membership.ts'
 import type { GroupOffsets, OwnedOffset } from './offsets.ts'
-import type { Progress, Owned } from './progress.ts'
+import type { Progress, TopicPartitionState } from './progress.ts'
 import type { AssignmentEngine } from './rebalance.ts'
 
 interface AutoCommitPorts {
@@ -35,24 +35,24 @@ export class AutoCommit {
   }
 
   /** What is to be committed of these partitions. */
-  doneOf(partitions: readonly Owned[]): OwnedOffset[] {
+  offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
       // Where a group begins is committed as well: or else its next member would begin at another end of the log. Not the
       // position: that is past a record which the loop is about to get.
-      if (!owned.isLeaving) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
+      if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
     }
     return this.#ports.progress.toCommit(partitions)
   }
 
   /** Commits the processed offsets. In manual mode, only waits for pending commits. Never rejects. */
-  async commitDone(partitions: readonly Owned[]): Promise<void> {
+  async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
     try {
       if (!this.#ports.config.isAuto) {
         await this.#ports.offsets.settled()
         return
       }
-      offsets = this.doneOf(partitions)
+      offsets = this.offsetsToCommit(partitions)
       await this.#ports.offsets.commit(offsets, { timeoutMs: this.#ports.config.handlerTimeoutMs })
       this.#ports.progress.noteCommitted(offsets)
     } catch (thrown) {
@@ -65,9 +65,9 @@ export class AutoCommit {
           ...fields,
         },
       )
-      const isPassing =
+      const isTransient =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
-      if (!isPassing && !this.#ports.signal.aborted) this.#ports.onFailed(error)
+      if (!isTransient && !this.#ports.signal.aborted) this.#ports.onFailed(error)
     }
   }
 
@@ -75,7 +75,7 @@ export class AutoCommit {
     this.#cancelCommit()
     this.#cancelCommit = this.#ports.cluster.ports.clock.after(this.#ports.config.commitIntervalMs, () => {
       const isDue = this.#ports.membership.epoch > 0 && !this.#ports.signal.aborted
-      const committing = isDue ? this.commitDone(this.#ports.progress.all()) : Promise.resolve()
+      const committing = isDue ? this.commitProcessed(this.#ports.progress.all()) : Promise.resolve()
       void committing.then(() => {
         if (!this.#ports.signal.aborted) this.schedule()
       })

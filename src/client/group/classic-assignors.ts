@@ -15,7 +15,7 @@ export interface GroupMember extends ClassicSubscription {
 }
 
 /** A member and the partitions assigned to it so far. */
-interface Share {
+interface MemberAssignment {
   readonly member: GroupMember
   readonly partitions: Set<TopicPartition>
 }
@@ -23,10 +23,10 @@ interface Share {
 /** A topic's partitions, and its subscribers in a stable order. */
 interface SubscribedTopic {
   readonly partitions: readonly TopicPartition[]
-  readonly subscribers: readonly Share[]
+  readonly subscribers: readonly MemberAssignment[]
 }
 
-type Assignor = (topics: readonly SubscribedTopic[], shares: readonly Share[]) => void
+type Assignor = (topics: readonly SubscribedTopic[], assignments: readonly MemberAssignment[]) => void
 
 export const COOPERATIVE = 'cooperative-sticky'
 
@@ -63,26 +63,26 @@ export function assignPartitions(
   // A static member keeps its place across restarts, which change its member ID.
   const orderOf = ({ instanceId, memberId }: GroupMember): string =>
     instanceId === null ? `1${memberId}` : `0${instanceId}`
-  const shares = [...members]
+  const assignments = [...members]
     .sort((one, other) => (orderOf(one) < orderOf(other) ? -1 : 1))
-    .map((member): Share => ({ member, partitions: new Set() }))
+    .map((member): MemberAssignment => ({ member, partitions: new Set() }))
   const topics = [...partitionCounts.keys()].sort().map((topic) => ({
     partitions: Array.from({ length: partitionCounts.get(topic)! }, (_, partition) => ({ topic, partition })),
-    subscribers: shares.filter(({ member }) => member.topics.has(topic)),
+    subscribers: assignments.filter(({ member }) => member.topics.has(topic)),
   }))
   ASSIGNORS[name]!(
     topics.filter(({ subscribers }) => subscribers.length > 0),
-    shares,
+    assignments,
   )
-  return new Map(shares.map(({ member, partitions }) => [member.memberId, [...partitions]]))
+  return new Map(assignments.map(({ member, partitions }) => [member.memberId, [...partitions]]))
 }
 
 function assignRanges(topics: readonly SubscribedTopic[]): void {
   for (const { partitions, subscribers } of topics) {
     let start = 0
-    for (const [index, share] of subscribers.entries()) {
+    for (const [index, assignment] of subscribers.entries()) {
       const count = Math.ceil((partitions.length - start) / (subscribers.length - index))
-      for (const partition of partitions.slice(start, start + count)) share.partitions.add(partition)
+      for (const partition of partitions.slice(start, start + count)) assignment.partitions.add(partition)
       start += count
     }
   }
@@ -93,8 +93,8 @@ function assignRoundRobin(topics: readonly SubscribedTopic[]): void {
     for (const partition of partitions) leastLoaded(subscribers).partitions.add(partition)
 }
 
-function assignSticky(topics: readonly SubscribedTopic[], shares: readonly Share[]): void {
-  const claimants = latestClaimants(shares)
+function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly MemberAssignment[]): void {
+  const claimants = latestClaimants(assignments)
   const slots = topics.flatMap(({ partitions, subscribers }) =>
     partitions.map((partition) => {
       const claimant = claimants.get(keyOf(partition))
@@ -122,19 +122,22 @@ function assignSticky(topics: readonly SubscribedTopic[], shares: readonly Share
 }
 
 /** Of two members that claim a partition, the one from the earlier generation has lost it. */
-function latestClaimants(shares: readonly Share[]): Map<string, Share> {
-  const claimants = new Map<string, Share>()
-  for (const share of shares) {
-    for (const key of share.member.owned.map(keyOf)) {
+function latestClaimants(assignments: readonly MemberAssignment[]): Map<string, MemberAssignment> {
+  const claimants = new Map<string, MemberAssignment>()
+  for (const assignment of assignments) {
+    for (const key of assignment.member.owned.map(keyOf)) {
       const rival = claimants.get(key)
-      if (rival === undefined || rival.member.generation < share.member.generation) claimants.set(key, share)
+      if (rival === undefined || rival.member.generation < assignment.member.generation)
+        claimants.set(key, assignment)
     }
   }
   return claimants
 }
 
-function leastLoaded(shares: readonly Share[]): Share {
-  return shares.reduce((least, share) => (share.partitions.size < least.partitions.size ? share : least))
+function leastLoaded(assignments: readonly MemberAssignment[]): MemberAssignment {
+  return assignments.reduce((least, assignment) =>
+    assignment.partitions.size < least.partitions.size ? assignment : least,
+  )
 }
 
 export function keyOf({ topic, partition }: TopicPartition): string {

@@ -68,7 +68,7 @@ export class ClassicMember {
   #groupTopics: readonly string[] = []
   /** `#describeTopics` at the last join. */
   #joinedWith = ''
-  #certainUntilMs = -Infinity
+  #liveUntilMs = -Infinity
 
   constructor(coordinator: GroupCoordinator, config: GroupConfig, memberId: string, host: ClassicHost) {
     this.#coordinator = coordinator
@@ -80,8 +80,8 @@ export class ClassicMember {
   }
 
   /** As `Membership.isCertain`. */
-  get isCertain(): boolean {
-    return this.#nowMs() < this.#certainUntilMs
+  get hasLiveSession(): boolean {
+    return this.#nowMs() < this.#liveUntilMs
   }
 
   /**
@@ -257,7 +257,7 @@ export class ClassicMember {
       this.#mustJoin = true
       return false
     }
-    this.#coordinator.isPassing(code)
+    this.#coordinator.handleTransientError(code)
     throw brokerError(`Cannot join or stay in group '${this.#config.group}'`, code)
   }
 
@@ -267,7 +267,7 @@ export class ClassicMember {
     timeoutMs: number,
   ): Promise<ResponseOf<A>> {
     this.#checkOpen()
-    this.#certainUntilMs = -Infinity
+    this.#liveUntilMs = -Infinity
     const options = { timeoutMs, signal: this.#closing.signal }
     const response = await this.#coordinator.request(api, () => body, options, this.#purpose)
     this.#checkOpen()
@@ -275,7 +275,7 @@ export class ClassicMember {
   }
 
   #confirmedAt(sentMs: number): void {
-    this.#certainUntilMs = sentMs + Math.min(this.#config.sessionTimeoutMs, RESPONSE_TIMEOUT_MS)
+    this.#liveUntilMs = sentMs + Math.min(this.#config.sessionTimeoutMs, RESPONSE_TIMEOUT_MS)
   }
 
   #identity(): RequestInputOf<'Heartbeat'> {

@@ -34,9 +34,9 @@ import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
 import { isDeliverable, Progress } from './progress.ts'
-import type { Hand, Owned } from './progress.ts'
+import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
-import { tellMissing } from './topic-names.ts'
+import { warnOfMissingTopics } from './topic-names.ts'
 import { RetryPolicy } from './retry-policy.ts'
 import { groupRunConfig } from './run-options.ts'
 import type { RunOptions } from './run-options.ts'
@@ -88,7 +88,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** No broker was ever reached. The next loop or `ready` tries again. */
   #isUnreachable = false
   /** After `pause()` without a list and until any `resume`: the partitions that were assigned since, and so began paused. */
-  #pausedOnArrival: WeakSet<Owned> | null = null
+  #pausedOnArrival: WeakSet<TopicPartitionState> | null = null
   #isSubscribed = false
   /** What it has subscribed to by name. */
   #topics: readonly string[] = []
@@ -127,20 +127,20 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#engine.assign([]) // the group will
     const coordinator = new GroupCoordinator(cluster, config.group)
     this.#membership = new Membership(coordinator, config, {
-      onTarget: (target, isInterim) => this.#rebalance.aim(target, isInterim),
+      onTarget: (target, isInterim) => this.#rebalance.setTarget(target, isInterim),
       onFenced: () => this.#rebalance.lose(),
-      onCutOff: () => {
-        this.#rebalance.cutOff()
+      onSessionTimeout: () => {
+        this.#rebalance.suspendDelivery()
         // An outage of the coordinator alone must not stop a loop, unless it would retry and copy records that others now own.
-        if (!this.#engine.retriesCopies) this.#rebalance.confirm()
+        if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
-      onConfirmed: () => this.#rebalance.confirm(),
+      onConfirmed: () => this.#rebalance.resumeDelivery(),
       onUnreachable: (error) => this.#unreachable(error),
       onFailed: (error) => this.#failed(error),
     })
     this.#offsets = new GroupOffsets(coordinator, this.#membership, config.instanceId)
-    this.#progress = new Progress(cluster.ports.clock, config.handlerTimeoutMs, (number, owned) =>
-      this.#tooSlow(number, owned),
+    this.#progress = new Progress(cluster.ports.clock, config.handlerTimeoutMs, (workId, owned) =>
+      this.#handlerTimedOut(workId, owned),
     )
     const ports = {
       cluster,
@@ -155,7 +155,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#autoCommit = new AutoCommit(ports)
     this.#baseline = new PartitionBaseline(cluster, this.#offsets, options.from ?? 'end')
     this.#idle = new IdleTimer(cluster.ports.clock, config.handlerTimeoutMs, {
-      prepare: () => this.#autoCommit.commitDone(this.#progress.all()),
+      prepare: () => this.#autoCommit.commitProcessed(this.#progress.all()),
       leave: () => this.#leaveIdle(),
       rejoin: () => {
         if (this.#overdue.size === 0) this.#membership.resume()
@@ -164,9 +164,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#rebalance = new Rebalance({
       ...ports,
       baseline: this.#baseline,
-      commitDone: (partitions) => this.#autoCommit.commitDone(partitions),
-      tell: (what, partitions) => this.#tell(what, partitions),
-      onTaken: (partitions) => this.#taken(partitions),
+      commitProcessed: (partitions) => this.#autoCommit.commitProcessed(partitions),
+      callListener: (what, partitions) => this.#callListener(what, partitions),
+      onPartitionsAdded: (partitions) => this.#pauseNewPartitions(partitions),
       onSettled: () => this.#settled(),
     })
     if (topics !== undefined) this.subscribe(topics)
@@ -280,7 +280,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       handlerTimeoutMs: this.#config.handlerTimeoutMs,
       retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
       signals: [options.signal, this.#closing.signal],
-      onReleased: (hand) => this.#handled(hand.number),
+      onReleased: (inFlight) => this.#workEnded(inFlight.workId),
       rewind: (owned, offset) => this.#rewind(owned, offset),
       onRejected: (record) => (this.#failedRecord = record),
       onAbandoned: ({ topic, partition, offset }) =>
@@ -306,7 +306,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#runCount--
       stopped()
       if (!this.isClosed)
-        await this.#offsets.whileStopping(() => this.#autoCommit.commitDone(this.#progress.all()))
+        await this.#offsets.whileStopping(() => this.#autoCommit.commitProcessed(this.#progress.all()))
     }
     if (this.#failure !== null) throw this.#failure
   }
@@ -361,7 +361,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onRejected: (record: ConsumerRecord<K, V>) => (this.#failedRecord = record),
       closeSignal: this.#closing.signal,
       groupMetadata: () => this.groupMetadata(),
-      onReleased: (hand: Hand) => this.#handled(hand.number),
+      onReleased: (inFlight: InFlightWork) => this.#workEnded(inFlight.workId),
       onFailed: (error: unknown) => this.#failed(error),
     }
     this.#isTransforming = true
@@ -394,13 +394,13 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (this.#hasLeft) this.#checkOpen() // a listener may commit until the end
     const given =
       offsets === undefined
-        ? this.#autoCommit.doneOf(this.#progress.all())
+        ? this.#autoCommit.offsetsToCommit(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const wanted = this.#lateCommits.withoutLate(given)
-    if (offsets !== undefined) this.#progress.noteDone(wanted)
-    await this.#offsets.commit(wanted, options)
-    this.#progress.noteCommitted(wanted)
+    const timely = this.#lateCommits.withoutLate(given)
+    if (offsets !== undefined) this.#progress.noteManualCommit(timely)
+    await this.#offsets.commit(timely, options)
+    this.#progress.noteCommitted(timely)
   }
 
   /** Fetches the group's committed offsets for the assigned partitions. */
@@ -421,9 +421,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return ends.flatMap(({ topic, partition, offset: end }) => {
       const owned = this.#progress.get({ topic, partition })
       if (owned === null) return []
-      const { committed, done } = owned
+      const { committed, processedOffset } = owned
       const position = this.position({ topic, partition })
-      return [{ topic, partition, position, committed, end, lag: Math.max(0, end - (committed ?? done ?? position ?? end)) }] // prettier-ignore
+      return [{ topic, partition, position, committed, end, lag: Math.max(0, end - (committed ?? processedOffset ?? position ?? end)) }] // prettier-ignore
     })
   }
 
@@ -470,8 +470,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** The offset of the next record to deliver; null until it is known. */
   position(partition: TopicPartition): number | null {
-    const { isLeaving, done } = this.#owned(partition, 'get the position')
-    return isLeaving ? done : this.#engine.position(partition)
+    const { isRevoking, processedOffset } = this.#owned(partition, 'get the position')
+    return isRevoking ? processedOffset : this.#engine.position(partition)
   }
 
   /**
@@ -492,7 +492,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   async drain(): Promise<void> {
     this.#closed ??= this.#close()
     if (this.#handlers.isEmpty) return
-    await this.#handlers.excuseCaller()
+    await this.#handlers.excludeCaller()
     await this.#handlers.drain()
   }
 
@@ -514,7 +514,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       await settledBy(
         ports.clock,
         endMs,
-        this.#offsets.whileStopping(() => this.#giveAllBack()),
+        this.#offsets.whileStopping(() => this.#revokeAll()),
       )
     } catch (thrown) {
       const fields = { group: this.group, error: toError(thrown) }
@@ -531,9 +531,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#onClosed()
   }
 
-  async #giveAllBack(): Promise<void> {
+  async #revokeAll(): Promise<void> {
     await this.#rebalance.idle()
-    if (this.#failure === null && !this.#hasLeft) await this.#rebalance.giveAllBack()
+    if (this.#failure === null && !this.#hasLeft) await this.#rebalance.revokeAll()
   }
 
   #loop<T extends TopicPartition>(
@@ -545,9 +545,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       slice: this.#slice,
       started: () => this.#loopStarted(),
       iterated: () => this.#warnOfStream(),
-      asked: () => {
+      onNext: () => {
         if (this.#overdue.size > 0)
-          for (const [number, kind] of this.#overdue) if (kind === 'record') this.#handled(number)
+          for (const [workId, kind] of this.#overdue) if (kind === 'record') this.#workEnded(workId)
         if (!this.isClosed) this.#checkSubscribed()
       },
       ended: () => {
@@ -569,8 +569,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** Whether it is read: from it being taken until it begins to be given back. */
-  #isReadable(owned: Owned): boolean {
-    return !owned.isLeaving && !this.isClosed
+  #isReadable(owned: TopicPartitionState): boolean {
+    return !owned.isRevoking && !this.isClosed
   }
 
   /** Lets commits pass a record that failed to deserialize, provided that everything before it is processed. */
@@ -578,10 +578,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const owned = this.#progress.get(partition)
     if (owned === null) return
     this.#progress.noteOrigin(owned, this.#engine.originOf(owned))
-    if (owned.done === from) owned.done = to
+    if (owned.processedOffset === from) owned.processedOffset = to
   }
 
-  #rewind(owned: Owned, offset: number): boolean {
+  #rewind(owned: TopicPartitionState, offset: number): boolean {
     if (!this.#isReadable(owned)) return false
     this.#engine.seek(owned, offset)
     return true
@@ -609,7 +609,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (this.#config.isAuto) this.#autoCommit.schedule()
   }
 
-  #owned(partition: TopicPartition, what: string): Owned {
+  #owned(partition: TopicPartition, what: string): TopicPartitionState {
     const owned = this.#progress.get(partition)
     if (owned !== null) return owned
     const attempted = `Cannot ${what} in ${partition.topic}-${partition.partition}`
@@ -619,30 +619,30 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** Calls a listener. It has the time that a record has: what it holds up others shall have after that. */
-  async #tell(what: keyof GroupListener, partitions: readonly TopicPartition[]): Promise<void> {
-    const number = this.#progress.listen()
+  async #callListener(what: keyof GroupListener, partitions: readonly TopicPartition[]): Promise<void> {
+    const workId = this.#progress.beginListener()
     try {
       await this.#config.listener[what]?.(partitions)
     } finally {
-      this.#progress.listened(number)
-      this.#handled(number)
+      this.#progress.endListener(workId)
+      this.#workEnded(workId)
     }
   }
 
-  #tooSlow(number: number, owned: Owned | null): void {
+  #handlerTimedOut(workId: number, owned: TopicPartitionState | null): void {
     const { handlerTimeoutMs, group } = this.#config
     const message =
       owned === null
         ? 'Cannot finish a rebalance listener within handlerTimeoutMs; leaving the group until it returns'
         : 'Cannot process a record within handlerTimeoutMs; leaving the group until the next record is requested'
-    const place = owned === null ? {} : { topic: owned.topic, partition: owned.partition }
+    const location = owned === null ? {} : { topic: owned.topic, partition: owned.partition }
     this.#cluster.ports.logger.warn(message, {
       event: 'client.handler_timeout',
       group,
-      ...place,
+      ...location,
       handlerTimeoutMs,
     })
-    this.#overdue.set(number, owned === null ? 'listener' : 'record')
+    this.#overdue.set(workId, owned === null ? 'listener' : 'record')
     this.#rebalance.lose()
     void this.#membership.suspend()
   }
@@ -662,12 +662,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /** A record or listener has ended. If it was the last overdue one, the member rejoins. */
-  #handled(number: number): void {
-    if (this.#overdue.size > 0 && this.#overdue.delete(number) && this.#overdue.size === 0)
+  #workEnded(workId: number): void {
+    if (this.#overdue.size > 0 && this.#overdue.delete(workId) && this.#overdue.size === 0)
       this.#membership.resume()
   }
 
-  #taken(partitions: readonly Owned[]): void {
+  #pauseNewPartitions(partitions: readonly TopicPartitionState[]): void {
     if (this.#pausedOnArrival === null) return
     this.pause(partitions)
     for (const owned of partitions) this.#pausedOnArrival.add(owned)
@@ -676,7 +676,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #settled(): void {
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
       // Nobody waits for it: the next failure is told where it matters.
-      tellMissing(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(() => undefined)
+      warnOfMissingTopics(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(
+        () => undefined,
+      )
     this.#isSettled = true
     this.#idle.joined()
     this.#wakeReady()

@@ -4,10 +4,10 @@
  * Invariant: what is in hand when the loop is left was not handled. It comes again: to this member in its next loop, or to whoever
  * has the partition then.
  */
-import { Turns } from '../consumer/consumer-loops.ts'
+import { FifoLock } from '../consumer/consumer-loops.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { TimeSlice } from '../time-slice.ts'
-import type { Hand, Owned, Progress } from './progress.ts'
+import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
   /** The inner loop checks it before it returns an item. */
@@ -17,16 +17,16 @@ export interface GroupLoopPorts {
   /** A loop or a stream has taken the iterator. */
   iterated(): void
   /** Something more is asked for. @throws {ClientError} There will be nothing. */
-  asked(): void
+  onNext(): void
   /** There is nothing more. @throws Why, if that is a failure. */
   ended(): void
   /** Reads from this offset again, after the other partitions, if the member still reads the partition. */
-  seek(owned: Owned, to: number): void
+  seek(owned: TopicPartitionState, to: number): void
 }
 
 /** What a loop has given out last. */
-interface Given {
-  readonly hand: Hand
+interface Delivered {
+  readonly inFlight: InFlightWork
   /** Offsets `[offset, nextOffset)`. */
   readonly offset: number
   readonly nextOffset: number
@@ -41,40 +41,40 @@ export function groupLoop<T extends TopicPartition>(
   offsetsOf: (item: T) => readonly [offset: number, nextOffset: number],
   ports: GroupLoopPorts,
 ): AsyncIterableIterator<T> {
-  const turns = new Turns()
-  let given: Given | null = null
+  const lock = new FifoLock()
+  let delivered: Delivered | null = null
   let isLeft = false
   let stopped: (() => void) | null = null
 
   /** Not what the application has committed itself comes again, nor a place from which it has sought another. */
-  const takeBack = (): void => {
-    if (given === null) return
-    const { hand, offset, nextOffset, committed: before } = given
-    given = null
-    const { owned } = hand
-    const isInHand = owned.hand === hand.number
-    progress.release(hand)
+  const rewindUnprocessed = (): void => {
+    if (delivered === null) return
+    const { inFlight, offset, nextOffset, committed: before } = delivered
+    delivered = null
+    const { owned } = inFlight
+    const isInFlight = owned.inFlightId === inFlight.workId
+    progress.release(inFlight)
     const { committed } = owned
     const from = committed === null || committed === before ? offset : Math.max(offset, committed)
-    if (isInHand && from < nextOffset) ports.seek(owned, from)
+    if (isInFlight && from < nextOffset) ports.seek(owned, from)
   }
 
-  const give = (item: T): Given | null => {
+  const beginDelivery = (item: T): Delivered | null => {
     const [offset, nextOffset] = offsetsOf(item)
     const owned = progress.get(item)
-    const hand = owned === null ? null : progress.begin(owned, offset, ports.slice)
-    return hand === null ? null : { hand, offset, nextOffset, committed: hand.owned.committed }
+    const inFlight = owned === null ? null : progress.begin(owned, offset, ports.slice)
+    return inFlight === null ? null : { inFlight, offset, nextOffset, committed: inFlight.owned.committed }
   }
 
   return {
     next: async () => {
-      const turn = turns.take()
-      if (turn !== null) await turn
+      const waiting = lock.acquire()
+      if (waiting !== null) await waiting
       try {
-        if (given !== null) progress.finish(given.hand, given.nextOffset)
-        given = null
+        if (delivered !== null) progress.finish(delivered.inFlight, delivered.nextOffset)
+        delivered = null
         for (;;) {
-          ports.asked()
+          ports.onNext()
           if (!isLeft) stopped ??= ports.started()
           const result = await inner.next()
           if (result.done === true) {
@@ -82,21 +82,21 @@ export function groupLoop<T extends TopicPartition>(
             ports.ended()
             return { done: true, value: undefined }
           }
-          given = give(result.value)
-          if (given !== null && !isLeft) return result
-          takeBack()
+          delivered = beginDelivery(result.value)
+          if (delivered !== null && !isLeft) return result
+          rewindUnprocessed()
         }
       } catch (error) {
         stopped?.()
         throw error
       } finally {
-        turns.pass()
+        lock.release()
       }
     },
     return: async () => {
       isLeft = true
       stopped?.()
-      takeBack()
+      rewindUnprocessed()
       await inner.return?.()
       return { done: true, value: undefined }
     },

@@ -1,6 +1,6 @@
 /** The signals that the handlers of one `run` or `transform` receive: one for each partition, so that a record costs none. */
 import { onAbort } from '../../base/on-abort.ts'
-import type { Owned } from './progress.ts'
+import type { TopicPartitionState } from './progress.ts'
 
 /** Levels of causes that are followed; they may form a cycle. */
 const CAUSES_MAX = 8
@@ -20,18 +20,18 @@ interface Entry {
 
 export class HandlerSignals {
   readonly #stopSignal: AbortSignal
-  readonly #entries = new Map<Owned, Entry>()
+  readonly #entries = new Map<TopicPartitionState, Entry>()
 
   constructor(stopSignal: AbortSignal) {
     this.#stopSignal = stopSignal
   }
 
   /** Aborted when the loop is stopping or the partition is lost, but not when it is revoked in an orderly rebalance. */
-  of(owned: Owned): AbortSignal {
+  of(owned: TopicPartitionState): AbortSignal {
     const known = this.#entries.get(owned)
     if (known?.lost === owned.lost) return known.signal
     known?.forget()
-    this.#forget(({ isGone }) => isGone)
+    this.#forget(({ isUnassigned }) => isUnassigned)
     const controller = new AbortController()
     const listeners = [this.#stopSignal, owned.lost.signal].map((source) => {
       if (source.aborted) controller.abort(source.reason)
@@ -48,7 +48,7 @@ export class HandlerSignals {
     this.#forget(() => true)
   }
 
-  #forget(isOver: (owned: Owned) => boolean): void {
+  #forget(isOver: (owned: TopicPartitionState) => boolean): void {
     for (const [owned, { forget }] of this.#entries) {
       if (!isOver(owned)) continue
       forget()

@@ -12,11 +12,11 @@
 import type { Logger } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
 import type { OwnedOffset } from './offsets.ts'
-import type { Owned } from './progress.ts'
+import type { TopicPartitionState } from './progress.ts'
 
 /** One worker's time with a partition. */
 export interface HandlerTurn {
-  readonly owned: Owned
+  readonly owned: TopicPartitionState
   /** Of the record that the handler got last; -1 before the first. */
   offset: number
 }
@@ -60,11 +60,11 @@ export class LateCommits {
 
   #isLate({ topic, partition, offset, owned }: OwnedOffset): boolean {
     // A seek moves `done` back, so a commit of the new position is never late.
-    if (offset >= (owned.done ?? 0)) return false
+    if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
     return [...this.#turns].some(
       ([turn, hasContext]) =>
-        turn.owned.isGone &&
+        turn.owned.isUnassigned &&
         turn.owned.topic === topic &&
         turn.owned.partition === partition &&
         (hasContext ? turn === caller : turn.offset + 1 === offset),

@@ -41,7 +41,7 @@ export interface MembershipHost {
   /** The coordinator has given the member up; it joins anew, owning nothing. */
   onFenced(reason: ClientError): void
   /** No heartbeat has succeeded for `sessionTimeoutMs`. `onConfirmed` or `onFenced` follows when the coordinator responds. */
-  onCutOff(): void
+  onSessionTimeout(): void
   /** A heartbeat has succeeded after others failed. */
   onConfirmed(): void
   /** No broker was ever reached. Nothing is sent until `resume`. */
@@ -67,7 +67,7 @@ const PREVIEW_VERSION = 0
 const JOINING = 0
 const LEAVING = -1
 /** A static member that comes back. */
-const LEAVING_FOR_A_WHILE = -2
+const LEAVING_STATIC = -2
 
 const FENCED: ReadonlySet<string> = new Set([
   'FENCED_MEMBER_EPOCH',
@@ -86,21 +86,21 @@ export class Membership {
   /** Null under the consumer protocol. Replaced whenever `life` changes. */
   #classic: ClassicMember | null = null
   #epoch = JOINING
-  #life = 0
+  #incarnation = 0
   #subscription: SubscriptionFields | null = null
-  #toldSubscription: SubscriptionFields | null = null
+  #sentSubscription: SubscriptionFields | null = null
   #owned: readonly TopicIdPartitions[] = []
-  #toldOwned: readonly TopicIdPartitions[] | null = null
-  #mustTellAll = true
+  #sentOwned: readonly TopicIdPartitions[] | null = null
+  #mustSendAllFields = true
   /** A heartbeat was sent that may have made it a member. */
   #mayBeKnown = false
   #failureCount = 0
   /** When the next heartbeat has been answered or given up, if the process runs; on the monotonic clock. */
-  #certainUntilMs = -Infinity
+  #liveUntilMs = -Infinity
   /** The last successful heartbeat, on the monotonic clock. */
   #confirmedAtMs = -Infinity
   /** Set while the heartbeats of a member that owns partitions fail. */
-  #cancelCutOff: Cancel | null = null
+  #cancelSessionTimer: Cancel | null = null
   #unreleasedSinceMs: number | null = null
   #running: Promise<void> | null = null
   /** Ends the pause between two heartbeats. */
@@ -133,8 +133,8 @@ export class Membership {
   }
 
   /** Changes when the group has given the member up: what it read before cannot be committed after. */
-  get life(): number {
-    return this.#life
+  get incarnation(): number {
+    return this.#incarnation
   }
 
   /**
@@ -142,30 +142,30 @@ export class Membership {
    * that this member has meant to take since: it takes nothing until the next answer. Nor where the process stood still, and others
    * may have what was given to it before.
    */
-  get isCertain(): boolean {
-    if (this.#classic !== null) return this.#classic.isCertain
-    return !this.#mustTellAll && this.#coordinator.cluster.ports.clock.monotonicMs() < this.#certainUntilMs
+  get hasLiveSession(): boolean {
+    if (this.#classic !== null) return this.#classic.hasLiveSession
+    return !this.#mustSendAllFields && this.#coordinator.cluster.ports.clock.monotonicMs() < this.#liveUntilMs
   }
 
   /** Joins with the first subscription, changes it with a later one. */
   subscribe(subscription: SubscriptionFields): void {
     this.#subscription = subscription
     if (this.#running === null) this.#running = this.#run()
-    else this.#hurry()
+    else this.#heartbeatSoon()
   }
 
   /** Tells what the member owns now. */
-  own(owned: readonly TopicIdPartitions[]): void {
+  setOwned(owned: readonly TopicIdPartitions[]): void {
     this.#owned = owned
-    this.#hurry()
+    this.#heartbeatSoon()
   }
 
   /** Resolves when the coordinator has been heard again, or will not be. */
-  async heardAgain(): Promise<void> {
+  async awaitHeartbeat(): Promise<void> {
     if (this.#closing.signal.aborted || this.#isSuspended) return
     await new Promise<void>((resolve) => {
       this.#waiters.push(resolve)
-      this.#hurry()
+      this.#heartbeatSoon()
     })
   }
 
@@ -173,7 +173,7 @@ export class Membership {
   async suspend(): Promise<void> {
     const leaving = this.#leave()
     this.#isSuspended = true
-    this.#forget()
+    this.#resetMembership()
     this.#settleWaiters()
     this.#memberId = this.#coordinator.cluster.ports.random.uuid()
     await leaving
@@ -192,7 +192,7 @@ export class Membership {
     this.#classic?.close()
     this.#wake?.()
     await this.#running
-    this.#stopCutOff()
+    this.#stopSessionTimer()
     await this.#leave()
     this.#epoch = JOINING
   }
@@ -201,7 +201,7 @@ export class Membership {
     for (const resolve of this.#waiters.splice(0)) resolve()
   }
 
-  #hurry(): void {
+  #heartbeatSoon(): void {
     this.#isUrgent = true
     this.#wake?.()
   }
@@ -213,10 +213,12 @@ export class Membership {
         continue
       }
       this.#isUrgent = false
-      const pauseMs = await (this.#classic === null ? this.#beat() : this.#stepClassic(this.#classic))
+      const pauseMs = await (this.#classic === null
+        ? this.#sendHeartbeat()
+        : this.#stepClassic(this.#classic))
       this.#settleWaiters()
       if (pauseMs === null) break
-      await this.#rest(pauseMs)
+      await this.#waitForNextHeartbeat(pauseMs)
     }
     this.#settleWaiters()
   }
@@ -231,7 +233,7 @@ export class Membership {
   }
 
   /** Ends early when there is something to tell. */
-  #rest(pauseMs: number): Promise<void> {
+  #waitForNextHeartbeat(pauseMs: number): Promise<void> {
     const isOver = (): boolean => (this.#isUrgent && this.#failureCount === 0) || this.#closing.signal.aborted
     if (isOver()) return Promise.resolve()
     return new Promise((resolve) => {
@@ -248,40 +250,40 @@ export class Membership {
   }
 
   /** Sends a heartbeat; ms until the next, or null when there will be none. */
-  async #beat(): Promise<number | null> {
+  async #sendHeartbeat(): Promise<number | null> {
     const { signal } = this.#closing
     const [owned, subscription] = [this.#owned, this.#subscription]
-    const life = this.#life
+    const incarnation = this.#incarnation
     const sentMs = this.#coordinator.cluster.ports.clock.monotonicMs()
-    let answer: ResponseOf<'ConsumerGroupHeartbeat'>
+    let response: ResponseOf<'ConsumerGroupHeartbeat'>
     try {
       const timeoutMs = HEARTBEAT_TIMEOUT_MS
-      const body = this.#heartbeat()
+      const body = this.#heartbeatRequest()
       this.#mayBeKnown = true
       const bodyFor = (ready: ReadyLink): Heartbeat => {
         if (ready.version('ConsumerGroupHeartbeat') > PREVIEW_VERSION) return body
         const message = `Cannot join group '${body.groupId}': the broker has only a preview of the consumer protocol`
         throw new ClientError('CLIENT_UNSUPPORTED_BY_BROKER', message)
       }
-      answer = await this.#coordinator.request('ConsumerGroupHeartbeat', bodyFor, { timeoutMs, signal })
+      response = await this.#coordinator.request('ConsumerGroupHeartbeat', bodyFor, { timeoutMs, signal })
     } catch (error) {
       if (signal.aborted) return null
       if (!(error instanceof ClientError)) throw error
       return error.code === 'CLIENT_UNSUPPORTED_BY_BROKER' ? this.#fallBack(error) : this.#retryOrFail(error)
     }
     // While the answer came, the member may have given up its membership by itself.
-    if (life !== this.#life) return 0
-    if (answer.errorCode !== 0) return this.#refused(answer)
-    this.#toldOwned = owned
-    this.#toldSubscription = subscription
-    this.#mustTellAll = false
+    if (incarnation !== this.#incarnation) return 0
+    if (response.errorCode !== 0) return this.#handleErrorResponse(response)
+    this.#sentOwned = owned
+    this.#sentSubscription = subscription
+    this.#mustSendAllFields = false
     this.#confirmed()
-    this.#certainUntilMs = sentMs + answer.heartbeatIntervalMs + HEARTBEAT_TIMEOUT_MS
+    this.#liveUntilMs = sentMs + response.heartbeatIntervalMs + HEARTBEAT_TIMEOUT_MS
     this.#unreleasedSinceMs = null
-    this.#memberId = answer.memberId ?? this.#memberId
-    this.#epoch = answer.memberEpoch
-    if (answer.assignment !== null) this.#host.onTarget(answer.assignment.topicPartitions, false)
-    return answer.heartbeatIntervalMs
+    this.#memberId = response.memberId ?? this.#memberId
+    this.#epoch = response.memberEpoch
+    if (response.assignment !== null) this.#host.onTarget(response.assignment.topicPartitions, false)
+    return response.heartbeatIntervalMs
   }
 
   /** As `#beat`. */
@@ -296,45 +298,45 @@ export class Membership {
       if (!(error instanceof ClientError)) throw error
       if (!CLASSIC_FENCED.has(error.code)) return this.#retryOrFail(error)
       // After ILLEGAL_GENERATION the ID is still valid, and the next rebalance would wait for it.
-      this.#forget(error.code === 'ILLEGAL_GENERATION' ? classic.memberId : '')
+      this.#resetMembership(error.code === 'ILLEGAL_GENERATION' ? classic.memberId : '')
       this.#host.onFenced(error)
-      return this.#again(error, 'warn')
+      return this.#backOff(error, 'warn')
     }
   }
 
   #confirmed(): void {
     this.#failureCount = 0
     this.#confirmedAtMs = this.#coordinator.cluster.ports.clock.monotonicMs()
-    if (this.#cancelCutOff === null) return
-    this.#stopCutOff()
+    if (this.#cancelSessionTimer === null) return
+    this.#stopSessionTimer()
     this.#host.onConfirmed()
   }
 
-  #startCutOff(): void {
+  #startSessionTimer(): void {
     if (this.#owned.length === 0) return
     const { clock, logger } = this.#coordinator.cluster.ports
     const { group, sessionTimeoutMs } = this.#config
     const leftMs = Math.max(0, this.#confirmedAtMs + sessionTimeoutMs - clock.monotonicMs())
-    this.#cancelCutOff ??= clock.after(leftMs, () => {
+    this.#cancelSessionTimer ??= clock.after(leftMs, () => {
       logger.warn(
         'Cannot reach the group coordinator within sessionTimeoutMs; other members may have taken the partitions',
         { event: 'client.coordinator_lost', group, sessionTimeoutMs },
       )
-      this.#host.onCutOff()
+      this.#host.onSessionTimeout()
     })
   }
 
-  #stopCutOff(): void {
-    this.#cancelCutOff?.()
-    this.#cancelCutOff = null
+  #stopSessionTimer(): void {
+    this.#cancelSessionTimer?.()
+    this.#cancelSessionTimer = null
   }
 
   #retryOrFail(error: ClientError): number | null {
     if (!error.retriable) return this.#failed(error)
     // A cluster that was reached before is waited for; one that never was is reported at once.
-    if (this.#coordinator.cluster.nodes.size > 0) return this.#again(error)
+    if (this.#coordinator.cluster.nodes.size > 0) return this.#backOff(error)
     this.#isSuspended = true
-    this.#forget()
+    this.#resetMembership()
     this.#host.onUnreachable(error)
     return 0
   }
@@ -347,7 +349,7 @@ export class Membership {
       group: this.#config.group,
       error,
     })
-    this.#forget()
+    this.#resetMembership()
     this.#startClassic('')
     this.#host.onFenced(error)
     return 0
@@ -360,47 +362,50 @@ export class Membership {
     })
   }
 
-  #heartbeat(): Heartbeat {
+  #heartbeatRequest(): Heartbeat {
     const { subscribedTopicNames, subscribedTopicRegex } = this.#subscription!
     const { group, instanceId, rack, handlerTimeoutMs, assignor } = this.#config
     const identity = { groupId: group, memberId: this.#memberId, memberEpoch: this.#epoch, instanceId }
-    const tellsAll = this.#mustTellAll
+    const sendsAllFields = this.#mustSendAllFields
     return {
       ...identity,
-      ...(tellsAll ? { rackId: rack, rebalanceTimeoutMs: handlerTimeoutMs, serverAssignor: assignor } : {}),
-      ...(tellsAll || this.#subscription !== this.#toldSubscription
+      ...(sendsAllFields
+        ? { rackId: rack, rebalanceTimeoutMs: handlerTimeoutMs, serverAssignor: assignor }
+        : {}),
+      ...(sendsAllFields || this.#subscription !== this.#sentSubscription
         ? { subscribedTopicNames, subscribedTopicRegex }
         : {}),
-      ...(tellsAll || this.#owned !== this.#toldOwned ? { topicPartitions: this.#owned } : {}),
+      ...(sendsAllFields || this.#owned !== this.#sentOwned ? { topicPartitions: this.#owned } : {}),
     }
   }
 
-  #refused(answer: ResponseOf<'ConsumerGroupHeartbeat'>): number | null {
-    const { name } = errorByCode(answer.errorCode)
+  #handleErrorResponse(response: ResponseOf<'ConsumerGroupHeartbeat'>): number | null {
+    const { name } = errorByCode(response.errorCode)
     const attempted = `Cannot join or stay in group '${this.#config.group}'`
-    const error = brokerError(attempted, answer.errorCode, answer.errorMessage)
-    if (this.#coordinator.isPassing(answer.errorCode) || error.retriable) return this.#again(error)
+    const error = brokerError(attempted, response.errorCode, response.errorMessage)
+    if (this.#coordinator.handleTransientError(response.errorCode) || error.retriable)
+      return this.#backOff(error)
     // In response to a join, GROUP_ID_NOT_FOUND means that the broker cannot convert a classic group.
     const isClassicGroup = name === 'GROUP_ID_NOT_FOUND' && this.#epoch === JOINING
     if (name === 'UNSUPPORTED_VERSION' || isClassicGroup) return this.#fallBack(error)
     if (FENCED.has(name)) {
-      this.#forget()
+      this.#resetMembership()
       this.#host.onFenced(error)
-      return this.#again(error, 'warn')
+      return this.#backOff(error, 'warn')
     }
     if (name === 'UNRELEASED_INSTANCE_ID') {
       const nowMs = this.#coordinator.cluster.ports.clock.monotonicMs()
       this.#unreleasedSinceMs ??= nowMs
-      if (nowMs - this.#unreleasedSinceMs < UNRELEASED_WAIT_MS) return this.#again(error)
+      if (nowMs - this.#unreleasedSinceMs < UNRELEASED_WAIT_MS) return this.#backOff(error)
     }
     return this.#failed(error)
   }
 
-  #again(error: ClientError, level: 'info' | 'warn' = 'info'): number {
+  #backOff(error: ClientError, level: 'info' | 'warn' = 'info'): number {
     const { ports, config, outageLog } = this.#coordinator.cluster
-    this.#mustTellAll = true
+    this.#mustSendAllFields = true
     this.#failureCount++
-    this.#startCutOff()
+    this.#startSessionTimer()
     this.#coordinator.cluster.monitor.retrying('heartbeat', this.#failureCount, error)
     const message = 'Cannot send a group heartbeat; retrying'
     const fields = { event: 'client.heartbeat_retry', group: this.#config.group, error }
@@ -410,24 +415,24 @@ export class Membership {
   }
 
   #failed(error: ClientError): null {
-    this.#forget()
+    this.#resetMembership()
     this.#closing.abort()
     this.#host.onFailed(error)
     return null
   }
 
   /** What the coordinator knew of this member counts no more. */
-  #forget(classicMemberId = ''): void {
+  #resetMembership(classicMemberId = ''): void {
     if (this.#classic !== null) {
       this.#classic.close()
       this.#startClassic(classicMemberId)
     }
     this.#epoch = JOINING
-    this.#life++
-    this.#stopCutOff()
+    this.#incarnation++
+    this.#stopSessionTimer()
     this.#owned = []
-    this.#toldOwned = null
-    this.#mustTellAll = true
+    this.#sentOwned = null
+    this.#mustSendAllFields = true
     this.#mayBeKnown = false
   }
 
@@ -436,9 +441,9 @@ export class Membership {
     const { group, instanceId } = this.#config
     const classic = this.#classic
     const isClosing = this.#closing.signal.aborted
-    const isForAWhile = instanceId !== null && isClosing
-    if (classic === null ? !this.#mayBeKnown : classic.memberId === '' || isForAWhile) return
-    const memberEpoch = isForAWhile ? LEAVING_FOR_A_WHILE : LEAVING
+    const isStaticLeave = instanceId !== null && isClosing
+    if (classic === null ? !this.#mayBeKnown : classic.memberId === '' || isStaticLeave) return
+    const memberEpoch = isStaticLeave ? LEAVING_STATIC : LEAVING
     const body = { groupId: group, memberId: this.#memberId, memberEpoch, instanceId }
     const { closeTimer, ports } = this.#coordinator.cluster
     const { clock, logger } = ports
@@ -449,11 +454,11 @@ export class Membership {
       : clock.after(LEAVE_TIMEOUT_MS, abort)
     const limits = { deadlineMs: clock.monotonicMs() + LEAVE_TIMEOUT_MS, signal: end.signal }
     try {
-      await this.#coordinator.retried('Cannot leave a group', limits, async (timeoutMs) => {
+      await this.#coordinator.withRetries('Cannot leave a group', limits, async (timeoutMs) => {
         const options = { timeoutMs, signal: end.signal }
-        const answer = await (classic?.leave(options) ??
+        const response = await (classic?.leave(options) ??
           this.#coordinator.request('ConsumerGroupHeartbeat', () => body, options))
-        return this.#coordinator.isPassing(answer.errorCode) ? null : true
+        return this.#coordinator.handleTransientError(response.errorCode) ? null : true
       })
     } catch (error) {
       logger.warn('Cannot leave the group; the coordinator removes the member when its session expires', {

@@ -19,7 +19,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { isRetriable } from '../cluster/group-coordinator.ts'
 import type { Membership } from './membership.ts'
-import type { Owned } from './progress.ts'
+import type { TopicPartitionState } from './progress.ts'
 import type { ErrorLocation } from '../client-error.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
 
@@ -30,7 +30,7 @@ export interface OwnedPartition extends TopicPartition {
 
 /** One of a partition as the member has it: of no other time that it had it, or will have it. */
 export interface OwnedOffset extends OffsetToCommit {
-  readonly owned: Owned
+  readonly owned: TopicPartitionState
 }
 
 /** A group's committed offset in a partition; null if there is none. */
@@ -79,7 +79,7 @@ export class GroupOffsets {
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
   /** Until this monotonic time, a shutdown has already waited in vain for this coordinator. A successful commit resets it. */
-  #isSpentUntilMs = -Infinity
+  #shortCloseUntilMs = -Infinity
 
   constructor(coordinator: GroupCoordinator, membership: Membership, instanceId: string | null) {
     this.#coordinator = coordinator
@@ -133,33 +133,33 @@ export class GroupOffsets {
     const { closeTimer, ports, config } = this.#coordinator.cluster
     const onExpired = (): void => {
       this.#cancelCloseTimer = null
-      this.#isSpentUntilMs = ports.clock.monotonicMs() + config.requestTimeoutMs
+      this.#shortCloseUntilMs = ports.clock.monotonicMs() + config.requestTimeoutMs
       const message = `Cannot commit offsets of group '${this.#groupId}': the coordinator did not confirm them within closeTimeoutMs`
       const error = new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
       for (const pending of this.#pending) pending.abort(error)
       this.#pending.clear()
     }
-    const limitMs = ports.clock.monotonicMs() < this.#isSpentUntilMs ? closeTimer.graceMs : Infinity
+    const limitMs = ports.clock.monotonicMs() < this.#shortCloseUntilMs ? closeTimer.graceMs : Infinity
     this.#cancelCloseTimer ??= closeTimer.start(onExpired, limitMs)
   }
 
   async #enqueue(offsets: readonly OwnedOffset[], options: OffsetOptions): Promise<void> {
-    const { life } = this.#membership
+    const { incarnation } = this.#membership
     if (this.#commits.depth >= COMMITS_WAITING_MAX) {
       const message = `Cannot commit: ${COMMITS_WAITING_MAX} commits are already pending; await them`
       throw new ClientError('CLIENT_BAD_ARGUMENT', message, { retriable: true })
     }
     const attempted = `Cannot commit offsets of group '${this.#groupId}'`
     const limits = this.#limits(options)
-    const turn = { hasCome: false }
+    const queued = { hasStarted: false }
     const committing = this.#commits.run(() => {
-      turn.hasCome = true
-      return this.#commit(attempted, offsets, life, limits)
+      queued.hasStarted = true
+      return this.#commit(attempted, offsets, incarnation, limits)
     })
     // The time counts in line, too: those before may have been given more of it.
     const { clock } = this.#coordinator.cluster.ports
     await settledBy(clock, limits.deadlineMs, abortable(committing, attempted, limits.signal))
-    if (turn.hasCome) return committing
+    if (queued.hasStarted) return committing
     const message = `${attempted}: earlier commits are still pending`
     throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
@@ -183,7 +183,7 @@ export class GroupOffsets {
     if (partitions.length === 0) return []
     const attempted = `Cannot fetch the committed offsets of group '${this.#groupId}'`
     const limits = this.#limits(options)
-    return this.#coordinator.retried(attempted, limits, async (timeoutMs) => {
+    return this.#coordinator.withRetries(attempted, limits, async (timeoutMs) => {
       const { memberId, epoch, isClassic } = this.#membership
       const topics = byTopic(
         partitions,
@@ -196,7 +196,7 @@ export class GroupOffsets {
       }
       const member = epoch > 0 && !isClassic ? { memberId, memberEpoch: epoch } : {}
       let version = GROUPS_SINCE_VERSION
-      const answer = await this.#coordinator.request(
+      const response = await this.#coordinator.request(
         'OffsetFetch',
         (ready) => {
           version = ready.version('OffsetFetch')
@@ -209,16 +209,16 @@ export class GroupOffsets {
       )
       const group =
         version >= GROUPS_SINCE_VERSION
-          ? answer.groups[0]
-          : { ...answer, topics: answer.topics.map((topic) => ({ ...topic, topicId: '' })) }
+          ? response.groups[0]
+          : { ...response, topics: response.topics.map((topic) => ({ ...topic, topicId: '' })) }
       if (group === undefined)
         throw new ClientError('CLIENT_PROTOCOL_VIOLATED', `${attempted}: the response has no group`)
-      if (!(await this.#mayGoOn(attempted, group.errorCode, limits))) return null
+      if (!(await this.#checkErrorCode(attempted, group.errorCode, limits))) return null
       const found: CommittedOffset[] = []
-      for (const { name, topicId, partitions: answers } of group.topics) {
+      for (const { name, topicId, partitions: results } of group.topics) {
         const topic = topics.find((one) => (name === '' ? one.topicId === topicId : one.name === name))
-        for (const { partitionIndex, committedOffset, metadata, errorCode } of answers) {
-          if (!(await this.#mayGoOn(attempted, errorCode, limits))) return null
+        for (const { partitionIndex, committedOffset, metadata, errorCode } of results) {
+          if (!(await this.#checkErrorCode(attempted, errorCode, limits))) return null
           const isNone = committedOffset < 0
           if (topic !== undefined) found.push({ topic: topic.name, partition: partitionIndex, offset: isNone ? null : committedOffset, metadata: isNone ? null : metadata }) // prettier-ignore
         }
@@ -234,14 +234,14 @@ export class GroupOffsets {
   async #commit(
     attempted: string,
     offsets: readonly OwnedOffset[],
-    life: number,
+    incarnation: number,
     limits: Limits,
   ): Promise<void> {
     if (offsets.length === 0) return
-    const outcome = await this.#coordinator.retried(attempted, limits, async (timeoutMs) => {
+    const outcome = await this.#coordinator.withRetries(attempted, limits, async (timeoutMs) => {
       const { epoch, memberId } = this.#membership
-      const present = offsets.filter(({ owned }) => !owned.isGone)
-      const isMember = epoch > 0 && life === this.#membership.life
+      const present = offsets.filter(({ owned }) => !owned.isUnassigned)
+      const isMember = epoch > 0 && incarnation === this.#membership.incarnation
       if (!isMember || present.length === 0) throw notAMember(attempted)
       const topics = byTopic(
         present,
@@ -259,12 +259,12 @@ export class GroupOffsets {
         groupInstanceId: this.#instanceId,
         topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitions: items })),
       }
-      const answer = await this.#coordinator.request('OffsetCommit', () => body, {
+      const response = await this.#coordinator.request('OffsetCommit', () => body, {
         timeoutMs,
         signal: limits.signal,
       })
-      let hasVanished = false
-      for (const { name, topicId, partitions } of answer.topics) {
+      let hasDeletedTopic = false
+      for (const { name, topicId, partitions } of response.topics) {
         for (const { errorCode, partitionIndex } of partitions) {
           if (errorCode === 0) continue
           const failed = present.find(
@@ -272,18 +272,18 @@ export class GroupOffsets {
               partition === partitionIndex && (name === '' ? owned.topicId === topicId : topic === name),
           )
           // Its coordinator has known every topic that it assigned: one that it does not know is no more, and will not be again.
-          if (errorCode === UNKNOWN_TOPIC_ID) hasVanished = true
-          else if (!(await this.#mayGoOn(attempted, errorCode, limits, failed))) return null
+          if (errorCode === UNKNOWN_TOPIC_ID) hasDeletedTopic = true
+          else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }
       }
-      return hasVanished ? 'but for topics that are no more' : 'all'
+      return hasDeletedTopic ? 'but for topics that are no more' : 'all'
     })
-    this.#isSpentUntilMs = -Infinity
+    this.#shortCloseUntilMs = -Infinity
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
   }
 
   /** False: the same may be asked again. @throws {ClientError} If that is of no use. */
-  async #mayGoOn(
+  async #checkErrorCode(
     attempted: string,
     code: number,
     limits: Limits,
@@ -291,11 +291,11 @@ export class GroupOffsets {
   ): Promise<boolean> {
     if (code === 0) return true
     const { name } = errorByCode(code)
-    if (this.#coordinator.isPassing(code)) return false
+    if (this.#coordinator.handleTransientError(code)) return false
     if (name === 'STALE_MEMBER_EPOCH' || (this.#membership.isClassic && NEXT_GENERATION.has(name))) {
       // The coordinator has moved on to an epoch that the answer to a heartbeat will tell.
-      const heard = abortable(this.#membership.heardAgain(), attempted, limits.signal)
-      await settledBy(this.#coordinator.cluster.ports.clock, limits.deadlineMs, heard)
+      const heartbeat = abortable(this.#membership.awaitHeartbeat(), attempted, limits.signal)
+      await settledBy(this.#coordinator.cluster.ports.clock, limits.deadlineMs, heartbeat)
       return false
     }
     if (NOT_A_MEMBER.has(name)) {

@@ -72,11 +72,11 @@ export class PartitionBaseline {
     if (this.#from === 'beginning') return
     const topics = new Map(assigned.map((one) => [one.topic, one]))
     const incomplete = new Set(committed.flatMap(({ topic, offset }) => (offset === null ? [topic] : [])))
-    const asked = new Set(assigned.map(({ topic, partition }) => `${topic}-${partition}`))
+    const requested = new Set(assigned.map(({ topic, partition }) => `${topic}-${partition}`))
     const others = [...topics.values()]
       .filter(({ topic }) => incomplete.has(topic))
       .flatMap((one) => Array.from({ length: this.#countOf(one) }, (_, partition) => ({ ...one, partition })))
-      .filter(({ topic, partition }) => !asked.has(`${topic}-${partition}`))
+      .filter(({ topic, partition }) => !requested.has(`${topic}-${partition}`))
     const more = await this.#offsets.committed(others, { signal }, false)
     for (const one of topics.values()) this.#counts.set(keyOf(one), this.#countOf(one))
     for (const { topic, metadata } of [...committed, ...more]) {

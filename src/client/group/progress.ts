@@ -18,28 +18,28 @@ import type { TimeSlice } from '../time-slice.ts'
 import type { OwnedOffset, OwnedPartition } from './offsets.ts'
 
 /** A partition as its member has it. */
-export interface Owned extends OwnedPartition {
+export interface TopicPartitionState extends OwnedPartition {
   /** Offset after the last record that the application is done with; null while that is not known. */
-  done: number | null
+  processedOffset: number | null
   committed: number | null
   /** Stored with a commit for which the application gives no metadata; see partition-baseline.ts. */
   readonly defaultMetadata: string
   /** What the application has committed itself: `done` does not go back behind it, unless reading does. */
-  floor: number
+  manualCommitOffset: number
   /** Where its reading began last, as far as that was noted. */
   origin: Origin | null
   /** Number of what is in hand; 0 for nothing. */
-  hand: number
+  inFlightId: number
   /** What was in hand when the log began anew: being done with it says nothing of this one. */
-  staleHand: number
+  staleInFlightId: number
   /** Since when something is in hand, on the monotonic clock in ms. */
-  handSinceMs: number
+  inFlightSinceMs: number
   /** It is being given back, or gone: nothing more is to be handled. */
-  isLeaving: boolean
+  isRevoking: boolean
   /** It was given back, or lost: nothing more is to be committed. */
-  isGone: boolean
+  isUnassigned: boolean
   /** `onAssigned` is running: nothing is handed out until it returns. */
-  isHeld: boolean
+  isAwaitingOnAssigned: boolean
   /** The application wants nothing of it now. */
   isPaused: boolean
   /** Aborted when others may own it although it was not given back. Replaced if the member turns out to have kept it. */
@@ -51,8 +51,13 @@ export interface Owned extends OwnedPartition {
 }
 
 /** Whether its records may be handed out now. */
-export function isDeliverable({ isPaused, isHeld, isLeaving, lost }: Owned): boolean {
-  return !isPaused && !isHeld && !isLeaving && !lost.signal.aborted
+export function isDeliverable({
+  isPaused,
+  isAwaitingOnAssigned,
+  isRevoking,
+  lost,
+}: TopicPartitionState): boolean {
+  return !isPaused && !isAwaitingOnAssigned && !isRevoking && !lost.signal.aborted
 }
 
 /** The failed attempts of one record. */
@@ -70,15 +75,15 @@ export interface RecordFailure {
 }
 
 /** What `begin` gave out. */
-export interface Hand {
-  readonly owned: Owned
-  readonly number: number
+export interface InFlightWork {
+  readonly owned: TopicPartitionState
+  readonly workId: number
 }
 
 /** What the application has, though it is in no partition's hand. */
-interface Stray {
+interface DetachedWork {
   /** Null for a listener. */
-  readonly owned: Owned | null
+  readonly owned: TopicPartitionState | null
   /** On the monotonic clock in ms. */
   readonly sinceMs: number
 }
@@ -86,29 +91,33 @@ interface Stray {
 export class Progress {
   readonly #clock: Clock
   readonly #limitMs: number
-  readonly #onTooSlow: (number: number, owned: Owned | null) => void
-  readonly #partitions = new Map<string, Map<number, Owned>>()
+  readonly #onTimeout: (workId: number, owned: TopicPartitionState | null) => void
+  readonly #partitions = new Map<string, Map<number, TopicPartitionState>>()
   /** By number. */
-  readonly #strays = new Map<number, Stray>()
+  readonly #detached = new Map<number, DetachedWork>()
   /** By topic and partition, until it is assigned again: the attempts of a record that always times out must add up. */
-  readonly #overdue = new Map<string, Owned>()
-  #handNumber = 0
-  #waiters: { readonly wanted: readonly Owned[]; readonly resolve: () => void }[] = []
+  readonly #overdue = new Map<string, TopicPartitionState>()
+  #lastWorkId = 0
+  #waiters: { readonly partitions: readonly TopicPartitionState[]; readonly resolve: () => void }[] = []
   #cancelTimer: Cancel | null = null
   #isEnded = false
 
-  /** @param onTooSlow - What has this number has been in hand for `limitMs`: of a partition, or a listener. */
-  constructor(clock: Clock, limitMs: number, onTooSlow: (number: number, owned: Owned | null) => void) {
+  /** @param onTimeout - What has this number has been in hand for `limitMs`: of a partition, or a listener. */
+  constructor(
+    clock: Clock,
+    limitMs: number,
+    onTimeout: (workId: number, owned: TopicPartitionState | null) => void,
+  ) {
     this.#clock = clock
     this.#limitMs = limitMs
-    this.#onTooSlow = onTooSlow
+    this.#onTimeout = onTimeout
   }
 
-  all(): Owned[] {
+  all(): TopicPartitionState[] {
     return [...this.#partitions.values()].flatMap((partitions) => [...partitions.values()])
   }
 
-  get({ topic, partition }: TopicPartition): Owned | null {
+  get({ topic, partition }: TopicPartition): TopicPartitionState | null {
     return this.#partitions.get(topic)?.get(partition) ?? null
   }
 
@@ -120,34 +129,34 @@ export class Progress {
       partition,
       topicId,
       committed,
-      done: committed,
+      processedOffset: committed,
       defaultMetadata,
-      floor: 0,
+      manualCommitOffset: 0,
       origin: null,
       failure,
       lost: new AbortController(),
-      hand: 0,
-      staleHand: 0,
-      handSinceMs: 0,
-      isLeaving: false,
-      isGone: false,
-      isHeld: false,
+      inFlightId: 0,
+      staleInFlightId: 0,
+      inFlightSinceMs: 0,
+      isRevoking: false,
+      isUnassigned: false,
+      isAwaitingOnAssigned: false,
       isPaused: false,
       isOverdue: false,
     }
-    const partitions = this.#partitions.get(topic) ?? new Map<number, Owned>()
+    const partitions = this.#partitions.get(topic) ?? new Map<number, TopicPartitionState>()
     this.#partitions.set(topic, partitions.set(partition, owned))
   }
 
-  remove(gone: readonly Owned[]): void {
+  remove(gone: readonly TopicPartitionState[]): void {
     for (const owned of gone) {
       const partitions = this.#partitions.get(owned.topic)
       if (partitions?.get(owned.partition) !== owned) continue
       partitions.delete(owned.partition)
       if (partitions.size === 0) this.#partitions.delete(owned.topic)
-      this.#stray(owned)
-      owned.isLeaving = true
-      owned.isGone = true
+      this.#detach(owned)
+      owned.isRevoking = true
+      owned.isUnassigned = true
     }
     this.#wakeWaiters()
   }
@@ -157,70 +166,73 @@ export class Progress {
    *
    * @param slice - One that the caller has just checked, which saves a clock reading.
    */
-  begin(owned: Owned, offset: number, slice?: TimeSlice): Hand | null {
-    if (owned.isLeaving || this.#isEnded) return null
-    owned.done ??= offset
-    owned.hand = ++this.#handNumber
-    owned.handSinceMs = slice === undefined ? this.#clock.monotonicMs() : slice.checkedAtMs
+  begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
+    if (owned.isRevoking || this.#isEnded) return null
+    owned.processedOffset ??= offset
+    owned.inFlightId = ++this.#lastWorkId
+    owned.inFlightSinceMs = slice === undefined ? this.#clock.monotonicMs() : slice.checkedAtMs
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)
-    return { owned, number: owned.hand }
+    return { owned, workId: owned.inFlightId }
   }
 
   /** A listener is called; until `listened` it has the time that a record has. */
-  listen(): number {
-    const number = ++this.#handNumber
-    if (this.#isEnded) return number
-    this.#strays.set(number, { owned: null, sinceMs: this.#clock.monotonicMs() })
+  beginListener(): number {
+    const workId = ++this.#lastWorkId
+    if (this.#isEnded) return workId
+    this.#detached.set(workId, { owned: null, sinceMs: this.#clock.monotonicMs() })
     this.#cancelTimer ??= this.#clock.after(this.#limitMs, this.#check)
-    return number
+    return workId
   }
 
-  listened(number: number): void {
-    this.#strays.delete(number)
+  endListener(workId: number): void {
+    this.#detached.delete(workId)
   }
 
   /** The application is done with it: it goes on at `nextOffset`. */
-  finish({ owned, number }: Hand, nextOffset: number): void {
-    if (owned.hand === number && owned.staleHand !== number) owned.done = Math.max(nextOffset, owned.floor)
-    this.release({ owned, number })
+  finish({ owned, workId }: InFlightWork, nextOffset: number): void {
+    if (owned.inFlightId === workId && owned.staleInFlightId !== workId)
+      owned.processedOffset = Math.max(nextOffset, owned.manualCommitOffset)
+    this.release({ owned, workId })
   }
 
   /** The application has let go of it, done or not. */
-  release({ owned, number }: Hand): void {
-    if (this.#strays.size > 0) this.#strays.delete(number)
-    if (owned.hand !== number) return
-    owned.hand = 0
+  release({ owned, workId }: InFlightWork): void {
+    if (this.#detached.size > 0) this.#detached.delete(workId)
+    if (owned.inFlightId !== workId) return
+    owned.inFlightId = 0
     if (this.#waiters.length > 0) this.#wakeWaiters()
   }
 
   /** The end: the application holds nothing any more, was done with none of it, and gets nothing. */
   releaseAll(): void {
     this.#isEnded = true
-    this.#strays.clear()
-    for (const owned of this.all()) owned.hand = 0
+    this.#detached.clear()
+    for (const owned of this.all()) owned.inFlightId = 0
     this.#wakeWaiters()
   }
 
   /** The application goes on elsewhere. @param offset - Null if it is not known yet. */
-  seek(owned: Owned, offset: number | null): void {
+  seek(owned: TopicPartitionState, offset: number | null): void {
     owned.failure = null
-    this.#stray(owned)
-    owned.floor = 0
-    owned.done = offset
+    this.#detach(owned)
+    owned.manualCommitOffset = 0
+    owned.processedOffset = offset
     this.#wakeWaiters()
   }
 
   /** Resolves when nothing of these is in hand. */
-  async whenFree(partitions: readonly Owned[]): Promise<void> {
-    if (partitions.every(({ hand }) => hand === 0)) return
-    await new Promise<void>((resolve) => this.#waiters.push({ wanted: partitions, resolve }))
+  async whenNoneInFlight(partitions: readonly TopicPartitionState[]): Promise<void> {
+    if (partitions.every(({ inFlightId }) => inFlightId === 0)) return
+    await new Promise<void>((resolve) => this.#waiters.push({ partitions, resolve }))
   }
 
   /** What is done and not committed. */
-  toCommit(partitions: readonly Owned[]): OwnedOffset[] {
+  toCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     return partitions.flatMap((owned) => {
-      const { topic, partition, done, committed } = owned
-      return done === null || done === committed ? [] : [{ topic, partition, offset: done, owned }]
+      const { topic, partition, processedOffset, committed } = owned
+      return processedOffset === null || processedOffset === committed
+        ? []
+        : [{ topic, partition, offset: processedOffset, owned }]
     })
   }
 
@@ -230,21 +242,21 @@ export class Progress {
    *
    * @param origin - Null while it is not known.
    */
-  noteOrigin(owned: Owned, origin: Origin | null): void {
+  noteOrigin(owned: TopicPartitionState, origin: Origin | null): void {
     if (origin === null || origin === owned.origin) return
     owned.origin = origin
     if (origin.isReset) {
-      owned.staleHand = owned.hand
-      owned.floor = 0
-      owned.done = origin.offset
-    } else owned.done = Math.max(owned.done ?? origin.offset, origin.offset)
+      owned.staleInFlightId = owned.inFlightId
+      owned.manualCommitOffset = 0
+      owned.processedOffset = origin.offset
+    } else owned.processedOffset = Math.max(owned.processedOffset ?? origin.offset, origin.offset)
   }
 
   /** The application says how far it is: what is committed after that by itself does not go back behind it. */
-  noteDone(offsets: readonly OwnedOffset[]): void {
+  noteManualCommit(offsets: readonly OwnedOffset[]): void {
     for (const { owned, offset } of offsets) {
-      owned.floor = Math.max(owned.floor, offset)
-      owned.done = Math.max(owned.done ?? 0, offset)
+      owned.manualCommitOffset = Math.max(owned.manualCommitOffset, offset)
+      owned.processedOffset = Math.max(owned.processedOffset ?? 0, offset)
     }
   }
 
@@ -269,11 +281,11 @@ export class Progress {
   readonly #check = (): void => {
     this.#cancelTimer = null
     const nowMs = this.#clock.monotonicMs()
-    const inHand = [...this.#strays]
+    const inFlight = [...this.#detached]
     for (const owned of this.all())
-      if (owned.hand !== 0) inHand.push([owned.hand, { owned, sinceMs: owned.handSinceMs }])
+      if (owned.inFlightId !== 0) inFlight.push([owned.inFlightId, { owned, sinceMs: owned.inFlightSinceMs }])
     let leastMs = Infinity
-    for (const [number, { owned, sinceMs }] of inHand) {
+    for (const [workId, { owned, sinceMs }] of inFlight) {
       // The very number that the timer gets: by another formula, rounded elsewhere, there could be no time left and none over.
       const leftMs = sinceMs + this.#limitMs - nowMs
       if (leftMs <= 0) {
@@ -281,10 +293,10 @@ export class Progress {
           owned.isOverdue = true
           this.#overdue.set(`${owned.topic}-${owned.partition}`, owned)
         }
-        this.#onTooSlow(number, owned)
+        this.#onTimeout(workId, owned)
         // The member is out of its group until that one is done. `onLost`, which has just begun, must still be timed.
-        for (const [other, stray] of this.#strays)
-          if (other === number || stray.owned !== null) this.#strays.delete(other)
+        for (const [other, detached] of this.#detached)
+          if (other === workId || detached.owned !== null) this.#detached.delete(other)
         return
       }
       leastMs = Math.min(leastMs, leftMs)
@@ -292,16 +304,17 @@ export class Progress {
     if (leastMs !== Infinity) this.#cancelTimer = this.#clock.after(leastMs, this.#check)
   }
 
-  #stray(owned: Owned): void {
-    if (owned.hand !== 0) this.#strays.set(owned.hand, { owned, sinceMs: owned.handSinceMs })
-    owned.hand = 0
+  #detach(owned: TopicPartitionState): void {
+    if (owned.inFlightId !== 0)
+      this.#detached.set(owned.inFlightId, { owned, sinceMs: owned.inFlightSinceMs })
+    owned.inFlightId = 0
   }
 
   #wakeWaiters(): void {
-    this.#waiters = this.#waiters.filter(({ wanted, resolve }) => {
-      const isFree = wanted.every(({ hand }) => hand === 0)
-      if (isFree) resolve()
-      return !isFree
+    this.#waiters = this.#waiters.filter(({ partitions, resolve }) => {
+      const isIdle = partitions.every(({ inFlightId }) => inFlightId === 0)
+      if (isIdle) resolve()
+      return !isIdle
     })
   }
 }

@@ -26,7 +26,7 @@ import { notAMember } from './offsets.ts'
 import type { CommittedOffset, GroupOffsets, OwnedPartition } from './offsets.ts'
 import type { PartitionBaseline } from './partition-baseline.ts'
 import { isDeliverable } from './progress.ts'
-import type { Owned, Progress } from './progress.ts'
+import type { TopicPartitionState, Progress } from './progress.ts'
 import { TopicNames } from './topic-names.ts'
 import type { RebalanceEvent } from '../monitor-types.ts'
 
@@ -50,11 +50,11 @@ export interface RebalancePorts {
   readonly progress: Progress
   /** Commits what the application is done with of these partitions, unless it sees to that itself, after all that was to be
    * committed before. Never rejects. */
-  readonly commitDone: (partitions: readonly Owned[]) => Promise<void>
+  readonly commitProcessed: (partitions: readonly TopicPartitionState[]) => Promise<void>
   /** Calls a listener, if there is one, and awaits it. */
-  readonly tell: (what: keyof GroupListener, partitions: readonly TopicPartition[]) => Promise<void>
+  readonly callListener: (what: keyof GroupListener, partitions: readonly TopicPartition[]) => Promise<void>
   /** These were assigned, and nothing of them has been handed out yet. */
-  readonly onTaken: (partitions: readonly Owned[]) => void
+  readonly onPartitionsAdded: (partitions: readonly TopicPartitionState[]) => void
   /** What it owns is what it shall own. */
   readonly onSettled: () => void
   readonly onFailed: (error: unknown) => void
@@ -71,7 +71,7 @@ export class Rebalance {
   #isInterim = false
   #running: Promise<void> | null = null
   /** Something came that the step under way has not looked at. */
-  #hasNews = false
+  #needsAnotherStep = false
 
   constructor(ports: RebalancePorts) {
     this.#ports = ports
@@ -79,14 +79,14 @@ export class Rebalance {
   }
 
   /** What the member shall own. */
-  aim(target: readonly TopicIdPartitions[], isInterim: boolean): void {
+  setTarget(target: readonly TopicIdPartitions[], isInterim: boolean): void {
     const { membership, progress } = this.#ports
     const granted = this.#target ?? []
     this.#target = target
     this.#isInterim = isInterim
     // A partition that is revoked before it was taken changes nothing here, but the coordinator waits for its release.
     const owned = byTopicId(progress.all())
-    if (hasPartitionOutside(granted, [...target, ...owned])) membership.own(owned)
+    if (hasPartitionOutside(granted, [...target, ...owned])) membership.setOwned(owned)
     this.#start()
   }
 
@@ -104,19 +104,19 @@ export class Rebalance {
   }
 
   /** The member's session has probably expired. It keeps its positions, because a restarted coordinator renews all sessions. */
-  cutOff(): void {
+  suspendDelivery(): void {
     const { progress, engine, signal } = this.#ports
     const all = progress.all()
-    if (!signal.aborted) engine.pause(all.filter(({ isLeaving }) => !isLeaving))
+    if (!signal.aborted) engine.pause(all.filter(({ isRevoking }) => !isRevoking))
     abortHandlers(all)
   }
 
   /** Delivers again what `cutOff` has stopped. */
-  confirm(): void {
+  resumeDelivery(): void {
     const { progress, engine, signal } = this.#ports
-    const doubted = progress.all().filter(({ lost }) => lost.signal.aborted)
-    for (const owned of doubted) owned.lost = new AbortController()
-    if (!signal.aborted) engine.resume(doubted.filter(isDeliverable))
+    const suspended = progress.all().filter(({ lost }) => lost.signal.aborted)
+    for (const owned of suspended) owned.lost = new AbortController()
+    if (!signal.aborted) engine.resume(suspended.filter(isDeliverable))
   }
 
   /** Resolves when nothing is under way. */
@@ -125,18 +125,18 @@ export class Rebalance {
   }
 
   /** Gives everything back: the end. */
-  async giveAllBack(): Promise<void> {
+  async revokeAll(): Promise<void> {
     await this.idle()
     const { progress } = this.#ports
     const all = progress.all()
-    if (all.length > 0) await this.#giveBack(all)
+    if (all.length > 0) await this.#revoke(all)
   }
 
   #start(): void {
-    this.#hasNews = true
+    this.#needsAnotherStep = true
     this.#running ??= this.#run().finally(() => {
       this.#running = null
-      if (this.#hasNews && !this.#ports.signal.aborted) this.#start()
+      if (this.#needsAnotherStep && !this.#ports.signal.aborted) this.#start()
     })
   }
 
@@ -150,23 +150,24 @@ export class Rebalance {
 
   /** False when there is nothing left to do. */
   async #step(): Promise<boolean> {
-    const { membership, progress, onSettled, tell } = this.#ports
-    this.#hasNews = false
+    const { membership, progress, onSettled, callListener } = this.#ports
+    this.#needsAnotherStep = false
     if (this.#lost.length > 0) {
-      await tell('onLost', this.#lost.splice(0))
+      await callListener('onLost', this.#lost.splice(0))
       return true
     }
     const target = this.#target
     if (target === null) return false
-    const { life } = membership
+    const { incarnation } = membership
     await this.#learnNames(target)
-    if (this.#isOver(life) || target !== this.#target) return true
-    const wanted = this.#named(target)
-    const isWanted = (owned: Owned): boolean => wanted.some((one) => isSame(one, owned))
-    const leaving = progress.all().filter((owned) => !isWanted(owned))
-    const coming = wanted.filter((one) => !isSame(one, progress.get(one)))
-    if (leaving.length > 0) await this.#giveBack(leaving)
-    else if (coming.length > 0) await this.#take(coming)
+    if (this.#isStale(incarnation) || target !== this.#target) return true
+    const targetPartitions = this.#named(target)
+    const isInTarget = (owned: TopicPartitionState): boolean =>
+      targetPartitions.some((one) => isSame(one, owned))
+    const revoking = progress.all().filter((owned) => !isInTarget(owned))
+    const added = targetPartitions.filter((one) => !isSame(one, progress.get(one)))
+    if (revoking.length > 0) await this.#revoke(revoking)
+    else if (added.length > 0) await this.#assign(added)
     else {
       if (!this.#isInterim) onSettled()
       return false
@@ -174,47 +175,47 @@ export class Rebalance {
     return true
   }
 
-  async #giveBack(leaving: readonly Owned[]): Promise<void> {
-    const { engine, progress, tell, membership, commitDone } = this.#ports
-    const { life } = membership
-    for (const owned of leaving) {
+  async #revoke(revoking: readonly TopicPartitionState[]): Promise<void> {
+    const { engine, progress, callListener, membership, commitProcessed } = this.#ports
+    const { incarnation } = membership
+    for (const owned of revoking) {
       // Where the group began is committed as well: its next member must not begin at another end of the log.
       progress.noteOrigin(owned, engine.originOf(owned))
-      owned.isLeaving = true
+      owned.isRevoking = true
     }
-    engine.unassign(leaving)
-    await progress.whenFree(leaving)
-    if (life !== membership.life) return
-    await commitDone(leaving)
-    if (life !== membership.life) return
-    this.#report('revoked', leaving)
-    await tell(
+    engine.unassign(revoking)
+    await progress.whenNoneInFlight(revoking)
+    if (incarnation !== membership.incarnation) return
+    await commitProcessed(revoking)
+    if (incarnation !== membership.incarnation) return
+    this.#report('revoked', revoking)
+    await callListener(
       'onRevoked',
-      leaving.map(({ topic, partition }) => ({ topic, partition })),
+      revoking.map(({ topic, partition }) => ({ topic, partition })),
     )
-    progress.remove(leaving)
-    if (life === membership.life) membership.own(byTopicId(progress.all()))
+    progress.remove(revoking)
+    if (incarnation === membership.incarnation) membership.setOwned(byTopicId(progress.all()))
   }
 
-  async #take(coming: readonly OwnedPartition[]): Promise<void> {
-    const { engine, progress, config, membership, baseline, signal, tell } = this.#ports
-    const { life } = membership
+  async #assign(added: readonly OwnedPartition[]): Promise<void> {
+    const { engine, progress, config, membership, baseline, signal, callListener } = this.#ports
+    const { incarnation } = membership
     const target = this.#target
-    const committed = await this.#fetchCommitted(coming, signal).catch(async (error: unknown) => {
+    const committed = await this.#fetchCommitted(added, signal).catch(async (error: unknown) => {
       // It is no member any more, or nobody answers: heartbeats will tell. What is wrong for good ends it.
-      const isPassing =
+      const isTransient =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
-      if (!isPassing) throw error
-      await membership.heardAgain()
+      if (!isTransient) throw error
+      await membership.awaitHeartbeat()
       return null
     })
     // What it shall own now may be something else, and what is not owned yet others may have had since, and committed more of.
-    if (committed === null || this.#isOver(life) || target !== this.#target) return
-    if (!membership.isCertain) {
-      await membership.heardAgain()
+    if (committed === null || this.#isStale(incarnation) || target !== this.#target) return
+    if (!membership.hasLiveSession) {
+      await membership.awaitHeartbeat()
       return
     }
-    const assignments = coming.map((one): TopicIdAssignment => {
+    const assignments = added.map((one): TopicIdAssignment => {
       const { topic, topicId, partition } = one
       const offset =
         committed.find((each) => each.topic === topic && each.partition === partition)?.offset ?? null
@@ -222,21 +223,21 @@ export class Rebalance {
       return { topic, topicId, partition, from: offset ?? baseline.startOf(one) }
     })
     engine.assignMore(assignments)
-    const taken = assignments.flatMap((one) => progress.get(one) ?? [])
-    this.#ports.onTaken(taken)
+    const assigned = assignments.flatMap((one) => progress.get(one) ?? [])
+    this.#ports.onPartitionsAdded(assigned)
     // At once, not when the listener is done: a heartbeat may be due, and one that does not name them would give them back.
-    membership.own(byTopicId(progress.all()))
-    this.#report('assigned', coming)
+    membership.setOwned(byTopicId(progress.all()))
+    this.#report('assigned', added)
     if (config.listener.onAssigned === undefined) return
     engine.pause(assignments)
-    for (const owned of taken) owned.isHeld = true
-    await tell(
+    for (const owned of assigned) owned.isAwaitingOnAssigned = true
+    await callListener(
       'onAssigned',
-      coming.map(({ topic, partition }) => ({ topic, partition })),
+      added.map(({ topic, partition }) => ({ topic, partition })),
     )
-    for (const owned of taken) owned.isHeld = false
-    if (this.#isOver(life)) return
-    engine.resume(taken.filter(isDeliverable))
+    for (const owned of assigned) owned.isAwaitingOnAssigned = false
+    if (this.#isStale(incarnation)) return
+    engine.resume(assigned.filter(isDeliverable))
   }
 
   #report(type: RebalanceEvent['type'], changed: readonly TopicPartition[]): void {
@@ -251,21 +252,21 @@ export class Rebalance {
     })
   }
 
-  #isOver(life: number): boolean {
+  #isStale(incarnation: number): boolean {
     const { membership, signal } = this.#ports
-    return life !== membership.life || signal.aborted
+    return incarnation !== membership.incarnation || signal.aborted
   }
 
-  async #fetchCommitted(coming: readonly OwnedPartition[], signal: AbortSignal): Promise<CommittedOffset[]> {
-    const committed = await this.#ports.offsets.committed(coming, { signal })
-    await this.#ports.baseline.learnFromCommits(coming, committed, signal)
+  async #fetchCommitted(added: readonly OwnedPartition[], signal: AbortSignal): Promise<CommittedOffset[]> {
+    const committed = await this.#ports.offsets.committed(added, { signal })
+    await this.#ports.baseline.learnFromCommits(added, committed, signal)
     return committed
   }
 
   /** The coordinator may know of a topic before the brokers that are asked do: those are asked again. */
   async #learnNames(target: readonly TopicIdPartitions[]): Promise<void> {
     const { cluster, signal, membership } = this.#ports
-    const { life } = membership
+    const { incarnation } = membership
     const ids = target.flatMap(({ topicId, topic }) => (topic === undefined ? [topicId] : []))
     await retry(cluster, { attempted: 'Cannot find topics of a group', signal }, async () => {
       try {
@@ -280,10 +281,10 @@ export class Rebalance {
         }
       } catch (error) {
         // A topic that was deleted meanwhile is in no later target.
-        const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
-        if (!isGone && !(error instanceof ClientError && error.retriable)) throw error
+        const isDeleted = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
+        if (!isDeleted && !(error instanceof ClientError && error.retriable)) throw error
       }
-      return life === membership.life && target === this.#target ? RETRY : undefined
+      return incarnation === membership.incarnation && target === this.#target ? RETRY : undefined
     })
   }
 
@@ -294,17 +295,17 @@ export class Rebalance {
   }
 }
 
-function abortHandlers(partitions: readonly Owned[]): void {
+function abortHandlers(partitions: readonly TopicPartitionState[]): void {
   for (const owned of partitions)
     owned.lost.abort(errorAt(notAMember(`Cannot keep ${owned.topic}-${owned.partition}`), owned))
 }
 
-function isSame(wanted: OwnedPartition, owned: Owned | null): boolean {
+function isSame(expected: OwnedPartition, owned: TopicPartitionState | null): boolean {
   return (
     owned !== null &&
-    wanted.topicId === owned.topicId &&
-    wanted.topic === owned.topic &&
-    wanted.partition === owned.partition
+    expected.topicId === owned.topicId &&
+    expected.topic === owned.topic &&
+    expected.partition === owned.partition
   )
 }
 

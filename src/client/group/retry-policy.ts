@@ -10,7 +10,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { RejectError } from '../consumer/reject-error.ts'
-import type { Owned, RecordFailure } from './progress.ts'
+import type { TopicPartitionState, RecordFailure } from './progress.ts'
 import type { RetryConfig } from './run-options.ts'
 
 export type NextStep =
@@ -41,17 +41,17 @@ export class RetryPolicy<K, V> {
   }
 
   /** Whether the record has used up its attempts and is to be copied instead of handled. */
-  needsCopy(owned: Owned, record: ConsumerRecord<K, V>): boolean {
+  needsCopy(owned: TopicPartitionState, record: ConsumerRecord<K, V>): boolean {
     return failureOf(owned, record)?.isFinal === true && this.#topicFor(record) !== null
   }
 
   /** Reports a failure that uses no attempt, because the record was no longer wanted. */
-  reportOnly(owned: Owned, record: ConsumerRecord<K, V>, thrown: unknown): void {
+  reportOnly(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): void {
     this.#report(errorOf(thrown), record, (failureOf(owned, record)?.count ?? 0) + 1)
   }
 
   /** Counts and reports a failed attempt. */
-  failed(owned: Owned, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
+  failed(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const { offset, timestamp } = record
     const count = (failureOf(owned, record)?.count ?? 0) + 1
     const hasTopic = this.#topicFor(record) !== null
@@ -125,6 +125,9 @@ export class RetryPolicy<K, V> {
 }
 
 /** The timestamp tells the record from one that took its offset when the log was truncated. */
-function failureOf({ failure }: Owned, record: ConsumerRecord<unknown, unknown>): RecordFailure | null {
+function failureOf(
+  { failure }: TopicPartitionState,
+  record: ConsumerRecord<unknown, unknown>,
+): RecordFailure | null {
   return failure?.offset === record.offset && failure.timestamp === record.timestamp ? failure : null
 }

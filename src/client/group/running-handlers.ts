@@ -28,7 +28,7 @@ export class RunningHandlers {
   readonly #busy = new Set<Runner>()
   readonly #idle: Runner[] = []
   /** The busy runners whose handlers await `close()`. */
-  readonly #excused = new Set<Runner>()
+  readonly #excluded = new Set<Runner>()
   #timeoutMs: number | null = null
   /** Shared by all who stop the current loop, so that their waits do not add up. */
   #draining: Promise<void> | null = null
@@ -54,7 +54,7 @@ export class RunningHandlers {
     const runner = this.#idle.pop() ?? createRunner()
     const forget = (): void => {
       this.#busy.delete(runner)
-      this.#excused.delete(runner)
+      this.#excluded.delete(runner)
       this.#check()
     }
     this.#busy.add(runner)
@@ -67,10 +67,10 @@ export class RunningHandlers {
   }
 
   /** Await it directly: see `CallContext.isAwaited`. */
-  async excuseCaller(): Promise<void> {
+  async excludeCaller(): Promise<void> {
     for (const runner of [...this.#busy])
       if ((await runtime.heldLocks?.isAwaited(runner.name)) === true && this.#busy.has(runner))
-        this.#excused.add(runner)
+        this.#excluded.add(runner)
     this.#check()
   }
 
@@ -88,7 +88,7 @@ export class RunningHandlers {
     this.#check()
     await settledBy(clock, clock.monotonicMs() + drainTimeoutMs, drained)
     this.#onDrained = null
-    if (this.#busy.size === this.#excused.size) return
+    if (this.#busy.size === this.#excluded.size) return
     logger.warn('Cannot finish all records within drainTimeoutMs; they will be delivered again', {
       event: 'client.drain_timeout',
       group: this.#group,
@@ -97,6 +97,6 @@ export class RunningHandlers {
   }
 
   #check(): void {
-    if (this.#busy.size === this.#excused.size) this.#onDrained?.()
+    if (this.#busy.size === this.#excluded.size) this.#onDrained?.()
   }
 }

@@ -26,13 +26,13 @@ export class TopicNames {
     const unknown = topicIds.filter((id) => !this.#names.has(id))
     if (unknown.length === 0) return
     const topics = unknown.map((topicId) => ({ topicId, name: null }))
-    const answer = await askAnyBroker(
+    const response = await askAnyBroker(
       this.#cluster,
       'Metadata',
       () => ({ topics, allowAutoTopicCreation: false }),
       { signal },
     )
-    for (const { topicId, name, errorCode } of answer.topics)
+    for (const { topicId, name, errorCode } of response.topics)
       if (errorCode === 0 && name !== null) this.#names.set(topicId, name)
   }
 }
@@ -43,7 +43,7 @@ export class TopicNames {
  *
  * @throws {ClientError} As `askAnyBroker`.
  */
-export async function tellMissing(
+export async function warnOfMissingTopics(
   cluster: Cluster,
   group: string,
   names: readonly string[],
@@ -51,8 +51,8 @@ export async function tellMissing(
 ): Promise<void> {
   const topics = names.map((name) => ({ name }))
   const body = { topics, allowAutoTopicCreation: false }
-  const answer = await askAnyBroker(cluster, 'Metadata', () => body, { signal })
-  const missing = answer.topics.filter(({ errorCode }) => errorCode !== 0).map(({ name }) => name)
+  const response = await askAnyBroker(cluster, 'Metadata', () => body, { signal })
+  const missing = response.topics.filter(({ errorCode }) => errorCode !== 0).map(({ name }) => name)
   if (missing.length === 0) return
   cluster.ports.logger.warn('Cannot find subscribed topics; waiting for them to be created', {
     event: 'client.topics_missing',

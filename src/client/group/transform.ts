@@ -30,7 +30,7 @@ import type { OwnedOffset } from './offsets.ts'
 import type { GroupMetadata } from '../cluster/commit-types.ts'
 import { HandlerSignals, isCausedByAbort } from './handler-signals.ts'
 import { tracedHandler } from './process-tracing.ts'
-import type { Hand, Owned, Progress } from './progress.ts'
+import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 import { drainTimeoutOf } from './run-options.ts'
 import type { RunningHandlers } from './running-handlers.ts'
 
@@ -68,7 +68,7 @@ interface TransformPorts<K, V> {
   groupMetadata(): GroupMetadata
   /** Joins again if the member gave up before any broker was reached. */
   reconnect(): void
-  onReleased(hand: Hand): void
+  onReleased(inFlight: InFlightWork): void
   /** This record's failure ends the loop. */
   onRejected(record: ConsumerRecord<K, V>): void
   /** Closes the consumer, whose positions can no longer be trusted. */
@@ -77,7 +77,7 @@ interface TransformPorts<K, V> {
 
 /** The offsets `[firstOffset, nextOffset)` of one partition in the current transaction. */
 interface InputRange {
-  readonly hand: Hand
+  readonly inFlight: InFlightWork
   /** The partition's `lost` signal when the range began. */
   readonly lost: AbortSignal
   readonly firstOffset: number
@@ -102,14 +102,14 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #stopping = new AbortController()
   readonly #signals = new HandlerSignals(this.#stopping.signal)
   /** A record that may fail again. The round before it ends early, so that its abort does not undo the other records each time. */
-  #suspect: ConsumerRecord<K, V> | null
+  #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
-  readonly #inputs = new Map<Owned, InputRange>()
+  readonly #inputs = new Map<TopicPartitionState, InputRange>()
   /** On the monotonic clock. */
   #holdBackUntilMs = -Infinity
   #isInHandler = false
   #cancelCloseTimer: Cancel | null = null
-  #hasGivenUp = false
+  #hasCloseTimedOut = false
 
   constructor(
     ports: TransformPorts<K, V>,
@@ -128,7 +128,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     })
     ports.handlers.reset(drainTimeoutOf(options))
     this.#ports = ports
-    this.#suspect = ports.failedBefore
+    this.#previousFailure = ports.failedBefore
     this.#producer = producer
     this.#handler = handler
     this.#intervalMs = wholeNumber('commitIntervalMs', options.commitIntervalMs ?? 100, 1)
@@ -152,7 +152,7 @@ export class TransformLoop<K, V, OutK, OutV> {
         } catch (error) {
           if (closeSignal.aborted && error instanceof ClientError) return
           if (isAbortOf(this.#stopping.signal, error)) return
-          if (this.#hasGivenUp && error instanceof TransactionError && error.kind !== 'unknown') return
+          if (this.#hasCloseTimedOut && error instanceof TransactionError && error.kind !== 'unknown') return
           if (!isRetriable(error, 'abortable')) throw error
           await this.#backOff(++failureCount, error)
         }
@@ -169,7 +169,7 @@ export class TransformLoop<K, V, OutK, OutV> {
     if (this.#isInHandler || !this.#stopping.signal.aborted) return
     const { closeTimer, ports } = this.#ports.cluster
     this.#cancelCloseTimer ??= closeTimer.start(() => {
-      this.#hasGivenUp = true
+      this.#hasCloseTimedOut = true
       const message = 'Cannot complete the last transaction within closeTimeoutMs; aborting the producer'
       ports.logger.warn(message, {
         event: 'client.commit_failed',
@@ -191,7 +191,7 @@ export class TransformLoop<K, V, OutK, OutV> {
       const offsets = this.#offsets()
       void transaction.sendOffsets(this.#ports.groupMetadata(), offsets)
       await this.#commit(transaction)
-      for (const { hand, nextOffset } of this.#inputs.values()) progress.finish(hand, nextOffset)
+      for (const { inFlight, nextOffset } of this.#inputs.values()) progress.finish(inFlight, nextOffset)
       progress.noteCommitted(offsets)
     } catch (error) {
       if (transaction.state === 'committing') this.#ports.onFailed(error)
@@ -201,9 +201,9 @@ export class TransformLoop<K, V, OutK, OutV> {
       }
       throw error
     } finally {
-      for (const { hand } of this.#inputs.values()) {
-        progress.release(hand)
-        this.#ports.onReleased(hand)
+      for (const { inFlight } of this.#inputs.values()) {
+        progress.release(inFlight)
+        this.#ports.onReleased(inFlight)
       }
       this.#inputs.clear()
     }
@@ -237,8 +237,8 @@ export class TransformLoop<K, V, OutK, OutV> {
       for await (const record of engine.records({ signal: interval.signal })) {
         const owned = progress.get(record)
         if (owned === null) continue
-        if (this.#inputs.size > 0 && isSameRecord(record, this.#suspect) && !owned.isLeaving) {
-          this.#suspect = null
+        if (this.#inputs.size > 0 && isSameRecord(record, this.#previousFailure) && !owned.isRevoking) {
+          this.#previousFailure = null
           engine.seek(owned, record.offset)
           break
         }
@@ -255,7 +255,7 @@ export class TransformLoop<K, V, OutK, OutV> {
             throw thrown
           }
           // The round commits the records before this one, unless it has lost a partition.
-          if (!owned.isLeaving && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
+          if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
           break
         } finally {
           this.#isInHandler = false
@@ -290,12 +290,12 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   /** Delays the partition's revocation until the transaction ends. Null if the revocation has already begun. */
-  #hold(owned: Owned, offset: number): InputRange | null {
+  #hold(owned: TopicPartitionState, offset: number): InputRange | null {
     const known = this.#inputs.get(owned)
     if (known !== undefined) return known
-    const hand = this.#ports.progress.begin(owned, offset)
-    if (hand === null) return null
-    const range = { hand, lost: owned.lost.signal, firstOffset: offset, nextOffset: offset }
+    const inFlight = this.#ports.progress.begin(owned, offset)
+    if (inFlight === null) return null
+    const range = { inFlight, lost: owned.lost.signal, firstOffset: offset, nextOffset: offset }
     this.#inputs.set(owned, range)
     return range
   }
@@ -303,12 +303,16 @@ export class TransformLoop<K, V, OutK, OutV> {
   #offsets(): OwnedOffset[] {
     const { engine, progress, closeSignal } = this.#ports
     // The broker cannot detect this once the member has rejoined with a valid epoch.
-    const hasLostInput = [...this.#inputs].some(([{ isGone }, { lost }]) => isGone || lost.aborted)
+    const hasLostInput = [...this.#inputs].some(
+      ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
+    )
     if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
     // Positions also cover markers, skipped records and the start of a partition without records.
     for (const owned of progress.all()) {
       const position =
-        owned.isLeaving || owned.isHeld || owned.lost.signal.aborted ? null : engine.position(owned)
+        owned.isRevoking || owned.isAwaitingOnAssigned || owned.lost.signal.aborted
+          ? null
+          : engine.position(owned)
       if (position === null || position === owned.committed) continue
       const range = this.#hold(owned, position)
       if (range !== null) range.nextOffset = position
@@ -341,9 +345,10 @@ export class TransformLoop<K, V, OutK, OutV> {
   #rewind(): void {
     const { engine, closeSignal } = this.#ports
     if (closeSignal.aborted) return
-    for (const [owned, { firstOffset }] of this.#inputs) if (!owned.isLeaving) engine.seek(owned, firstOffset)
+    for (const [owned, { firstOffset }] of this.#inputs)
+      if (!owned.isRevoking) engine.seek(owned, firstOffset)
     const failed = this.#failed
-    if (failed !== null && this.#ports.progress.get(failed)?.isLeaving === false)
+    if (failed !== null && this.#ports.progress.get(failed)?.isRevoking === false)
       engine.defer(failed, failed.offset)
   }
 

@@ -13,7 +13,7 @@
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { ClientError, toError } from '../client-error.ts'
-import type { Current } from '../consumer/assigned-partition.ts'
+import type { DecodedRecords } from '../consumer/assigned-partition.ts'
 import { TURN_MS } from '../consumer/consumer-loops.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { WorkerSource } from '../consumer/consumer.ts'
@@ -22,7 +22,7 @@ import type { Unchecked } from '../unchecked.ts'
 import type { Deadline, HandlerDeadlines } from './handler-deadlines.ts'
 import { HandlerSignals, isCausedByAbort } from './handler-signals.ts'
 import type { HandlerTurn, LateCommits } from './late-commits.ts'
-import type { Hand, Owned, Progress } from './progress.ts'
+import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 import type { NextStep, RetryPolicy } from './retry-policy.ts'
 import type { GroupRunConfig } from './run-options.ts'
 import type { RunningHandlers } from './running-handlers.ts'
@@ -48,9 +48,9 @@ export interface WorkerPorts<K, V> {
   readonly retries: RetryPolicy<K, V> | null
   /** Each of them stops the run. */
   readonly signals: readonly (AbortSignal | undefined)[]
-  onReleased(hand: Hand): void
+  onReleased(inFlight: InFlightWork): void
   /** Reads the record again. Returns false if the member no longer reads its partition. */
-  rewind(owned: Owned, offset: number): boolean
+  rewind(owned: TopicPartitionState, offset: number): boolean
   /** This record's failure ends the run. */
   onRejected(record: ConsumerRecord<K, V>): void
   onAbandoned(record: ConsumerRecord<K, V>): void
@@ -58,9 +58,9 @@ export interface WorkerPorts<K, V> {
 
 /** One worker's time with a partition. */
 interface Turn<K, V> extends Deadline, HandlerTurn {
-  readonly current: Current<K, V>
+  readonly current: DecodedRecords<K, V>
   /** Of the last call of the handler. */
-  hand: Hand | null
+  inFlight: InFlightWork | null
   isAbandoned: boolean
 }
 
@@ -121,19 +121,19 @@ export class Workers<K, V> {
     this.#stopWith(this.#failure)
   }
 
-  readonly #start = (current: Current<K, V>): true => {
+  readonly #start = (current: DecodedRecords<K, V>): true => {
     const { source, progress, handlers, deadlines, lateCommits } = this.#ports
     const owned = progress.get(current.batch)
     if (owned === null) return true
-    current.partition.isLent = true
-    const place = `${owned.topic}-${owned.partition}`
-    const former = this.#lastWorkers.get(place)
+    current.partition.isHeldByWorker = true
+    const key = `${owned.topic}-${owned.partition}`
+    const previousWorker = this.#lastWorkers.get(key)
     let onEnded: () => void
     const worker = new Promise<void>((resolve) => (onEnded = resolve))
     const end = (): void => {
       this.#active.delete(worker)
-      if (this.#lastWorkers.get(place) === worker) this.#lastWorkers.delete(place)
-      source.giveBack(current)
+      if (this.#lastWorkers.get(key) === worker) this.#lastWorkers.delete(key)
+      source.endTurn(current)
       this.#onChange?.()
       onEnded()
     }
@@ -147,7 +147,7 @@ export class Workers<K, V> {
       current,
       owned,
       offset: -1,
-      hand: null,
+      inFlight: null,
       isAbandoned: false,
       dueMs: Infinity,
       abandon,
@@ -157,7 +157,7 @@ export class Workers<K, V> {
     void handlers
       .run((forget) => {
         stopWaiting = forget
-        return lateCommits.watch(turn, mayBeAbandoned, () => this.#work(turn, former))
+        return lateCommits.watch(turn, mayBeAbandoned, () => this.#work(turn, previousWorker))
       })
       .catch((thrown: unknown) => this.#fail(thrown))
       .finally(() => {
@@ -165,12 +165,12 @@ export class Workers<K, V> {
         lateCommits.forget(turn)
         if (!turn.isAbandoned) end()
       })
-    this.#lastWorkers.set(place, worker)
+    this.#lastWorkers.set(key, worker)
     this.#active.add(worker)
     return true
   }
 
-  async #work(turn: Turn<K, V>, former: Promise<void> | undefined): Promise<void> {
+  async #work(turn: Turn<K, V>, previousWorker: Promise<void> | undefined): Promise<void> {
     const ports = this.#ports
     const { current, owned } = turn
     const limitMs = ports.handlerTimeoutMs + this.#config.handlerGraceMs
@@ -180,12 +180,12 @@ export class Workers<K, V> {
     const handler = this.#handler
     const signal = this.#signals.of(owned)
     const lost = owned.lost.signal
-    if (former !== undefined) {
+    if (previousWorker !== undefined) {
       // The partition was lost and is back, and a handler of that time is not done yet. What waits for it counts as in hand: a
       // member that never gets on with a partition must not keep it.
       const waiting = progress.begin(owned, records[current.index]!.offset)
       if (waiting === null) return
-      await former
+      await previousWorker
       this.#release(waiting)
     }
     // It begins with the first record, so that a turn always has one.
@@ -196,16 +196,16 @@ export class Workers<K, V> {
       if (turnEndMs === Infinity) turnEndMs = slice.checkedAtMs + TURN_MS
       else if (slice.checkedAtMs >= turnEndMs && this.#isFull) return
       const record = records[current.index]!
-      const hand = progress.begin(owned, record.offset, slice)
-      if (hand === null) return // it is another member's now
+      const inFlight = progress.begin(owned, record.offset, slice)
+      if (inFlight === null) return // it is another member's now
       const followingOffset = records[++current.index]?.offset ?? nextOffset
       partition.position = followingOffset
       let step: NextStep | null = null
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {
-        turn.hand = hand
+        turn.inFlight = inFlight
         turn.offset = record.offset
-        turn.dueMs = owned.handSinceMs + limitMs
+        turn.dueMs = owned.inFlightSinceMs + limitMs
         try {
           const handled: unknown = handler(record, { signal })
           if (handled !== undefined) {
@@ -220,51 +220,55 @@ export class Workers<K, V> {
         }
         turn.dueMs = Infinity
       }
-      if (step !== null && !(await this.#follow(step, current, hand, record))) return
+      if (step !== null && !(await this.#applyStep(step, current, inFlight, record))) return
       owned.failure = null
-      progress.finish(hand, followingOffset)
-      ports.onReleased(hand)
+      progress.finish(inFlight, followingOffset)
+      ports.onReleased(inFlight)
     }
   }
 
   /** Treats a hung handler as if it had ended because of its signal. */
   #abandon(turn: Turn<K, V>): void {
-    const { current, owned, hand } = turn
+    const { current, owned, inFlight } = turn
     const record = current.batch.records[current.index - 1]!
     turn.isAbandoned = true
     // The member must have lost the partition first, or it would go on behind the record.
     this.#ports.progress.checkNow()
     this.#ports.onAbandoned(record)
     this.#afterAbort(owned, record)
-    this.#release(hand!)
+    this.#release(inFlight!)
   }
 
   #afterFailure(
-    { partition, generation }: Current<K, V>,
-    owned: Owned,
+    { partition, generation }: DecodedRecords<K, V>,
+    owned: TopicPartitionState,
     record: ConsumerRecord<K, V>,
     signal: AbortSignal,
     thrown: unknown,
   ): NextStep {
     const { retries } = this.#ports
     if (isCausedByAbort(signal, thrown)) return this.#afterAbort(owned, record)
-    const hasMoved = partition.generation !== generation && !owned.isLeaving
-    if (retries === null || !(signal.aborted || hasMoved)) return this.#count(owned, record, thrown)
+    const hasMoved = partition.generation !== generation && !owned.isRevoking
+    if (retries === null || !(signal.aborted || hasMoved)) return this.#countFailure(owned, record, thrown)
     if (!owned.isOverdue) retries.reportOnly(owned, record, thrown)
     return this.#afterAbort(owned, record)
   }
 
   /** An abort uses no attempt, unless the record itself has exceeded `handlerTimeoutMs`. The partition's next owner makes the dead letter. */
-  #afterAbort(owned: Owned, record: ConsumerRecord<K, V>): NextStep {
+  #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
     if (owned.isOverdue && this.#ports.retries !== null) {
       const { topic, partition, offset } = record
       const message = `Cannot process the record at offset ${offset} of ${topic}-${partition}: the handler exceeded handlerTimeoutMs`
-      this.#count(owned, record, new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset }))
+      this.#countFailure(
+        owned,
+        record,
+        new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset }),
+      )
     }
     return { kind: 'wait', delayMs: 0 }
   }
 
-  #count(owned: Owned, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
+  #countFailure(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const step = this.#ports.retries?.failed(owned, record, thrown) ?? { kind: 'reject' }
     if (step.kind === 'reject') {
       if (this.#failure === null) this.#ports.onRejected(record)
@@ -274,14 +278,14 @@ export class Workers<K, V> {
   }
 
   /** Returns true if the record may be passed. Otherwise it is released, and read again later. */
-  async #follow(
+  async #applyStep(
     first: NextStep,
-    current: Current<K, V>,
-    hand: Hand,
+    current: DecodedRecords<K, V>,
+    inFlight: InFlightWork,
     record: ConsumerRecord<K, V>,
   ): Promise<boolean> {
     const { source, retries } = this.#ports
-    const { owned } = hand
+    const { owned } = inFlight
     const step =
       first.kind === 'copy'
         ? await retries!.copy(owned.failure!, record, (reason, topic) =>
@@ -289,7 +293,7 @@ export class Workers<K, V> {
           )
         : first
     if (step.kind === 'pass') return true
-    this.#release(hand)
+    this.#release(inFlight)
     const { partition, generation } = current
     // A seek during the handler or the copy takes precedence.
     const isRewound = partition.generation === generation && this.#ports.rewind(owned, record.offset)
@@ -298,8 +302,8 @@ export class Workers<K, V> {
     return false
   }
 
-  #release(hand: Hand): void {
-    this.#ports.progress.release(hand)
-    this.#ports.onReleased(hand)
+  #release(inFlight: InFlightWork): void {
+    this.#ports.progress.release(inFlight)
+    this.#ports.onReleased(inFlight)
   }
 }

@@ -95,7 +95,7 @@ export class KeyLink {
         const { name } = errorByCode(errorCode)
         // Only this error leaves a write in doubt, and then the coordinator has usually changed.
         attempt.wasSent = name === 'REQUEST_TIMED_OUT'
-        this.#coordinator.isPassing(errorCode)
+        this.#coordinator.handleTransientError(errorCode)
         throw refusal(attempted, errorCode, errorMessage)
       } catch (error) {
         if (!(error instanceof ClientError)) throw error

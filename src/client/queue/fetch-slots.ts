@@ -129,9 +129,9 @@ export class FetchSlots {
       !prefersOthers && isEmpty && this.#grants.size === 0 && (takesSuspect || want.isOnlySession)
     if (freeCount <= 0 || this.#holdsSuspect) return null
     if (this.#turn !== null && this.#turn.session !== session) return null
-    const place = this.#turn === null ? [...this.#waiting].indexOf(session) : 0
-    if (isIsolating ? !isAlone : place >= freeCount) return null
-    if (wantsTurn && place === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
+    const queuePosition = this.#turn === null ? [...this.#waiting].indexOf(session) : 0
+    if (isIsolating ? !isAlone : queuePosition >= freeCount) return null
+    if (wantsTurn && queuePosition === 0 && !want.isOnlySession) this.#turn ??= { session, fetchCount: 0 }
     if (this.#turn !== null) this.#turn.fetchCount++
     const recordsMax = isAlone || this.#turn !== null ? freeCount : Math.ceil(freeCount / this.#waiting.size)
     const grant = { recordsMax, isAlone, endsAtMs: nowMs + GRANT_MS }

@@ -31,7 +31,7 @@ const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
 /** Three of the default eight slots: two for a job that hangs twice, and one for another job. */
 const OVERLAP_SHARE = 3 / 8
 
-interface Overdue {
+interface OverdueJob {
   /** Monotonic. */
   readonly hungAtMs: number
   /** Monotonic: `handlerGraceMs` after the record's latest timeout. */
@@ -43,7 +43,7 @@ interface Overdue {
 }
 
 export class HandlerPool<K, V> {
-  readonly ahead: AdaptivePrefetch
+  readonly adaptivePrefetch: AdaptivePrefetch
   readonly #cluster: Cluster
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
@@ -52,7 +52,7 @@ export class HandlerPool<K, V> {
   readonly #running = new Map<Lease, (() => void) | null>()
   readonly #slice: TimeSlice
   /** By `jobKey`: the records whose handlers run beyond their timeout, each with the retry that waits for it and takes no slot. */
-  readonly #overdue = new Map<string, Overdue>()
+  readonly #overdue = new Map<string, OverdueJob>()
   /** The leases of the handlers that run beyond their timeout. */
   readonly #timedOut = new Set<Lease>()
   readonly #onStuck: (error: Error) => void
@@ -75,7 +75,7 @@ export class HandlerPool<K, V> {
     this.#config = config
     this.#onProgress = onProgress
     this.#slice = new TimeSlice(cluster.ports.clock)
-    this.ahead = new AdaptivePrefetch(cluster.ports.clock, () => {
+    this.adaptivePrefetch = new AdaptivePrefetch(cluster.ports.clock, () => {
       this.#returnWaiting()
       onProgress()
     })
@@ -86,7 +86,7 @@ export class HandlerPool<K, V> {
     if (this.#isStuck || this.#isPaused) return 0
     return (
       this.#config.concurrency +
-      (this.#config.prefetch ?? this.ahead.count) -
+      (this.#config.prefetch ?? this.adaptivePrefetch.count) -
       this.#running.size -
       this.#waiting.count
     )
@@ -106,7 +106,7 @@ export class HandlerPool<K, V> {
 
   add(leases: readonly Lease[]): void {
     if (this.isIdle) this.#slice.restart()
-    if (this.#config.prefetch === null) this.ahead.noteAcquired()
+    if (this.#config.prefetch === null) this.adaptivePrefetch.noteAcquired()
     for (const lease of leases) {
       if (this.#abandonedBy !== null) lease.finish('release')
       else if (this.#isStuck || this.#isPaused) lease.releaseUnstarted()
@@ -133,7 +133,7 @@ export class HandlerPool<K, V> {
       lease.abort(reason)
     }
     this.#running.clear()
-    this.ahead.noteIdle()
+    this.adaptivePrefetch.noteIdle()
     this.#onProgress()
     return unstarted
   }
@@ -151,7 +151,7 @@ export class HandlerPool<K, V> {
       if (lease.isHeld && lease.expiresAtMs > nowMs) this.#start(lease)
       else lease.finish('release')
     }
-    if (this.isIdle) this.ahead.noteIdle()
+    if (this.isIdle) this.adaptivePrefetch.noteIdle()
     this.#onProgress()
   }
 
@@ -171,7 +171,7 @@ export class HandlerPool<K, V> {
     const overdue = this.#findOverdue(lease)
     if (overdue !== null) {
       const graceMs = overdue.graceEndMs - this.#cluster.ports.clock.monotonicMs()
-      if (graceMs > 0 || !this.#hasRoomBeside(overdue)) {
+      if (graceMs > 0 || !this.#mayOverlap(overdue)) {
         this.#park(lease, overdue, graceMs)
         return
       }
@@ -289,7 +289,7 @@ export class HandlerPool<K, V> {
     lease.abort(error)
   }
 
-  #findOverdue(lease: Lease): Overdue | null {
+  #findOverdue(lease: Lease): OverdueJob | null {
     return this.#overdue.size === 0 ? null : (this.#overdue.get(jobKey(lease)) ?? null)
   }
 
@@ -297,7 +297,7 @@ export class HandlerPool<K, V> {
    * The retry may hang too, and keep its slot for ever. So all such retries share `OVERLAP_SHARE` of the slots, and a record that has had one
    * leaves the last of them to others. They never take the last free slot, except that a `concurrency` of 2 would then never retry.
    */
-  #hasRoomBeside({ handlers }: Overdue): boolean {
+  #mayOverlap({ handlers }: OverdueJob): boolean {
     const { concurrency } = this.#config
     let heldCount = 0
     for (const overdue of this.#overdue.values()) heldCount += overdue.handlers.size
@@ -306,7 +306,7 @@ export class HandlerPool<K, V> {
   }
 
   /** @param graceMs - What is left of the grace period. */
-  #park(lease: Lease, overdue: Overdue, graceMs: number): void {
+  #park(lease: Lease, overdue: OverdueJob, graceMs: number): void {
     const { clock } = this.#cluster.ports
     takeRetry(overdue)
     if (graceMs > 0 && graceMs <= PARK_MS) {
@@ -329,7 +329,7 @@ export class HandlerPool<K, V> {
     )
   }
 
-  #resume(overdue: Overdue): void {
+  #resume(overdue: OverdueJob): void {
     const retry = takeRetry(overdue)
     if (this.#isStuck) retry?.releaseUnstarted()
     else if (retry !== null) this.#waiting.push(retry)
@@ -426,7 +426,7 @@ function releaseUnreadable(lease: Lease, error: ClientError): void {
   lease.finish('release', error.message.slice(0, REASON_LENGTH_MAX))
 }
 
-function takeRetry(overdue: Overdue): Lease | null {
+function takeRetry(overdue: OverdueJob): Lease | null {
   const { retry } = overdue
   retry?.cancel()
   overdue.retry = null

@@ -83,8 +83,8 @@ export class LeaseTable {
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
       // Trusted leases first: a long list of suspects must not delay their renewal.
-      const trusted = leases.filter(({ isSuspect }) => !isSuspect)
-      leases = trusted.length > 0 ? trusted.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
+      const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
+      leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
       due.set(key, { partition: leases[0]!.partition, entries })
     }
@@ -105,7 +105,7 @@ export class LeaseTable {
   }
 
   /** Makes renewals due, to find out whether the locks have survived the loss of a session or a leader. */
-  doubt(keys: ReadonlySet<string>): void {
+  renewNow(keys: ReadonlySet<string>): void {
     for (const lease of this.#leases(keys)) if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
   }
 
@@ -113,7 +113,7 @@ export class LeaseTable {
   confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
     const overdue: Lease[] = []
     for (const { lease, type } of entries) {
-      if (type === 'renew') Object.assign(lease, times, { isSuspect: false })
+      if (type === 'renew') Object.assign(lease, times, { mustSendAlone: false })
       else if (lease.expiresAtMs <= nowMs) overdue.push(lease)
       else this.#settle(lease, OUTCOMES[type])
     }
@@ -130,7 +130,7 @@ export class LeaseTable {
     }
     // A partition's acknowledgements fail together. One expired lock must not cause the others to be delivered again.
     if (error.code === 'INVALID_RECORD_STATE' && leases.length > 1) {
-      for (const lease of leases) lease.isSuspect = true
+      for (const lease of leases) lease.mustSendAlone = true
     } else if (!error.retriable) this.#lose(leases, error)
   }
 

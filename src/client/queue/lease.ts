@@ -36,7 +36,7 @@ export class Lease {
   isUnstarted = false
   isSettled = false
   /** The broker rejected a request that held this lease among others, so the next request carries it alone. */
-  isSuspect = false
+  mustSendAlone = false
   /** On the monotonic clock. The lease table sets both. */
   renewAtMs = Infinity
   expiresAtMs = Infinity

@@ -13,7 +13,7 @@ import { groupBy } from '../../base/group-by.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { TopicIdPartitions } from '../group/membership.ts'
-import { tellMissing } from '../group/topic-names.ts'
+import { warnOfMissingTopics } from '../group/topic-names.ts'
 import { FetchSlots } from './fetch-slots.ts'
 import { HandlerPool } from './handler-pool.ts'
 import { LeaseTable } from './lease-table.ts'
@@ -53,7 +53,7 @@ export class QueueWorker<K, V> {
   #onPoolChange: (() => void) | null = null
   #failure: Error | null = null
   /** The drain has closed the connections, so errors are its own doing. */
-  #isCutOff = false
+  #hasStoppedWaiting = false
 
   /** @param onReady - Called once, when every assigned partition has been fetched. */
   constructor(cluster: Cluster, config: QueueConfig<K, V> & RunConfig<K, V>, onReady: () => void) {
@@ -111,7 +111,7 @@ export class QueueWorker<K, V> {
       codecs: new CodecSet({ canWrite: false }),
       leases: this.#leases,
       slots,
-      ahead: this.#pool.ahead,
+      adaptivePrefetch: this.#pool.adaptivePrefetch,
       demand,
       hasOneBroker: () => this.#brokerCount === 1,
       onFetched: (partition, leases, times) => {
@@ -135,7 +135,7 @@ export class QueueWorker<K, V> {
     const leaving = new AbortController()
     const member = this.#membership.run(leaving.signal).catch((error: unknown) => this.#fail(toError(error)))
     // Only a warning: the heartbeat reports a cluster that cannot be reached.
-    tellMissing(cluster, group, topics, signal).catch(() => undefined)
+    warnOfMissingTopics(cluster, group, topics, signal).catch(() => undefined)
     await stopped
     await this.#drain()
     unwatch()
@@ -172,7 +172,7 @@ export class QueueWorker<K, V> {
         stopWaiting()
         return
       }
-      cancelWait ??= closeTimer.start(() => this.#cutOff())
+      cancelWait ??= closeTimer.start(() => this.#stopWaitingForBrokers())
       onIdle?.()
     }
     this.#onPoolChange()
@@ -182,7 +182,7 @@ export class QueueWorker<K, V> {
       if (!this.#pool.isIdle)
         ports.logger.warn(message, { event: 'client.drain_timeout', group, drainTimeoutMs })
       this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
-      cancelLast = closeTimer.start(() => this.#cutOff(), LAST_ACKNOWLEDGEMENT_MS)
+      cancelLast = closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
     })
     // The iteration includes sessions that a change of leader adds meanwhile.
     for (const { closed } of this.#sessions.values()) await closed
@@ -194,8 +194,8 @@ export class QueueWorker<K, V> {
     cancelLast?.()
   }
 
-  #cutOff(): void {
-    this.#isCutOff = true
+  #stopWaitingForBrokers(): void {
+    this.#hasStoppedWaiting = true
     const message = 'Cannot acknowledge records before the shutdown ends: their broker does not respond'
     this.#leases.loseAll(new ClientError('CLIENT_CLOSED', message))
     this.#cluster.closeLinks(this.#host.purpose)
@@ -259,7 +259,7 @@ export class QueueWorker<K, V> {
   }
 
   #fail(error: Error): void {
-    if (!this.#isCutOff) this.#failure ??= error
+    if (!this.#hasStoppedWaiting) this.#failure ??= error
     this.stop()
   }
 }

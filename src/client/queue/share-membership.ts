@@ -82,7 +82,7 @@ export class ShareMembership {
       { timeoutMs: HEARTBEAT_TIMEOUT_MS, signal },
     )
     if (response.errorCode !== 0) {
-      this.#coordinator.isPassing(response.errorCode)
+      this.#coordinator.handleTransientError(response.errorCode)
       throw brokerError(
         `Cannot join or stay in share group '${groupId}'`,
         response.errorCode,
@@ -129,10 +129,14 @@ export class ShareMembership {
     const cancel = coordinator.cluster.closeTimer.start(() => timeout.abort(), LEAVE_TIMEOUT_MS)
     const deadlineMs = clock.monotonicMs() + LEAVE_TIMEOUT_MS
     try {
-      await coordinator.retried('Cannot leave a share group', { deadlineMs, signal }, async (timeoutMs) => {
-        const response = await coordinator.request('ShareGroupHeartbeat', () => body, { timeoutMs, signal })
-        return coordinator.isPassing(response.errorCode) ? null : true
-      })
+      await coordinator.withRetries(
+        'Cannot leave a share group',
+        { deadlineMs, signal },
+        async (timeoutMs) => {
+          const response = await coordinator.request('ShareGroupHeartbeat', () => body, { timeoutMs, signal })
+          return coordinator.handleTransientError(response.errorCode) ? null : true
+        },
+      )
     } catch (error) {
       logger.warn('Cannot leave the group; the coordinator removes the member when its session expires', {
         event: 'client.leave_failed',

@@ -38,7 +38,7 @@ export interface SessionHost {
   readonly codecs: CodecSet
   readonly leases: LeaseTable
   readonly slots: FetchSlots
-  readonly ahead: { isEnabled: boolean }
+  readonly adaptivePrefetch: { isEnabled: boolean }
   /** How many records the worker can take now. */
   demand(): number
   /** Whether the worker fetches from just one broker. */
@@ -73,7 +73,7 @@ const IDLE_WAIT_MS = 500
 /** The same while records are held, in ms: their acknowledgements queue behind the fetch. */
 const BUSY_WAIT_MS = 50
 /** While a record waits for the key of a held one, a fetch does not wait at the broker. The session polls this often instead, in ms. */
-const AWAITED_POLL_MS = 20
+const KEY_POLL_MS = 20
 /** How long a fetch waits if it has a grant that other sessions may need, in ms. */
 const SHARED_WAIT_MS = 10
 /** The pause between such fetches at an idle broker that does not support probes, in ms. */
@@ -105,7 +105,7 @@ export class ShareSession {
   /** The partitions to fetch, by key. */
   #assigned: ReadonlyMap<string, SharePartition> = new Map()
   /** Keys of the partitions whose leases this broker settles. They include `#assigned`. */
-  #led: ReadonlySet<string> = new Set()
+  #ledKeys: ReadonlySet<string> = new Set()
   /** The partitions in the broker's session. */
   #registered: ReadonlyMap<string, SharePartition> = new Map()
   /** The connection of the open session; null while there is none. */
@@ -126,7 +126,7 @@ export class ShareSession {
   /** From when on the broker may have records, on the monotonic clock; Infinity until a probe reports some. */
   #expectedAtMs = 0
   /** Set while a record waits for the key of one that this worker holds: when to poll next, on the monotonic clock. */
-  #awaitedPollMs: number | null = null
+  #keyPollAtMs: number | null = null
   #isClosing = false
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
@@ -151,12 +151,12 @@ export class ShareSession {
     if (link?.isSilent === true && this.#sentLeadership.some(isOutdated)) cluster.closeLink(link)
     this.#leadership = assigned.map(({ topic, partition }) => [cluster.findTopic(topic), partition])
     this.#assigned = new Map(assigned.map((one) => [partitionKey(one), one]))
-    this.#led = new Set([...assigned, ...leased].map(partitionKey))
+    this.#ledKeys = new Set([...assigned, ...leased].map(partitionKey))
     this.wake()
   }
 
   leads(partition: SharePartition): boolean {
-    return this.#led.has(partitionKey(partition))
+    return this.#ledKeys.has(partitionKey(partition))
   }
 
   /** Stops fetching. Locks are renewed until their leases are finished. */
@@ -186,8 +186,8 @@ export class ShareSession {
         this.#connection = null
         this.#isProductive = false
         this.#host.slots.noteSuspects(this)
-        if (isFatal(error)) this.#leases.loseAll(error, this.#led)
-        this.#leases.doubt(this.#led)
+        if (isFatal(error)) this.#leases.loseAll(error, this.#ledKeys)
+        this.#leases.renewNow(this.#ledKeys)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
       }
     }
@@ -200,7 +200,7 @@ export class ShareSession {
     // With all handlers busy, no request would notice in time that the locks need a new session.
     if (this.#connection?.channel.isClosed === true) {
       this.#connection = null
-      this.#leases.doubt(this.#led)
+      this.#leases.renewNow(this.#ledKeys)
       return Promise.resolve()
     }
     const connection = this.#connection
@@ -208,7 +208,7 @@ export class ShareSession {
     const isBackingOff = nowMs < this.#fetchNotBeforeMs && !this.#isProductive
     const mayFetch = isFetching && !isBackingOff
     const mayAcknowledge = nowMs >= this.#acknowledgeNotBeforeMs
-    const due: Due = mayAcknowledge ? this.#leases.due(this.#led, nowMs) : new Map()
+    const due: Due = mayAcknowledge ? this.#leases.due(this.#ledKeys, nowMs) : new Map()
     const { slots } = this.#host
     const plan = connection !== null && mayFetch && this.#fitsFetch(due) ? this.#plan(due, nowMs) : null
     if (plan !== 'queued' || due.size > 0) slots.withdraw(this)
@@ -218,9 +218,11 @@ export class ShareSession {
     } else if (plan !== null && plan !== 'queued')
       return this.#fetch(connection, this.#assigned, due, plan).finally(() => slots.release(this))
     else if (due.size > 0) return this.#acknowledge(connection, due)
-    else if (!isFetching && !this.#leases.hasAny(this.#led)) return this.#closeSession(connection)
+    else if (!isFetching && !this.#leases.hasAny(this.#ledKeys)) return this.#closeSession(connection)
     if (isBackingOff) this.#wakeAlarm.set(this.#fetchNotBeforeMs)
-    this.#wakeAlarm.set(mayAcknowledge ? this.#leases.nextRenewalMs(this.#led) : this.#acknowledgeNotBeforeMs)
+    this.#wakeAlarm.set(
+      mayAcknowledge ? this.#leases.nextRenewalMs(this.#ledKeys) : this.#acknowledgeNotBeforeMs,
+    )
     return null
   }
 
@@ -228,8 +230,8 @@ export class ShareSession {
   #plan(due: Due, nowMs: number): FetchPlan | 'queued' | null {
     const host = this.#host
     const isOnlySession = host.hasOneBroker()
-    const isBusy = this.#leases.hasAny(this.#led)
-    const pollMs = isBusy ? this.#awaitedPollMs : null
+    const isBusy = this.#leases.hasAny(this.#ledKeys)
+    const pollMs = isBusy ? this.#keyPollAtMs : null
     if (pollMs !== null && nowMs < pollMs && due.size === 0 && this.#expectedAtMs > nowMs) {
       this.#wakeAlarm.set(pollMs)
       return null
@@ -338,9 +340,9 @@ export class ShareSession {
     this.#hasBacklog = this.#isProductive && acquiredCount >= maxRecords
     this.#hasProbes = response.backlog >= 0
     const has = (bit: number): boolean => this.#hasProbes && (response.backlog & bit) !== 0
-    this.#host.ahead.isEnabled = has(BACKLOG_BITS.mayPrefetch)
-    this.#awaitedPollMs = has(BACKLOG_BITS.awaitsMember)
-      ? cluster.ports.clock.monotonicMs() + AWAITED_POLL_MS
+    this.#host.adaptivePrefetch.isEnabled = has(BACKLOG_BITS.mayPrefetch)
+    this.#keyPollAtMs = has(BACKLOG_BITS.awaitsMember)
+      ? cluster.ports.clock.monotonicMs() + KEY_POLL_MS
       : null
     slots.noteSuspects(this, {
       isWaiting: has(BACKLOG_BITS.suspectWaits),

@@ -325,7 +325,7 @@ export class TransactionSession {
       if (change !== null) throw change
       return call.body!
     }
-    return coordinator.retried(attempted, { deadlineMs, signal }, async (timeoutMs) => {
+    return coordinator.withRetries(attempted, { deadlineMs, signal }, async (timeoutMs) => {
       const options = { timeoutMs, signal: this.#closing.signal, versionMax: this.versionMax(api) }
       for (;;) {
         const response = await coordinator.request(api, bodyFor, options).catch((error: unknown) => {
@@ -343,7 +343,7 @@ export class TransactionSession {
         }
         const error = brokerError(attempted, code)
         // A coordinator that loses its partition returns an error for a write that may survive.
-        if (coordinator.isPassing(code) || (error.retriable && code !== CONCURRENT_TRANSACTIONS))
+        if (coordinator.handleTransientError(code) || (error.retriable && code !== CONCURRENT_TRANSACTIONS))
           this.#inDoubt.add(api)
         throw error
       }

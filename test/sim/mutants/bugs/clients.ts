@@ -36,8 +36,8 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
   {
     id: 'answers-from-before-a-seek',
     file: 'src/client/consumer/fetch-responses.ts',
-    find: 'if (partition === undefined || as?.generation !== partition.generation) continue',
-    replace: 'if (partition === undefined || as === undefined) continue',
+    find: 'if (partition === undefined || sent?.generation !== partition.generation) continue',
+    replace: 'if (partition === undefined || sent === undefined) continue',
     what: 'a consumer takes the answer to a fetch from before it went elsewhere',
     breaks: ['R9'],
     scenarios: [],

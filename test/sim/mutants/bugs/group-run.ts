@@ -37,7 +37,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-shares-a-partition',
     file: 'src/client/group/workers.ts',
-    find: 'current.partition.isLent = true',
+    find: 'current.partition.isHeldByWorker = true',
     replace: '',
     what: "a partition's next batch goes to a second worker",
     breaks: ['G10'],
@@ -97,7 +97,7 @@ export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {
     id: 'run-waits-for-a-hung-handler',
     file: 'src/client/group/workers.ts',
-    find: 'turn.dueMs = owned.handSinceMs + limitMs',
+    find: 'turn.dueMs = owned.inFlightSinceMs + limitMs',
     replace: 'turn.dueMs = Infinity * limitMs',
     what: 'a handler that ignores its timeout stops the member for ever',
     breaks: ['G10'],

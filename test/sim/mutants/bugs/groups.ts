@@ -195,8 +195,8 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     id: 'committed-before-it-is-handled',
     file: 'src/client/group/progress.ts',
-    find: '    owned.hand = ++this.#handNumber\n',
-    replace: '    owned.hand = ++this.#handNumber\n    owned.done = offset + 1\n',
+    find: '    owned.inFlightId = ++this.#lastWorkId\n',
+    replace: '    owned.inFlightId = ++this.#lastWorkId\n    owned.processedOffset = offset + 1\n',
     what: 'a record counts as done when it is handed out',
     breaks: ['G4'],
     scenarios: [],
