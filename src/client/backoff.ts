@@ -36,8 +36,8 @@ export function abortable<T>(promise: Promise<T>, attempted: string, signal?: Ab
 }
 
 /**
- * Settles as `work` does, or resolves at the deadline. The work is not aborted, because its request must still be able to time out
- * and close a dead connection for all who share it.
+ * Settles as `work` does, or resolves at the deadline. The work is not aborted, because its request must still be able
+ * to time out and close a dead connection that other requests share.
  *
  * @param deadlineMs - On the monotonic clock.
  */

@@ -1,6 +1,6 @@
 /**
- * What plain JavaScript may hand over where TypeScript would not let it: told at once and by name, since it would be misread
- * later, or never be missed.
+ * Validates arguments that plain JavaScript can pass although TypeScript would reject them. An invalid value is
+ * reported at once and by name, because it would otherwise be misread later or go unnoticed.
  */
 import { ClientError } from './client-error.ts'
 
@@ -67,7 +67,7 @@ export function checkTopics(topics: unknown): void {
   throw new ClientError('CLIENT_BAD_ARGUMENT', message)
 }
 
-/** Partitions, with whatever else. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a list of partitions, which may have further properties. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkPartitions(attempted: string, partitions: unknown): void {
   checkList(attempted, partitions, { topic: 'events', partition: 0 })
 }
@@ -116,7 +116,7 @@ export function millisecondsOf(time: Date | { readonly timestamp: number | Date 
 /** Longest text in a message, in characters. */
 const SHOWN_MAX = 60
 
-/** Never fails, whatever it is given: `JSON.stringify` does for what refers to itself. */
+/** Formats any value for an error message. It never throws, unlike `JSON.stringify` with a circular value. */
 export function show(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, SHOWN_MAX))
   if (typeof value === 'bigint') return `the BigInt ${value}`

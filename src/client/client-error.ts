@@ -1,7 +1,7 @@
 /**
- * What every operation of the client fails with. `code` is stable: the protocol's name when a broker said it (such as
- * `UNKNOWN_TOPIC_OR_PARTITION`), else one of `ClientErrorCode`. Messages say what was attempted, what came in the way
- * and, where there is something to do, what.
+ * The error with which every operation of the client fails. `code` is stable: the protocol's error name if a broker
+ * returned the error (such as `UNKNOWN_TOPIC_OR_PARTITION`), and otherwise a `ClientErrorCode`. A message states the
+ * operation, the cause and, if there is one, the remedy.
  */
 import { brandErrorClass } from '../base/error-brand.ts'
 import { errorByCode } from '../protocol/errors.ts'
@@ -92,10 +92,10 @@ export class ClientError extends Error {
 }
 
 /**
- * The error that a broker answered with.
+ * Converts a broker's error code into a `ClientError`.
  *
- * @param attempted - What could not be done, such as `Cannot create topic 'events'`.
- * @param detail - The broker's own words, if it gave any.
+ * @param attempted - The operation that failed, such as `Cannot create topic 'events'`.
+ * @param detail - The broker's error message, if it sent one.
  */
 export function brokerError(
   attempted: string,
@@ -144,7 +144,7 @@ function withoutAttempt(detail: string, attempted: string): string {
   return detail.startsWith(prefix) ? detail.slice(prefix.length) : detail
 }
 
-/** A codec that is needed cannot be loaded; the cause says why. */
+/** The error for a required codec that cannot be loaded. */
 export function codecError(attempted: string, cause: Error, location: ErrorLocation = {}): ClientError {
   return new ClientError('CLIENT_CODEC_UNAVAILABLE', `${attempted}: ${cause.message}`, {
     cause,

@@ -77,30 +77,37 @@ export interface ClientConfig {
   readonly backoff: BackoffOptions
 }
 
-/** Largest answer that a client takes, in bytes: a fetch bound is soft, one batch may pass it. */
+/**
+ * The largest response that the client accepts, in bytes. A fetch's size limit is soft, because one batch may exceed
+ * it.
+ */
 export const RESPONSE_BYTES_MAX = 128 * 1024 * 1024
 
 /** Bytes of requests that may lie unsent on a connection before the producer holds back: two large requests. */
 export const SEND_HIGH_WATER_BYTES = 2 * 1024 * 1024
 
 /**
- * A broker that owes an answer and says nothing for this long, in ms, is doubted: the others are asked about it, again and
- * again after as long. If they count it among the dead, its connections are given up and what waits there goes to whoever
- * took over; that is some seconds after the cluster's own session time-out, where `requestTimeoutMs` would be half a minute.
- * Longer than brokers take for anything but waiting for each other, and short beside that time-out.
+ * A broker that sends nothing for this many ms while a response is pending counts as silent. The client then requests
+ * metadata from the other brokers, and repeats that at this interval. Once they no longer list the broker, its
+ * connections are closed and its pending requests go to its successor. That happens a few seconds after the broker's
+ * session timeout, whereas `requestTimeoutMs` would take half a minute.
+ *
+ * The value is longer than a broker needs for anything except waiting for other brokers, and short compared with the
+ * session timeout.
  */
 export const SILENCE_MS = 3_000
 
 /**
- * How long one of several brokers that could answer may be silent before the next is asked as well, in ms: one that hangs
- * must not keep the client from the others.
+ * How long the client waits for one broker before it also sends the request to the next, in ms, if several brokers can
+ * handle it. A broker that hangs must not keep the client from the others.
  */
 export const HEDGE_PATIENCE_MS = 1_000
 
 /**
- * A WebSocket on which nothing came for this long, in ms, is pinged, and closed after as long again without an answer: a
- * half-open one to a broker that lives is found within twice this and one sweep of the adapter (at most 1 s). Browsers give
- * no way to ping, and TCP has none: there `IdleCheck` or `requestTimeoutMs` finds it at the next request.
+ * A WebSocket that has received nothing for this many ms is pinged, and is closed if no response arrives within the
+ * same time again. A half-open connection to a running broker is thus detected within twice this time plus one sweep of
+ * the adapter (at most 1 s). Browsers and plain TCP have no ping, so there `IdleCheck` or `requestTimeoutMs` detects it
+ * at the next request.
  */
 export const PING_AFTER_MS = 5_000
 

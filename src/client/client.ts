@@ -146,8 +146,8 @@ export class Client {
   }
 
   /**
-   * Removes a schedule. Its running instances send no further tick; one that is being sent can still arrive. A later call of
-   * `schedule` creates it anew.
+   * Removes a schedule. Its running instances send no further tick; one that is being sent can still arrive. A later
+   * call of `schedule` recreates it.
    *
    * @returns False if there is no such schedule.
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `TOPIC_AUTHORIZATION_FAILED` and others.
@@ -306,7 +306,7 @@ export class Client {
 
   #opened<T extends Part>(one: T): T {
     this.#open.set(one, null)
-    // The others work from their creation until they are closed.
+    // All other kinds of component are active from their creation until they are closed.
     const maySuspend = one instanceof Producer || one instanceof Consumer || one instanceof Queue
     if (!maySuspend) this.#cluster.activeParts.add(one)
     if (this.#isEnding) void one.close()

@@ -46,7 +46,7 @@ export class CloseTimer {
     return allowedMs > limitMs ? this.#clock.after(limitMs, onExpired) : this.startWith(allowedMs, onExpired)
   }
 
-  /** One step that waits for `work`, which goes on if the time is over. @internal */
+  /** Waits for `work` as one step of a shutdown. After a timeout, the work continues in the background. @internal */
   waitFor(work: Promise<unknown>, limitMs = Infinity): Promise<void> {
     return new Promise((resolve, reject) => {
       work.finally(this.start(resolve, limitMs)).then(() => resolve(), reject)

@@ -44,7 +44,8 @@ export interface LookupOptions {
 const CONSUMER_REPLICA_ID = -1
 
 /**
- * Answers in the order of the queries; a failure is an answer. The topics must be known to the cluster.
+ * Looks up offsets, and returns a result or an error for each query, in order. The topics must be in the metadata
+ * cache.
  *
  * @throws {ClientError} `CLIENT_ABORTED`, `CLIENT_CLOSED`.
  */

@@ -70,8 +70,9 @@ export function json<Input, Output = Input>(
   options?: JsonOptions,
 ): { readonly serialize: Serializer<Input | null>; readonly deserialize: Deserializer<Output | null> }
 /**
- * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is refused. An object that
- * would become `{}` has its getters read, with one warning for its class, or is refused if it is a `Map` or the like.
+ * JSON, as `JSON.stringify` writes it. Null is written as a Kafka null, not as the text `null`. A promise is rejected.
+ * An object that would become `{}` has its getters read, with one warning for its class, or is rejected if it is a
+ * `Map` or the like.
  */
 export function json<T>(options?: JsonOptions): Serde<T | null>
 export function json(first?: StandardSchema | JsonOptions, second?: JsonOptions): Serde<unknown> {

@@ -1,6 +1,7 @@
 /**
- * Clients of brokers that are guests in a test's process: see `held.ts`. An open consumer reads ahead for ever, and an idle producer has its
- * deadlines; by themselves these keep no process alive either. What does is that somebody waits for what a method has promised.
+ * Clients of brokers that run inside a test's process: see `held.ts`. An open consumer prefetches forever, and an idle
+ * producer has timers, but neither keeps the process alive. Only a pending promise that one of their methods has
+ * returned does.
  */
 import { within } from '../base/wait.ts'
 import type { ClientArguments } from '../client/client-options.ts'

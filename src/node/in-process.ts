@@ -5,7 +5,7 @@
 import type { Clock, Network } from '../env/index.ts'
 import { InProcessNetwork } from '../env/memory/in-process-network.ts'
 
-/** Host names with this ending are listened on in-process, and by nobody else. */
+/** Host names with this suffix belong to in-process listeners only. */
 export const IN_PROCESS_SUFFIX = '.in-process'
 
 let shared: InProcessNetwork | null = null

@@ -62,13 +62,13 @@ async function loadFiles(): Promise<FileSystem> {
   return nodeEnv().files
 }
 
-/** What the attributes of a batch say. */
+/** The decoded attributes of a batch. */
 export interface BatchAttributes {
   /** `none`, a codec's name, or `unknown`. */
   readonly codec: string
   readonly isControl: boolean
   readonly isTransactional: boolean
-  /** Compaction has kept tombstones of it: `baseTimestamp` says until when (KIP-534). */
+  /** Whether compaction has kept tombstones in the batch. `baseTimestamp` is then their delete horizon (KIP-534). */
   readonly hasDeleteHorizon: boolean
 }
 
@@ -84,9 +84,9 @@ export function describeAttributes(attributes: number): BatchAttributes {
 const codecs = new CodecSet({ canWrite: false })
 
 /**
- * The records of a batch, inflated if need be.
+ * The records of a batch, decompressed if necessary.
  *
- * @throws {RecordError} When they are not what the header says.
+ * @throws {RecordError} If the records do not match the batch header.
  */
 export async function readBatchRecords(batch: Uint8Array): Promise<Iterable<RecordView>> {
   const missing = codecs.findMissing(attributesAt(batch, 0))

@@ -62,7 +62,7 @@ function checkUrl(url: string): string {
   try {
     protocol = new URL(url).protocol
   } catch {
-    // No URL at all, which is told as any other.
+    // The text is not a URL. It gets the same error as a URL with the wrong protocol.
   }
   if (protocol === 'ws:' || protocol === 'wss:') return url
   throw new TypeError(

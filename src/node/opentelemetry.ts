@@ -87,7 +87,10 @@ function startProcess(tracer: Tracer, message: ProcessTrace): Span {
   return span
 }
 
-/** Not from the active context, which is that of whoever started the loop. */
+/**
+ * Extracts the trace context from a record's headers. It ignores the active context, which belongs to the code that
+ * started the loop.
+ */
 function extractContext(headers: ProcessTrace['record']['headers']): Context {
   return propagation.extract(ROOT_CONTEXT, headers, {
     keys: () => headers.map(({ key }) => key),

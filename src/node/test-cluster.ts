@@ -47,8 +47,8 @@ const BROKERS_MAX = 9
 const REPLICAS = 3
 
 /**
- * Others take over sooner than in production, where a pause of seconds may be a busy machine: here all brokers pause
- * together.
+ * Timeouts for a faster failover than in production. There a pause of seconds may just be a busy machine, whereas here
+ * all brokers pause together.
  */
 const QUICK: Readonly<Record<string, string>> = {
   'broker.session.timeout.ms': '2000',
@@ -108,7 +108,7 @@ export class Cluster {
     const cluster = new Cluster({ ...options, settings }, brokers, secured?.security)
     try {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
-      // Each knows of itself that it lives: the newest image has all of them.
+      // Each broker's image shows that broker as live, so the newest image shows all of them.
       const running = cluster.brokers.flatMap(({ broker }) => broker ?? [])
       const endOffset = Math.max(...running.map(({ image }) => image.endOffset))
       await Promise.all(running.map((broker) => Promise.race([broker.inEffect(endOffset), broker.stopped])))
@@ -161,7 +161,7 @@ export class Cluster {
 
   /** The node ID of the partition's current leader, or null. */
   leaderOf(topic: string, partition = 0): number | null {
-    // The one that knows most: another may not have heard of the last election yet.
+    // Use the newest metadata image, because another broker may not have applied the last election yet.
     const images = this.brokers.flatMap(({ broker }) => (broker === null ? [] : [broker.image]))
     if (images.length === 0) return null
     const newest = images.reduce((a, b) => (b.endOffset > a.endOffset ? b : a))

@@ -1,4 +1,4 @@
-/** Reads the answers to administrative requests into what the application gets. Control plane. */
+/** Converts the responses to administrative requests into the results that the application gets. Control plane. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'

@@ -6,7 +6,7 @@ import { restoreFromBucket } from './admin-bucket.ts'
 import type { BucketRestoreOptions, BucketRestoreResult } from './admin-bucket.ts'
 import type { AdminRequests } from './admin-requests.ts'
 
-/** @param explain - Turns the registry's refusal into the error to throw. */
+/** @param explain - Converts the registry's error into the error to throw. */
 export async function restoreWithSchemas(
   requests: AdminRequests,
   options: BucketRestoreOptions,

@@ -112,7 +112,10 @@ export async function manageBucket(
   }))
 }
 
-/** The broker's message says more exactly what it attempted. */
+/**
+ * Throws for an error code. The broker's own description of the failed operation is preferred, because it is more
+ * exact.
+ */
 function checkOutcome(attempted: string, code: number, message: string | null): void {
   if (code !== 0) throw brokerError(/^Cannot .*?(?=: )/.exec(message ?? '')?.[0] ?? attempted, code, message)
 }

@@ -1,4 +1,7 @@
-/** What administration of brokers, replicas and the metadata quorum gives back. Absent is null; the wire's sentinels stay inside. */
+/**
+ * The results of administering brokers, replicas and the metadata quorum. An absent value is null, never a sentinel of
+ * the wire protocol.
+ */
 import type { AdminOptions, RecordDeletion, ValidatingOptions } from './admin-types.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
@@ -76,7 +79,7 @@ export interface LogDirDescription {
     readonly advice: string
     /** `topic-partition` of each affected partition that this broker knows of. */
     readonly partitions: readonly string[]
-    /** The broker has refused records for this cause within the last minute. */
+    /** Whether the broker has rejected records for this cause within the last minute. */
     readonly isRefusing: boolean
   }[]
   /** Tiered storage on this broker. Absent if it is off. */

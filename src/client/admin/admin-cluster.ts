@@ -15,7 +15,7 @@ import { checkDeletions } from './admin-records.ts'
 import type { AdminOptions, RecordDeletion } from './admin-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 
-/** Version from which fenced brokers can be asked for (KIP-1073). */
+/** The first version that can include fenced brokers (KIP-1073). */
 const FENCED_SINCE_VERSION = 2
 const METADATA_TOPIC = '__cluster_metadata'
 

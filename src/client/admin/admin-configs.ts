@@ -85,7 +85,8 @@ export async function alterConfigs(
       brokerId === null || isAbsent
         ? await requests.change('IncrementalAlterConfigs', 'Cannot alter configurations', options, () => body)
         : await requests.link(brokerId).request('IncrementalAlterConfigs', body, { signal: options.signal })
-    // If it refuses, this throws the error for an unreachable broker, whose code programs rely on.
+    // If the change for an absent broker is rejected, `link` throws the error for an unreachable broker, whose code
+    // programs rely on.
     if (isAbsent && answer.responses.some(({ errorCode }) => errorCode !== 0)) requests.link(brokerId)
     throwFailures(
       'Cannot alter configurations',

@@ -21,7 +21,7 @@ export interface FeatureDescription {
 }
 
 export interface DescribeFeaturesOptions extends AdminOptions {
-  /** The broker to ask, once. Default: any broker. */
+  /** The broker to query, without retries. Default: any broker. */
   readonly brokerId?: number | undefined
 }
 

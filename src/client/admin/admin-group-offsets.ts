@@ -1,7 +1,7 @@
 /**
- * Administration of what groups have committed: read, set and forgotten at their coordinators. Control plane.
+ * Reads, sets and deletes the committed offsets of groups at their coordinators. Control plane.
  *
- * Topics are named, not told by id: who sets offsets means the topics that have the names now.
+ * Topics are identified by name instead of ID, because an administrator means the topics that have those names now.
  */
 import { applicationMetadata } from '../offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
@@ -24,9 +24,9 @@ import type { OffsetToCommit } from '../cluster/commit-types.ts'
 /** Last versions of OffsetFetch and OffsetCommit that name topics. */
 const FETCH_BY_NAME_VERSION_MAX = 9
 const COMMIT_BY_NAME_VERSION_MAX = 9
-/** First version of OffsetFetch that asks about several groups, and only in that form (KIP-709). */
+/** The first version of OffsetFetch that takes a list of groups instead of a single group (KIP-709). */
 const FETCH_SEVERAL_SINCE_VERSION = 8
-/** Generation of who is no member. */
+/** The generation in a commit from a client that is not a group member. */
 const NOBODY = -1
 /** What one request commits, in bytes: well within what the coordinator's log takes in one batch, 1 MiB by default. */
 const COMMIT_BYTES_MAX = 262_144
@@ -120,7 +120,7 @@ export async function alterGroupOffsets(
     for (const { name, partitions } of topics) {
       for (const { partitionIndex, errorCode } of partitions) {
         if (errorCode === 0) continue
-        // Nobody is no member: so the group has some.
+        // The coordinator rejects a commit from a non-member only if the group has members.
         if (errorByCode(errorCode).name === 'UNKNOWN_MEMBER_ID')
           throw await nonEmptyError(requests, coordinator, attempted, options)
         const item = `${name}-${partitionIndex}`

@@ -1,4 +1,6 @@
-/** What administration of groups is given and gives back. Absent is null; the wire's sentinels stay inside. */
+/**
+ * The arguments and results of group administration. An absent value is null, never a sentinel of the wire protocol.
+ */
 import type { AdminOptions, ListingOptions } from './admin-types.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { CommittedOffset } from '../group/offsets.ts'

@@ -1,8 +1,9 @@
 /**
- * Administration of groups: which there are, who is in them, and their removal. Offsets: admin-group-offsets.ts. Control plane.
+ * Lists, describes and deletes groups. Their offsets are handled in admin-group-offsets.ts. Control plane.
  *
- * Every group is asked for at its coordinator, several groups at a time. What a coordinator cannot answer yet, or another one
- * must, is asked again until the time is over; so is a removal whose answer was lost: what is gone then counts as removed.
+ * Each group's request goes to its coordinator, several groups at a time. A request is retried until the timeout while
+ * the coordinator is loading or has moved. A deletion whose response was lost is retried too, and a group that no
+ * longer exists then counts as deleted.
  */
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -29,7 +30,10 @@ import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import type { CoordinatorKind } from '../cluster/group-coordinator.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 
-/** Groups that are asked about at a time: enough to keep every coordinator busy, few enough to hold up nothing else. */
+/**
+ * The number of groups with a request in flight: enough to keep every coordinator busy, and few enough not to delay
+ * other requests.
+ */
 const GROUPS_AT_ONCE = 32
 /** Members that an error names. */
 const NAMED_MEMBERS_MAX = 5
@@ -46,7 +50,7 @@ const NOT_OF_THIS_PROTOCOL: ReadonlySet<string> = new Set([
   'CLIENT_UNSUPPORTED_BY_BROKER',
 ])
 
-/** After a retriable failure all brokers are asked again, since groups move. */
+/** Lists the groups of all brokers. After a retriable failure, all brokers are queried again, because groups move. */
 export async function listGroups(
   requests: AdminRequests,
   options: ListGroupsOptions,
@@ -117,7 +121,7 @@ export async function groupsOf(
   return { ...answer, groups }
 }
 
-/** Brokers that do not tell the type have but one. */
+/** Converts a group type. A broker that reports no type has only classic groups. */
 function kindOf(type: string): GroupKind {
   const kind = type.toLowerCase()
   return kind === '' || kind === 'classic'
@@ -281,7 +285,7 @@ export async function deleteGroups(
   await forEachGroup(requests, 'Cannot delete groups', groupIds, options, async (coordinator) => {
     const { groupId } = coordinator
     const attempted = `Cannot delete group '${groupId}'`
-    // Whether it may have been done by a request whose answer was lost, or did not tell.
+    // Whether an earlier attempt may have deleted the group, because its response was lost or inconclusive.
     let isUnsure = false
     const code = await repeated(requests, coordinator, attempted, options, async (timeoutMs) => {
       const wasUnsure = isUnsure
@@ -302,14 +306,14 @@ export async function deleteGroups(
   })
 }
 
-/** What is told of a change that only an empty group allows: who is in it. */
+/** Builds the error for a change that requires an empty group. The message names the group's members. */
 export async function nonEmptyError(
   requests: AdminRequests,
   coordinator: GroupCoordinator,
   attempted: string,
   options: AdminOptions,
 ): Promise<ClientError> {
-  // Who is in it is a courtesy: what is told is that somebody is.
+  // The member list is optional: if it cannot be fetched, the error still reports that the group is not empty.
   const group = await describeGroup(requests, coordinator, options).catch(() => null)
   const members = group?.members ?? []
   const named = members.slice(0, NAMED_MEMBERS_MAX).map(describeMember).join(', ')
@@ -323,7 +327,7 @@ function describeMember({ clientId, clientHost, memberId, instanceId }: GroupMem
   return `${name} at ${clientHost.replace(/^\//, '')}`
 }
 
-/** Asks for each group at its coordinator; the results are in the order of the groups. */
+/** Runs `ask` for each group with its coordinator. The results are in the order of the groups. */
 export async function forEachGroup<T>(
   requests: AdminRequests,
   attempted: string,
@@ -365,7 +369,7 @@ export function repeated<T>(
   return coordinator.withRetries(attempted, { deadlineMs, signal: options.signal }, attempt)
 }
 
-/** The one answer to a question about one group. */
+/** Returns the single result of a request about one group. */
 export function only<T>(answers: readonly T[], attempted: string): T {
   const [first] = answers
   if (first !== undefined) return first

@@ -1,4 +1,4 @@
-/** Asks what the client's own user may do. Control plane. */
+/** Queries the permissions of the client's own user. Control plane. */
 import { Operation, ResourceType } from '../../security/acl.ts'
 import type { OperationName } from '../../security/acl.ts'
 import { checkObject, oneOf } from '../check-options.ts'
@@ -10,7 +10,7 @@ import type { AdminOptions } from './admin-types.ts'
 export interface PermissionQuery {
   readonly operation: Exclude<OperationName, 'ALL'>
   readonly resourceType: 'TOPIC' | 'GROUP' | 'TRANSACTIONAL_ID' | 'CLUSTER'
-  /** Omit it for the cluster, or to ask about any topic, existing or not. */
+  /** Omit it for the cluster, or to check for any topic, existing or not. */
   readonly resourceName?: string | undefined
 }
 

@@ -1,4 +1,4 @@
-/** Administration of who votes in the metadata quorum (KIP-853). Control plane. */
+/** Adds and removes voters of the metadata quorum (KIP-853). Control plane. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { describeQuorum } from './admin-cluster.ts'
 import type { AdminRequests } from './admin-requests.ts'
@@ -6,7 +6,7 @@ import type { AdminOptions, ValidatingOptions } from './admin-types.ts'
 import { brokerError, ClientError } from '../client-error.ts'
 import { pause } from '../backoff.ts'
 
-/** A leader of the quorum that was elected this moment knows all who follow after so long, in ms: they ask twice a second. */
+/** How long a newly elected quorum leader needs to learn of all its followers, in ms. They fetch twice a second. */
 const FOLLOWERS_KNOWN_MS = 3000
 /** Between two looks, in ms. */
 const LOOK_MS = 100
@@ -60,7 +60,7 @@ export async function directoryOf(
   const deadlineMs = clock.monotonicMs() + Math.min(FOLLOWERS_KNOWN_MS, requests.timeoutMs(options))
   for (;;) {
     const { voters, observers } = await describeQuorum(requests, options)
-    // A node whose disk was replaced is there twice; the one that asked last is the one that lives.
+    // A node whose disk was replaced is listed twice. The entry with the latest fetch is the running one.
     const [found] = [...observers, ...voters]
       .filter((replica) => replica.nodeId === nodeId)
       .sort((a, b) => (b.lastFetchTimestamp ?? -1) - (a.lastFetchTimestamp ?? -1))

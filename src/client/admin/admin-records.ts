@@ -151,7 +151,7 @@ export async function listOffsetRanges(
   checkPartitions('Cannot look up offsets', partitions)
   const at = (timestamp: number): OffsetQuery[] =>
     partitions.map(({ topic, partition }) => ({ topic, partition, timestamp }))
-  // One look-up for both ends: what a silent leader costs, it costs once.
+  // Look up both ends in one call, so that an unresponsive leader delays the result only once.
   const answers = await lookUp(requests, [...at(EARLIEST), ...at(LATEST)], options)
   return partitions.map(({ topic, partition }, index) => ({
     topic,

@@ -1,4 +1,4 @@
-/** Administration of replicas: who leads, where they are, how far each is. Control plane. */
+/** Administration of replicas: their leaders, their placement and their progress. Control plane. */
 import { checkPartitions } from '../check-options.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 import { failuresOf } from './admin-answers.ts'
@@ -68,7 +68,7 @@ export async function alterPartitionReassignments(
   }))
   const { allowReplicationFactorChange = true } = options
   const answer = await requests.change('AlterPartitionReassignments', attempted, options, (timeoutMs) => ({
-    // Left out where it says what older versions mean, too, which have no room for it.
+    // Omit the field when it is true: older versions lack it, and behave as if it were true.
     ...(allowReplicationFactorChange ? {} : { allowReplicationFactorChange }),
     topics,
     timeoutMs,
@@ -117,7 +117,7 @@ export async function listPartitionReassignments(
   )
 }
 
-/** Asks every broker that holds one of them; what a broker does not tell is null. */
+/** Queries every broker that holds one of the replicas. A value that a broker does not report is null. */
 export async function describeReplicas(
   requests: AdminRequests,
   topics: readonly TopicDescription[],
@@ -140,7 +140,7 @@ export async function describeReplicas(
   const told = new Map<string, { readonly sizeBytes: number; readonly offsetLag: number | null }>()
   const asked = Promise.all(
     brokerIds.map(async (brokerId) => {
-      // A broker that is down, or gone since: its replicas stay unknown, and the caller is told so by null.
+      // If a broker is down or has been removed, the values of its replicas stay null.
       const dirs = await logDirsOf(requests, brokerId, options).catch((): LogDirDescription[] => [])
       for (const { partitions } of dirs)
         for (const one of partitions)

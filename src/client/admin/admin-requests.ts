@@ -1,7 +1,7 @@
 /**
- * How administration asks: who gets a request, and when it is sent again. A request is repeated only while it is sure that
- * nothing was done: the broker could not be reached, or answered that it is not the controller. Requests that only read are
- * also asked again, of another broker, when a connection breaks. Control plane.
+ * Routes and retries administrative requests. A request that changes something is retried only if it certainly had no
+ * effect: the broker was unreachable, or responded that it is not the controller. A read-only request is also retried,
+ * at another broker, when its connection breaks. Control plane.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { wasSentToWrongBroker } from './admin-answers.ts'
@@ -16,12 +16,15 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { awaitPartitions, tryRefresh } from '../cluster/stale-metadata.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
-/** Room that the request's time-out leaves the answer to come back after the cluster's own time is over, in ms. */
+/**
+ * The margin that the request timeout adds to the operation's timeout at the broker, so that the response can still
+ * arrive, in ms.
+ */
 export const ANSWER_GRACE_MS = 5_000
 
 /** Nothing was sent. */
 const UNSENT: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT'])
-/** There was no answer; a request that only reads may go to another broker. */
+/** The errors for which no response arrived. A read-only request may then be retried at another broker. */
 const UNANSWERED: ReadonlySet<string> = new Set(['CLIENT_CANNOT_CONNECT', 'CLIENT_DISCONNECTED'])
 
 export class AdminRequests {
@@ -37,10 +40,11 @@ export class AdminRequests {
   }
 
   /**
-   * Sends what the controller decides to it (any broker forwards) until it is done, refused, or the time is over.
+   * Sends a change to the controller, directly or through a broker that forwards it. It retries until the change
+   * succeeds, is rejected or times out.
    *
-   * @param bodyFor - The request, given the ms that are left for it, and the connection it goes to.
-   * @param expectedMs - How long the controller may take. A check on it would wait behind the request, and time out.
+   * @param bodyFor - Builds the request from the remaining time in ms and the connection.
+   * @param expectedMs - How long the controller may take. A liveness check would wait behind the request, and time out.
    */
   async change<A extends ApiName>(
     api: A,
@@ -60,9 +64,10 @@ export class AdminRequests {
   }
 
   /**
-   * Asks any broker for what it knows, or finds out from the controller; an answer that comes too late is not waited for.
+   * Sends a read-only request to any broker, which may forward it to the controller. It does not wait for a response
+   * beyond the timeout.
    *
-   * @param bodyFor - The request, given the ms that are left for it, and the connection it goes to.
+   * @param bodyFor - Builds the request from the remaining time in ms and the connection.
    */
   async ask<A extends ApiName>(
     api: A,
@@ -119,7 +124,7 @@ export class AdminRequests {
     return Math.min(leftMs, this.cluster.config.requestTimeoutMs)
   }
 
-  /** The way to one broker. @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that id. */
+  /** The link to one broker. @throws {ClientError} `CLIENT_BAD_ARGUMENT` if no live broker has that ID. */
   link(brokerId: number): BrokerLink {
     const link = this.cluster.findLink(brokerId, 'requests')
     if (link !== null) return link
@@ -130,7 +135,10 @@ export class AdminRequests {
     )
   }
 
-  /** A broker that is there: the controller, if it is not silent and `isAnyone` does not say that it was tried. */
+  /**
+   * Returns a connection to a responsive broker. It prefers the controller, unless that is unresponsive or `isAnyone`
+   * is set after a failed attempt.
+   */
   async #present(isAnyone: boolean, signal: AbortSignal | undefined): Promise<ReadyLink> {
     const { cluster } = this
     const first = isAnyone ? [] : [await cluster.controllerLink(signal)]
@@ -151,7 +159,8 @@ export class AdminRequests {
     const { cluster } = this
     const { clock } = cluster.ports
     const { signal } = options
-    // A cluster that never was there is told at once, after `bootstrapTimeoutMs`; only one that was is tried again.
+    // A cluster that was never reached is reported after `bootstrapTimeoutMs`. The retries below apply only to one that
+    // was reached.
     await cluster.connect(signal)
     const deadlineMs = clock.monotonicMs() + this.timeoutMs(options)
     let hasFailed = false

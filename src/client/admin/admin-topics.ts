@@ -187,7 +187,7 @@ export async function createPartitions(
   await requests.discover(added, options).catch(() => undefined)
 }
 
-/** A topic as either request tells it. */
+/** A topic as either of the two requests describes it. */
 interface DescribedTopic {
   readonly name: string | null
   readonly errorCode: number
@@ -217,7 +217,7 @@ async function describedTopics(
       for (const { name, errorCode, topicId, isInternal, partitions } of page.topics) {
         const described = partitions.map(describePartition)
         const before = found.get(name ?? '')
-        // A topic that was deleted and made anew between two pages begins anew here, too.
+        // If the topic was deleted and recreated between two pages, discard the partitions from the earlier page.
         if (before?.topicId === topicId) before.partitions.push(...described)
         else found.set(name ?? '', { name, errorCode, topicId, isInternal, partitions: described })
       }

@@ -1,4 +1,7 @@
-/** What administration is given and gives back. Absent in an answer is null; the wire's sentinels stay inside. */
+/**
+ * The arguments and results of administration. An absent value in a result is null, never a sentinel of the wire
+ * protocol.
+ */
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /** Options of every admin call. */

@@ -202,7 +202,10 @@ export class Admin {
     return calls.deleteRecords(this.#checked('deleteRecords', options, deletions), deletions, options)
   }
 
-  /** Lists the transactional IDs of all running coordinators, sorted by ID. `onIncomplete` is told if some have none. */
+  /**
+   * Lists the transactional IDs of all running coordinators, sorted by ID. `onIncomplete` is called if some have no
+   * coordinator.
+   */
   async listTransactions(options: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
     return (await loadModule(() => import('./admin-transactions.ts'))).listTransactions(
       this.#checked('listTransactions', options),
@@ -349,7 +352,7 @@ export class Admin {
 
   /**
    * Lists the groups of all coordinators, sorted by ID. It fails if a coordinator does not respond. Groups that have no
-   * coordinator are left out, and `onIncomplete` is told.
+   * coordinator are left out, and `onIncomplete` is called.
    *
    * @throws {ClientError} `COORDINATOR_LOAD_IN_PROGRESS` and others; `failures` names the brokers.
    */

@@ -107,7 +107,7 @@ function fetchFrom(
   options: AdminOptions,
 ): Promise<Fetched | null> {
   return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
-    // A leader from before the cut must not answer.
+    // Send at least the cut's leader epoch, so that an earlier leader rejects the fetch.
     const currentLeaderEpoch = Math.max(
       leaderEpoch,
       requests.cluster.findPartition(topic, partition)?.leaderEpoch ?? -1,

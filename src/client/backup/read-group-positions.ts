@@ -1,6 +1,6 @@
 /**
- * Reads the positions of all groups of a cluster. Each broker lists its groups and is then asked for many of them at once
- * (KIP-709), so the round trips do not grow with the number of groups. Control plane.
+ * Reads the positions of all groups of a cluster. Each broker lists its groups, and one request then fetches the
+ * offsets of many of them (KIP-709), so the round trips do not grow with the number of groups. Control plane.
  */
 import type { ListingCoverage } from '../../protocol/messages/list-groups.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
@@ -62,7 +62,10 @@ const LAST_ATTEMPT_MS = 5000
 const SEVERAL_SINCE_VERSION = 8
 const BY_NAME_VERSION_MAX = 9
 
-/** Offsets in open transactions are not awaited. After a retriable failure all brokers are asked again, since groups move. */
+/**
+ * Offsets in open transactions are not awaited. After a retriable failure, all brokers are queried again, because
+ * groups move.
+ */
 export async function readGroupPositions(
   requests: AdminRequests,
   query: PositionQuery,

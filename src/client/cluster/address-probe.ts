@@ -1,8 +1,12 @@
 /**
- * Looks for a broker with a live session while the metadata comes from a broker that is cut off. Such a broker does not list the
- * brokers that were stopped when it lost contact. It also keeps responding, so an update never reaches the unlisted addresses.
+ * Probes unlisted addresses for a healthy broker while the client's metadata comes from a cut-off broker (a broker that
+ * has lost its session with the controller).
  *
- * Each probe has a connection of its own. It therefore delays no request, and a load balancer can choose another broker for it.
+ * A normal metadata update would not find that broker. The cut-off broker does not list the brokers that were stopped
+ * when it lost contact. It also keeps responding, so the update never falls back to the unlisted addresses.
+ *
+ * Each probe has its own connection. A probe therefore delays no other request, and a load balancer can route it to
+ * another broker.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -10,13 +14,16 @@ import type { Address } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 import { findOtherCluster } from './cluster-identity.ts'
 
-/** The least time between probes of one address: after a failure, and after a response, which has cost a broker a login. */
+/**
+ * The minimum time between two probes of one address, in ms. The pause is longer after a response than after a failure,
+ * because a successful probe costs the broker a login.
+ */
 const PAUSE_AFTER_FAILURE_MS = 1000
 const PAUSE_AFTER_RESPONSE_MS = 10_000
 
 type MetadataResponse = ResponseOf<'Metadata'>
 
-/** A response of a broker with a live session, without topics. */
+/** The Metadata response, without topics, of a probed broker that has a live session with the controller. */
 export interface ProbeResult {
   readonly address: Address
   readonly response: MetadataResponse
@@ -26,7 +33,7 @@ export class AddressProbe {
   readonly #clock: Clock
   readonly #createLink: (address: Address) => BrokerLink
   readonly #links = new Set<BrokerLink>()
-  /** By URL, on the monotonic clock. Infinite while a probe is in flight. */
+  /** The earliest time of the next probe of each URL, on the monotonic clock. Infinity while a probe is in flight. */
   readonly #notBeforeMs = new Map<string, number>()
 
   constructor(clock: Clock, createLink: (address: Address) => BrokerLink) {
@@ -34,7 +41,10 @@ export class AddressProbe {
     this.#createLink = createLink
   }
 
-  /** Probes the addresses that are due. Resolves with the first result, or with null. Never rejects. */
+  /**
+   * Probes the addresses whose pause has ended. Resolves with the first response of a healthy broker, or with null if
+   * there is none. Never rejects.
+   */
   find(addresses: readonly Address[]): Promise<ProbeResult | null> {
     const nowMs = this.#clock.monotonicMs()
     for (const [url, notBeforeMs] of this.#notBeforeMs)
@@ -50,12 +60,15 @@ export class AddressProbe {
     })
   }
 
-  /** Ends the probes in flight without a result. */
+  /** Cancels the probes in flight. They produce no result. */
   stop(): void {
     for (const link of this.#links) link.close()
   }
 
-  /** Null after a failure, which the requests that wait for the cluster report themselves. */
+  /**
+   * Sends one Metadata request on a new connection, and returns null if it fails. The error is dropped, because the
+   * application's own requests already report an unreachable cluster.
+   */
   async #request(address: Address): Promise<MetadataResponse | null> {
     const link = this.#createLink(address)
     this.#links.add(link)

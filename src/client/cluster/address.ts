@@ -1,27 +1,28 @@
 /**
- * Addresses: what the application gives as bootstrap list, and what brokers announce of themselves in Metadata.
+ * Parses the bootstrap list, and builds the addresses of the brokers that a Metadata response lists.
  *
  *   bootstrap := address [',' address] …
  *   address   := host [':' port] | 'tcp://' host ':' port | ('ws' | 'wss') '://' host [':' port] [path] | 'in-process://' name
  *
- * A broker announces host and port only; the transport and, for WebSocket, the path are those of the bootstrap address.
+ * A broker advertises only a host and a port. The transport and the WebSocket path are taken from the bootstrap
+ * address.
  */
 import { ClientError } from '../client-error.ts'
 
-/** Kafka's port, for an address without one. */
+/** Kafka's default port, used for a TCP address without a port. */
 const DEFAULT_PORT = 9092
 
 export interface Address {
-  /** As `Network.connect` takes it. */
+  /** The URL to pass to `Network.connect`. */
   readonly url: string
-  /** For messages: as the application wrote it, or as the broker announced it. */
+  /** The address as error messages show it: as the application wrote it, or as the broker advertised it. */
   readonly label: string
 }
 
 const FORM = /^(?:(tcp|wss?|in-process):\/\/)?(\[[^\]]+\]|[^/:[\]\s]+)(?::(\d{1,5}))?(\/\S*)?$/
 
 /**
- * Reads a bootstrap list.
+ * Parses a bootstrap list.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
@@ -34,7 +35,7 @@ export function parseBootstrap(bootstrap: string | readonly string[]): readonly 
   return addresses
 }
 
-/** The address of a broker that Metadata names, reached the way `bootstrap` was. */
+/** Builds the address of a broker from its advertised host and port, with the transport and path of `bootstrap`. */
 export function brokerAddress(bootstrap: Address, host: string, port: number): Address {
   const [, scheme = 'tcp', , , path = ''] = FORM.exec(bootstrap.url)!
   if (scheme === 'in-process') return { url: `in-process://${host}`, label: `in-process://${host}` }

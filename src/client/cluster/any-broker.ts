@@ -1,6 +1,7 @@
 /**
- * Questions that any broker answers, asked of one after the other: the next one as soon as one failed or has been silent for a
- * while. So a broker that hangs costs that while, not the time-out.
+ * Sends a request that any broker can handle. The brokers are tried in turn, and the next broker is tried as soon as
+ * the previous one has failed or has not responded for `HEDGE_PATIENCE_MS`. A broker that hangs therefore costs that
+ * delay instead of the request timeout.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import type { BrokerLink, ReadyLink, RequestOptions } from './broker-link.ts'
@@ -11,9 +12,11 @@ import { hedged } from './hedge.ts'
 import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 
 /**
- * @param bodyFor - The question, given the connection that it goes to. It may be answered by several: it changes nothing, or
- *   nothing that matters when it is done twice.
- * @throws {ClientError} When every broker failed: what is final if there is such a failure, else the first.
+ * Sends the request to the listed brokers in turn, and returns the first response.
+ *
+ * @param bodyFor - Builds the request for a connection. Several brokers may receive the request, so it must be
+ *   read-only or idempotent.
+ * @throws {ClientError} If every broker has failed: the first non-retriable error, or else the first error.
  */
 export async function askAnyBroker<A extends ApiName>(
   cluster: Cluster,
@@ -27,18 +30,23 @@ export async function askAnyBroker<A extends ApiName>(
     return await firstOf(cluster, links, async (link) => {
       const ready = await link.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // A broker that is cut off handles such requests without an error.
+      // Check the age of the metadata. A broker that is cut off from the controller handles such requests without an
+      // error, so only a metadata update reveals its state.
       cluster.metadata.keepFresh(cluster.ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     })
   } catch (error) {
-    // Every known address may be stale, and only a refresh falls back to the bootstrap list.
+    // Update the metadata: every listed address may be stale, and only an update falls back to the bootstrap list.
     if (error instanceof ClientError && error.retriable) cluster.metadata.updateSoon('request failed')
     throw error
   }
 }
 
-/** What the first of several brokers gave. @throws {ClientError} As `askAnyBroker`. */
+/**
+ * Runs `attempt` on the links in turn, and returns the first successful result.
+ *
+ * @throws {ClientError} As `askAnyBroker`.
+ */
 export async function firstOf<T>(
   cluster: Cluster,
   links: Iterable<BrokerLink>,

@@ -1,13 +1,15 @@
 /**
- * Every address at which the client may find its cluster, and the order in which it tries them:
+ * The addresses at which the client may find its cluster, in the order in which a metadata update tries them:
  *
- * 1. The brokers that the metadata lists. Responsive ones come before silent ones, trusted ones before suspects, and connected
- *    ones before the rest.
+ * 1. The brokers that the current metadata lists. Responsive brokers come before unresponsive ones, trusted brokers
+ *    before suspects, and connected brokers before the rest.
  * 2. The bootstrap addresses.
- * 3. The brokers that earlier metadata listed. A stopped broker is not listed, and may be the only one left after it starts again.
+ * 3. Former brokers, which earlier metadata listed. A stopped broker is not listed, but may be the only broker left
+ *    after it restarts.
  *
- * A suspect is a broker whose metadata may be stale: it gave a response that the metadata contradicts, or reported that it is cut
- * off from the controller. Suspects take turns, and a current response of any broker clears them.
+ * A suspect is a broker whose metadata may be stale. A broker becomes a suspect when its response contradicts the
+ * metadata, or when it reports that it is cut off from the controller. The broker that was suspected longest ago is
+ * tried first, so suspects rotate. Metadata from any broker that is not cut off clears the suspects.
  */
 import type { Env } from '../../env/index.ts'
 import type { Address } from './address.ts'
@@ -15,9 +17,15 @@ import { brokerAddress } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 import type { LinkPool } from './link-pool.ts'
 
-/** Each former broker that does not respond delays a failing update by a second. The most recent ones are kept. */
+/**
+ * How many former (no longer listed) brokers are remembered; the most recent ones are kept. The number is small,
+ * because each one that does not respond delays a failing metadata update by a second.
+ */
 const FORMER_BROKERS_MAX = 8
-/** After this long, the address of a former broker more likely belongs to another server, which should get no login. */
+/**
+ * How long the address of a former broker is remembered, in ms. Later the address more likely belongs to another
+ * server, which should not receive the client's credentials.
+ */
 const FORMER_BROKER_MS = 3_600_000
 
 export interface NodeInfo {
@@ -27,13 +35,14 @@ export interface NodeInfo {
   readonly rack: string | null
   readonly address: Address
   /**
-   * The key of the broker's connections: its URL, and its ID if other brokers have the same URL. That URL is then a gateway to all of
-   * them. Each broker still has connections of its own, so that a slow one delays no other.
+   * The key of the broker's connections in the `LinkPool`. It is the broker's URL, followed by the broker ID if several
+   * brokers share that URL, as they do behind a gateway. Each broker thus has its own connections, and a slow broker
+   * delays no other.
    */
   readonly way: string
 }
 
-/** A broker as a response lists it. */
+/** A broker as a Metadata, Produce or Fetch response lists it. */
 export interface Endpoint {
   readonly nodeId: number
   readonly host: string
@@ -51,13 +60,23 @@ export class BrokerDirectory {
   readonly #pool: LinkPool
   readonly #ports: Pick<Env, 'clock' | 'random'>
   #nodes: ReadonlyMap<number, NodeInfo> = new Map()
-  /** By broker ID, oldest first. The time is on the monotonic clock. */
+  /**
+   * The brokers that are no longer listed, by broker ID, oldest first. `untilMs` is the expiry, on the monotonic clock.
+   */
   readonly #former = new Map<number, { readonly address: Address; readonly untilMs: number }>()
-  /** URLs that several brokers have, or had while one still has it: a connection in use keeps its key. */
+  /**
+   * The URLs that several brokers share. A URL stays in the set as long as one listed broker has it, so that the pool
+   * key of a connection in use does not change.
+   */
   #sharedUrls: ReadonlySet<string> = new Set()
-  /** The bootstrap address that last supplied metadata. It gives the transport and the path of the listed brokers. */
+  /**
+   * The bootstrap address that last supplied metadata. The addresses of the listed brokers take their transport and
+   * path from it.
+   */
   #template: Address
-  /** By key: the value of `suspicionCount` when the broker was last suspected. */
+  /**
+   * The brokers whose metadata may be stale, by pool key. The value is `suspicionCount` at the broker's last suspicion.
+   */
   readonly #suspects = new Map<string, number>()
   #suspicionCount = 0
 
@@ -80,7 +99,11 @@ export class BrokerDirectory {
     return this.#bootstrap.some((address) => address.url === url)
   }
 
-  /** @returns Whether the broker was trusted until now. */
+  /**
+   * Marks a broker's metadata as possibly stale, so that updates try other brokers first.
+   *
+   * @returns False if the broker already was a suspect.
+   */
   suspect(link: BrokerLink): boolean {
     const key = this.#pool.keyOf(link)
     const wasTrusted = !this.#suspects.has(key)
@@ -88,12 +111,20 @@ export class BrokerDirectory {
     return wasTrusted
   }
 
-  /** @param upToCount - `suspicionCount` when the current response was requested. Later suspicions stay. */
+  /**
+   * Trusts the suspects again, after an update from a broker that is not cut off.
+   *
+   * @param upToCount - `suspicionCount` when that update began. Brokers that were suspected later remain suspects.
+   */
   clearSuspects(upToCount: number): void {
     for (const [key, count] of this.#suspects) if (count <= upToCount) this.#suspects.delete(key)
   }
 
-  /** Replaces the listed brokers. @param source - The address that supplied them. */
+  /**
+   * Replaces the listed brokers.
+   *
+   * @param source - The address that supplied the list.
+   */
   setBrokers(endpoints: readonly Endpoint[], source: Address | null): void {
     this.#template = this.#bootstrap.find(({ url }) => url === source?.url) ?? this.#template
     const found = endpoints.map(({ nodeId: id, host, port, rack }) => ({
@@ -119,7 +150,10 @@ export class BrokerDirectory {
     )
   }
 
-  /** Adds brokers or changes their addresses, and keeps the other brokers for which `isKept` holds. */
+  /**
+   * Adds brokers or updates their addresses. A listed broker that is not in `endpoints` stays only if `isKept` returns
+   * true.
+   */
   mergeBrokers(
     endpoints: readonly Endpoint[],
     source: Address | null,
@@ -131,9 +165,9 @@ export class BrokerDirectory {
   }
 
   /**
-   * Forgets the address of a former broker, because another server has it now.
+   * Forgets the address of a former broker, because another server now listens there.
    *
-   * @returns False if the address is also listed or a bootstrap address.
+   * @returns False if the address is kept, because it is also a listed address or a bootstrap address.
    */
   forgetFormer({ address, key }: Candidate): boolean {
     if (this.isBootstrap(address) || this.#listedKeys().has(key)) return false
@@ -141,14 +175,17 @@ export class BrokerDirectory {
     return true
   }
 
-  /** Forgets everything but the bootstrap addresses. */
+  /** Forgets all brokers and suspects. Only the bootstrap addresses remain. */
   clear(): void {
     this.#nodes = new Map()
     this.#former.clear()
     this.#suspects.clear()
   }
 
-  /** Closes the links of brokers that are no longer listed. A bootstrap address keeps its links unless it is silent. */
+  /**
+   * Closes the links to brokers that are no longer listed. A bootstrap address keeps its links unless it is
+   * unresponsive.
+   */
   closeUnlistedLinks(): void {
     const listed = this.#listedKeys()
     const silent = this.#pool.silentKeys()
@@ -159,7 +196,10 @@ export class BrokerDirectory {
       if (!listed.has(key) && !isSpared(key)) this.#suspects.delete(key)
   }
 
-  /** Whether a listed broker refuses connections, while another broker has one and can report its replacement. */
+  /**
+   * Whether a failover is expected: a listed broker refuses connections, and the client is connected to another broker
+   * that can report the new leaders.
+   */
   awaitsFailover(): boolean {
     const connected = this.#pool.connectedKeys()
     const unreachable = this.#pool.unreachableKeys()
@@ -168,7 +208,10 @@ export class BrokerDirectory {
     )
   }
 
-  /** The listed brokers, the most promising first. Ties go by the end of the link's backoff, and then at random. */
+  /**
+   * The listed brokers in the order in which to try them: responsive, then trusted, then connected brokers first. Ties
+   * are broken by the end of the link's reconnect backoff, and then at random.
+   */
   rankListed(): (Candidate & { readonly link: BrokerLink })[] {
     const silent = this.#pool.silentKeys()
     const ranked = Array.from(this.#nodes.values(), ({ address, way: key }) => ({
@@ -188,14 +231,17 @@ export class BrokerDirectory {
     )
   }
 
-  /** All addresses, the most promising first. */
+  /** All addresses in the order in which to try them: listed brokers, bootstrap addresses, former brokers. */
   rankAll(): Candidate[] {
     const listed = this.#listedKeys()
     const others = this.#otherAddresses().filter(({ url }) => !listed.has(url))
     return [...this.rankListed(), ...others.map((address) => ({ address, key: address.url }))]
   }
 
-  /** The addresses that may lead to a broker that is not listed. A listed WebSocket address can be a load balancer, and so counts. */
+  /**
+   * The bootstrap and former addresses that may lead to a broker that is not listed. A WebSocket bootstrap address is
+   * included even if it is listed, because it can be a load balancer.
+   */
   unlistedAddresses(): Address[] {
     const listed = new Set(Array.from(this.#nodes.values(), ({ address }) => address.url))
     return this.#otherAddresses().filter(
@@ -207,7 +253,7 @@ export class BrokerDirectory {
     return new Set(Array.from(this.#nodes.values(), ({ way }) => way))
   }
 
-  /** The bootstrap addresses and those of former brokers, each once. */
+  /** The bootstrap addresses, followed by those of former brokers, without duplicates. */
   #otherAddresses(): Address[] {
     const nowMs = this.#ports.clock.monotonicMs()
     const former = [...this.#former.values()].flatMap(({ address, untilMs }) =>

@@ -1,12 +1,15 @@
 /**
- * The link to one broker. It connects on first use, negotiates versions, checks the cluster's ID, reconnects after a loss, and turns
- * every failure into a `ClientError`.
+ * The link to one broker: a connection that is opened on first use, and reopened after it is lost. The link negotiates
+ * API versions, authenticates, checks the cluster ID, and turns every failure into a `ClientError`.
  *
  * Invariants:
- * - There is at most one connection and one connection attempt at a time. A backoff follows each failed attempt.
- * - A connection is used only if its broker belongs to the owner's cluster, because another cluster can take over an address.
- * - Only a denied request is repeated here, with a new token.
- * - A broker that owes a response or a connection is reported as silent within `SILENCE_MS`.
+ * - A link has at most one connection and one connection attempt at a time. A backoff follows each failed attempt.
+ * - A connection is used only if its broker belongs to the client's cluster, because another cluster can take over an
+ *   address.
+ * - The link retries a request only after an authorization error, with a new OAuth token. Callers handle all other
+ *   retries.
+ * - A broker that does not respond to a request or a connection attempt is reported as silent (unresponsive) within
+ *   `SILENCE_MS`.
  */
 import { PACKAGE_VERSION } from '../../base/build-info.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -30,55 +33,71 @@ import { isRepeatableDenial } from './denied-requests.ts'
 import { IDLE_MS, IdleCheck } from './idle-check.ts'
 import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
 
-/** How the client presents itself (KIP-511); the version is the package's. */
+/** The software name and version that the client sends in ApiVersions (KIP-511). The version is that of the package. */
 export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: PACKAGE_VERSION }
 
-/** Versions of ApiVersions that are tried: ours, the one the broker names, and 0, which every broker has. */
+/**
+ * How many versions of ApiVersions a handshake tries: the client's, the one that the broker offers, and version 0,
+ * which every broker supports.
+ */
 const HANDSHAKE_ATTEMPTS_MAX = 3
 
 /**
- * Versions of ApiVersions for a server that closes the connection instead of responding with UNSUPPORTED_VERSION: the last one
- * before Kafka 3.9, and the one that every broker has.
+ * The versions of ApiVersions to try if a server closes the connection instead of responding with UNSUPPORTED_VERSION.
+ * Version 3 is the last one before Kafka 3.9, and every broker supports version 0.
  */
 const FALLBACK_VERSIONS = [3, 0] as const
-/** A server that has accepted the latest version is probably restarting, so only every so many failures try the others. */
+/**
+ * Only one in this many failed connection attempts tries `FALLBACK_VERSIONS` at a server that has accepted the latest
+ * version before. Such a server is probably just restarting.
+ */
 const FALLBACK_EVERY = 8
 
-/** The first version of Metadata with the cluster's ID. */
+/** The first version of Metadata whose response has the cluster ID. */
 const CLUSTER_ID_SINCE_VERSION = 2
 
-/** One early close can be a restart. This many in a row count as a rejection of the client certificate. */
+/**
+ * After this many consecutive connections that the broker closed before its first response, the client certificate
+ * counts as rejected. A single such close can be a restart.
+ */
 const EARLY_CLOSES_MAX = 3
 
-/** APIs from this key on are Millrace's own. */
+/** The lowest API key of Millrace's own APIs, which Kafka does not have. */
 const OWN_API_KEY_MIN = 1000
 
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 
 export interface RequestOptions {
-  /** Default: the client's `requestTimeoutMs`. Counts from when the request is sent. */
+  /** The request timeout in ms, counted from when the request is sent. Default: the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number
-  /** How long the request itself lets the broker wait with its answer, in ms. Default 0. */
+  /** How long the request allows the broker to delay its response, as a long poll does, in ms. Default 0. */
   readonly expectedMs?: number
   readonly signal?: AbortSignal | undefined
-  /** Highest version to use, when the request holds what later ones lack. */
+  /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
-  /** Whether a denial is returned without trying a new token. @internal */
+  /**
+   * Returns true if a response with an authorization error is to be returned without a retry with a new token.
+   *
+   * @internal
+   */
   readonly isDenialFinal?: (response: never) => boolean
 }
 
-/** The cluster that a link belongs to. @internal */
+/** What a link needs from the `Cluster` that owns it. @internal */
 export interface LinkOwner {
-  /** Null accepts a broker of any cluster. */
+  /** The ID of the client's cluster. While it is null, the link accepts a broker of any cluster. */
   clusterId(): string | null
-  /** The address leads to another cluster. Resolves when the owner has decided whether to move there. Never rejects. */
+  /**
+   * Called when the link's address leads to another cluster. Resolves when the owner has decided whether to switch to
+   * that cluster. Never rejects.
+   */
   onOtherCluster(): Promise<void>
   onResponse(): void
 }
 
 export class BrokerLink {
   readonly address: Address
-  /** @internal */
+  /** The cluster that created the link. @internal */
   owner: LinkOwner | null = null
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
@@ -87,20 +106,25 @@ export class BrokerLink {
   #ready: ReadyLink | null = null
   #connecting: Promise<ReadyLink> | null = null
   #isRetired = false
-  /** The last connection closed without a response to anything but ApiVersions. */
+  /** Whether the last connection closed after responding only to ApiVersions, as a listener that requires SASL does. */
   #mayRequireSasl = false
   #failureCount = 0
-  /** The last connection began with the latest version of ApiVersions. */
+  /** Whether the broker accepted the latest version of ApiVersions on the last connection. */
   #acceptsLatestVersion = false
-  /** Consecutive connections with a client certificate that the broker closed before its first response. */
+  /**
+   * The number of consecutive connections with a client certificate that the broker closed before its first response.
+   */
   #earlyCloseCount = 0
   #notBeforeMs = 0
   readonly #watchers = new Set<() => void>()
-  /** When the attempt to connect began that is under way, on the monotonic clock. */
+  /** When the current connection attempt began, on the monotonic clock; null if there is none. */
   #openingSinceMs: number | null = null
-  /** Called when the broker is silent, and again after each `SILENCE_MS` more. Set by the owner. */
+  /**
+   * Called when the broker has not responded for `SILENCE_MS`, and again after each further `SILENCE_MS`. Set by the
+   * owner.
+   */
   onSilent: () => void = () => undefined
-  /** Called when a connection attempt fails for the first time since the last success. Set by the owner. */
+  /** Called at the first failed connection attempt after a successful one. Set by the owner. */
   onUnreachable: () => void = () => undefined
 
   constructor(ports: ClientPorts, config: ClientConfig, address: Address, monitor: Monitor) {
@@ -110,17 +134,17 @@ export class BrokerLink {
     this.address = address
   }
 
-  /** The connection, or null when there is none now. */
+  /** The open connection, or null if there is none. */
   get ready(): ReadyLink | null {
     return this.#ready
   }
 
-  /** Closed for good. */
+  /** Whether the link is closed permanently. */
   get isClosed(): boolean {
     return this.#closing.signal.aborted
   }
 
-  /** The broker owes an answer, or a connection, and has said nothing for `SILENCE_MS`. */
+  /** Whether a request or a connection attempt is pending, and the broker has not responded for `SILENCE_MS`. */
   get isSilent(): boolean {
     if (this.#ready !== null) return this.#ready.channel.isUnresponsive
     const sinceMs = this.#openingSinceMs
@@ -132,19 +156,22 @@ export class BrokerLink {
     return this.#failureCount > 0
   }
 
-  /** When the pause after the last failure ends, on the monotonic clock. */
+  /** When the reconnect backoff after the last failed attempt ends, on the monotonic clock. */
   get notBeforeMs(): number {
     return this.#notBeforeMs
   }
 
-  /** Calls `watcher` whenever the connection comes, goes, or has taken what was congested. */
+  /**
+   * Calls `watcher` whenever the connection opens or closes, or its full send buffer drains. Returns the function that
+   * unsubscribes.
+   */
   watch(watcher: () => void): () => void {
     this.#watchers.add(watcher)
     return () => this.#watchers.delete(watcher)
   }
 
   /**
-   * Connects unless there is a connection.
+   * Returns the open connection, and connects first if there is none.
    *
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_UNSUPPORTED_BY_BROKER`, `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
@@ -160,7 +187,12 @@ export class BrokerLink {
     return abortable(connecting, `Cannot connect to ${this.address.label}`, signal)
   }
 
-  /** As `connect`, but fails at once on another cluster. It is for the metadata update, for which `connect` would wait. @internal */
+  /**
+   * Like `connect`, but fails at once if the broker belongs to another cluster. Metadata updates must use this method,
+   * because in that case `connect` waits for a metadata update.
+   *
+   * @internal
+   */
   connectOnce(): Promise<ReadyLink> {
     if (this.#ready !== null) return Promise.resolve(this.#ready)
     return (this.#connecting ??= this.#connect().finally(() => (this.#connecting = null)))
@@ -173,7 +205,11 @@ export class BrokerLink {
     this.#lost(reason)
   }
 
-  /** A connection on which the broker has not asked for silence. @throws {ClientError} What `connect` throws. */
+  /**
+   * Connects, and waits until the broker's throttle time on the connection has passed.
+   *
+   * @throws {ClientError} As `connect`.
+   */
   async unthrottled(attempted: string, signal?: AbortSignal): Promise<ReadyLink> {
     const ready = await this.connect(signal)
     const throttleMs = ready.throttleMs()
@@ -182,9 +218,9 @@ export class BrokerLink {
   }
 
   /**
-   * Sends a request and waits for the answer.
+   * Sends a request and waits for the response.
    *
-   * @throws {ClientError} What `connect` throws; `CLIENT_DISCONNECTED`, `CLIENT_TIMED_OUT`, `CLIENT_PROTOCOL_VIOLATED`.
+   * @throws {ClientError} As `connect`; also `CLIENT_DISCONNECTED`, `CLIENT_TIMED_OUT`, `CLIENT_PROTOCOL_VIOLATED`.
    */
   async request<A extends ApiName>(
     api: A,
@@ -195,13 +231,16 @@ export class BrokerLink {
     return ready.request(api, body, options)
   }
 
-  /** Closes for good, for a reason that others do not share; what waits for an answer fails so that it is tried elsewhere. */
+  /**
+   * Closes this link permanently while the client stays open. Pending requests fail with a retriable error, so that
+   * their callers retry on another link.
+   */
   retire(): void {
     this.#isRetired = true
     this.close()
   }
 
-  /** Closes for good; what waits for an answer fails with `CLIENT_CLOSED`. */
+  /** Closes the link permanently. Pending requests fail with `CLIENT_CLOSED`. */
   close(): void {
     this.#closing.abort()
     this.#ready?.channel.close()
@@ -237,7 +276,7 @@ export class BrokerLink {
     }
   }
 
-  /** Tells of silence while `open` is under way. */
+  /** Runs the connection attempt `open`, and calls `onSilent` after every `SILENCE_MS` that it takes. */
   async #reportSilenceDuring<T>(open: () => Promise<T>): Promise<T> {
     const { clock } = this.#ports
     const onSilent = (): void => {
@@ -264,7 +303,7 @@ export class BrokerLink {
     })
   }
 
-  /** Resolves if the broker responds on a connection of its own. */
+  /** Sends ApiVersions on a separate, temporary connection. Resolves if the broker responds. */
   async #probe(version: number): Promise<void> {
     const { clientId, connectTimeoutMs } = this.#config
     const channel = new ClientChannel(await this.#dial(), this.#ports.clock, {
@@ -275,7 +314,10 @@ export class BrokerLink {
     await handshake(channel, version, connectTimeoutMs, this.#closing.signal).finally(() => channel.close())
   }
 
-  /** Some servers, such as Azure Event Hubs, reset a connection that begins with a version of ApiVersions that they lack. */
+  /**
+   * Opens a connection with the latest version of ApiVersions, and falls back to older versions if the server resets
+   * it. Some servers, such as Azure Event Hubs, reset a connection that begins with a version that they do not support.
+   */
   async #openWithFallback(): Promise<ReadyLink> {
     const latest = apis.ApiVersions.versions.last
     const mayFallBack = !this.#acceptsLatestVersion || (this.#failureCount + 1) % FALLBACK_EVERY === 0
@@ -296,7 +338,11 @@ export class BrokerLink {
     throw firstError!
   }
 
-  /** @param firstVersion - Of ApiVersions. */
+  /**
+   * Opens one connection: dials, negotiates API versions, authenticates, and checks the cluster ID.
+   *
+   * @param firstVersion - The version of the first ApiVersions request.
+   */
   async #open(firstVersion: number, opening: { hasResponse: boolean }): Promise<ReadyLink> {
     const { clock } = this.#ports
     const { clientId, connectTimeoutMs, sasl } = this.#config
@@ -307,9 +353,10 @@ export class BrokerLink {
     let login: SaslLogin | undefined
     let negotiatedAtMs: number | undefined
     const afterIdle = (timeoutMs: number): void => {
-      // Without a login, the first request after the handshake shows whether the listener requires one.
+      // Without SASL, send no ping before the first request after the handshake. A disconnect at that request shows
+      // that the listener requires SASL, and a response to the ping would hide that.
       if (sasl === null && channel.lastResponseMs === negotiatedAtMs) return
-      // A broker reads nothing from a throttled connection.
+      // Send no ping while the connection is throttled, because the broker reads nothing from it.
       if (this.#ready?.channel === channel && this.#ready.throttleMs() === 0)
         idleCheck.beforeRequest(timeoutMs)
     }
@@ -346,7 +393,8 @@ export class BrokerLink {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
         await abortable(login.start(), this.#attempted(), signal)
-        // Only Millrace takes rights from a token.
+        // Renew the token after authorization errors only at a Millrace broker (recognized by DrainBroker), because
+        // only Millrace takes permissions from the token.
         if (
           sasl.mechanism === 'OAUTHBEARER' &&
           typeof sasl.token === 'function' &&
@@ -359,7 +407,8 @@ export class BrokerLink {
       negotiatedAtMs = channel.lastResponseMs
       await this.#checkCluster(ready)
       if (this.#closing.signal.aborted) throw this.#closedError()
-      // SCRAM verifies the last response asynchronously, and `onClose` ignores a link that is not ready.
+      // The connection can have closed unnoticed: SCRAM verifies the last response asynchronously, and `onClose`
+      // ignores a connection that is not ready yet.
       if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
       return ready
     } catch (error) {
@@ -368,7 +417,10 @@ export class BrokerLink {
     }
   }
 
-  /** It costs a round trip for each connection but the client's first. */
+  /**
+   * Checks that the broker belongs to the client's cluster. The check costs one round trip for each connection except
+   * the client's first.
+   */
   async #checkCluster(ready: ReadyLink): Promise<void> {
     if ((this.owner?.clusterId() ?? null) === null) return
     const version = ready.version('Metadata')
@@ -380,13 +432,13 @@ export class BrokerLink {
     ready.honourThrottle(response)
   }
 
-  /** Counts a response for `CloseTimer`. */
+  /** Counts a response from the broker. `CloseTimer` uses the count to detect whether brokers respond. */
   responded(): void {
     this.owner?.onResponse()
     this.#monitor.responseCount++
   }
 
-  /** The failure of a request, in the client's words. */
+  /** Converts the error of a failed request into a `ClientError`. */
   requestError(error: Error): Error {
     const { message } = error
     if (error instanceof EncodeError) return new ClientError('CLIENT_BAD_ARGUMENT', message, { cause: error })
@@ -408,7 +460,8 @@ export class BrokerLink {
   #connectError(error: Error): Error {
     if (this.#closing.signal.aborted) return this.#closedError()
     if (error instanceof ClientError) return error
-    // Normalizes TLS failures: with TLS 1.3, a client certificate is rejected after the connection opens.
+    // Report all TLS failures as NETWORK_TLS_FAILED. With TLS 1.3, a broker rejects a client certificate only after the
+    // connection has opened, so the failure arrives as a closed connection.
     if (
       (error instanceof ChannelError || error instanceof NetworkError) &&
       error.code !== 'NETWORK_TLS_FAILED' &&
@@ -425,7 +478,10 @@ export class BrokerLink {
     return error
   }
 
-  /** A rejected certificate looks like a dropped connection, so a client that has connected before keeps retrying. */
+  /**
+   * Whether the broker probably rejects the client certificate. A rejection looks like a dropped connection, so a
+   * client that has ever connected assumes a network fault and keeps retrying.
+   */
   #isCertificateRejected(): boolean {
     return this.#earlyCloseCount >= EARLY_CLOSES_MAX && this.#monitor.counters.connections.opened === 0
   }
@@ -459,10 +515,14 @@ export class BrokerLink {
   }
 }
 
-/** A connection whose broker has told what it serves. */
+/** An open connection whose API versions have been negotiated. */
 export class ReadyLink {
   readonly channel: ClientChannel
-  /** As `SaslLogin.renewNow`; null if a new token cannot bring new rights. @internal */
+  /**
+   * Re-authenticates with a new token (`SaslLogin.renewNow`). Null if a new token cannot grant new permissions.
+   *
+   * @internal
+   */
   renewToken: (() => Promise<void>) | null = null
   readonly #link: BrokerLink
   readonly #versions: ReadonlyMap<number, VersionRange>
@@ -484,13 +544,13 @@ export class ReadyLink {
     this.#config = config
   }
 
-  /** How long the broker asked us to send nothing, in ms from now (KIP-219). */
+  /** The remaining throttle time in ms, during which the client must send nothing on this connection (KIP-219). */
   throttleMs(): number {
     return Math.max(0, this.#throttledUntilMs - this.#ports.clock.monotonicMs())
   }
 
   /**
-   * The highest version of a request that both sides have.
+   * The highest version of an API that both the client and the broker support.
    *
    * @throws {ClientError} `CLIENT_UNSUPPORTED_BY_BROKER`.
    */
@@ -515,7 +575,7 @@ export class ReadyLink {
     return this.#versions.has(apis[api].key)
   }
 
-  /** Sends at once; see `BrokerLink.request`. */
+  /** Like `BrokerLink.request`, but sends at once, without waiting for the throttle time. */
   async request<A extends ApiName>(
     api: A,
     body: RequestInputOf<A>,
@@ -534,7 +594,7 @@ export class ReadyLink {
       )
         return response
       await abortable(this.renewToken(), `Cannot send ${api}`, signal)
-      // Through the link, because a token of another user needs a new connection.
+      // Retry through the link instead of this connection, because a token of another user needs a new connection.
       return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
     } catch (error) {
       throw this.#link.requestError(toError(error))
@@ -542,8 +602,8 @@ export class ReadyLink {
   }
 
   /**
-   * Makes sure that the broker is there before something is sent that must not be sent twice: one that has said nothing for
-   * `SILENCE_MS` is asked for its versions.
+   * Checks that the broker is alive, before the caller sends a request that cannot be retried. If the connection has
+   * had no response for `SILENCE_MS`, it sends ApiVersions as a ping.
    *
    * @throws {ClientError} As `request`.
    */
@@ -552,7 +612,10 @@ export class ReadyLink {
     await this.request('ApiVersions', SOFTWARE, { signal })
   }
 
-  /** Notes a response and its throttle time; for callers that use `channel` directly. */
+  /**
+   * Counts a response and applies its throttle time. Callers that use `channel` directly must call it for each
+   * response.
+   */
   honourThrottle(answer: object): void {
     this.#link.responded()
     const throttleMs = 'throttleTimeMs' in answer ? Number(answer.throttleTimeMs) : 0
@@ -565,7 +628,10 @@ interface VersionRange {
   readonly last: number
 }
 
-/** Requests the versions that the broker serves, in the highest version of that request up to `firstVersion` that the broker has. */
+/**
+ * Sends ApiVersions and returns the broker's version ranges by API key. It starts with `firstVersion`, and retries with
+ * a lower version after UNSUPPORTED_VERSION.
+ */
 async function handshake(
   channel: ClientChannel,
   firstVersion: number,
@@ -581,7 +647,8 @@ async function handshake(
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     const own = ranges.get(key)
-    // The server may reset on the latest version although it lists that version. Version 3 still has the features.
+    // After a fallback, keep later ApiVersions requests at version 3 or below. The server may reset the connection on
+    // the latest version although it lists that version. Version 3 still returns the broker's features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
     if (response.errorCode === 0) return ranges
@@ -594,7 +661,7 @@ async function handshake(
   }
 }
 
-/** What went wrong, without what was attempted, which the caller says in its own words. */
+/** The cause in a message of the form "Cannot …: cause". The caller adds its own prefix. */
 function reasonOf(error: Error): string {
   const colon = error.message.indexOf(': ')
   return colon < 0 ? error.message : error.message.slice(colon + 2)

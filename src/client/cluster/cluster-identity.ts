@@ -5,10 +5,10 @@ import type { Address } from './address.ts'
 
 type MetadataResponse = ResponseOf<'Metadata'>
 
-/** The cause of the error for a broker of another cluster. */
+/** The `cause` of the error that is thrown when a broker belongs to another cluster. */
 export class OtherCluster extends Error {
   override readonly name = 'OtherCluster'
-  /** Private, so that loggers do not print it. */
+  /** The other cluster's Metadata response. The field is private so that loggers do not print it. */
   readonly #response: MetadataResponse
 
   constructor(response: MetadataResponse) {
@@ -21,13 +21,13 @@ export class OtherCluster extends Error {
   }
 }
 
-/** Null if the response has none, as with some proxies and hosted services. */
+/** The cluster ID of a Metadata response. Null if it has none, as with some proxies and hosted services. */
 export function clusterIdOf({ clusterId }: MetadataResponse): string | null {
   return clusterId === '' ? null : clusterId
 }
 
 /**
- * A missing ID, on either side, is no mismatch.
+ * Throws if the response comes from a cluster other than `expected`. The check passes if either ID is missing.
  *
  * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, with `OtherCluster` as its cause.
  */
@@ -39,7 +39,7 @@ export function checkClusterId(address: Address, response: MetadataResponse, exp
   throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true, cause })
 }
 
-/** The response of the other cluster, if `error` comes from `checkClusterId`. */
+/** Returns the other cluster's Metadata response if `error` was thrown by `checkClusterId`, and otherwise null. */
 export function findOtherCluster(error: unknown): MetadataResponse | null {
   return error instanceof ClientError && error.cause instanceof OtherCluster ? error.cause.response : null
 }

@@ -1,14 +1,23 @@
 /**
- * What the client knows of its cluster: the brokers, the topics and their leaders, and the links to the brokers.
+ * The client's view of its cluster: the brokers, the topics with their leaders, and the links to the brokers.
  *
- *   MetadataUpdater   when to update           MetadataSource   which broker and which cluster to believe
- *   BrokerDirectory   addresses, in order      LinkPool         connections, each checked against the cluster's ID
- *   TopicsInUse       topics and leaders
+ *   MetadataUpdater   decides when to update the metadata
+ *   MetadataSource    performs an update, and chooses the broker and the cluster to trust
+ *   BrokerDirectory   ranks the known addresses
+ *   LinkPool          holds the connections, each checked against the cluster ID
+ *   TopicsInUse       caches the topics and their leaders
  *
- * When the other brokers no longer list a broker, its connections are closed, and its requests are retried elsewhere.
+ * Two kinds of broker failure close no connection, and so need special handling:
+ * - A silent broker does not respond for `SILENCE_MS`. The client then requests metadata from the other brokers. When
+ *   they no longer list the silent broker, the client closes its connections, and the pending requests are retried
+ *   elsewhere.
+ * - A cut-off broker still responds to clients, but has lost its session with the controller. Its metadata is stale,
+ *   and it may act as a leader or coordinator that has been replaced. A Millrace broker reports this state in the
+ *   `cutOffNodeId` field of its Metadata responses. The client then prefers other brokers for metadata, probes unlisted
+ *   addresses, and updates every few seconds until a healthy broker responds.
  *
- * Invariant: while a topic's ID and the cluster stay the same, the topic loses no partitions and no leader epoch decreases, because
- * a broker that lags behind is not believed.
+ * Invariant: as long as the cluster and a topic's ID stay the same, the cached topic loses no partitions and no leader
+ * epoch decreases. Older metadata from a lagging broker is ignored.
  */
 import { within } from '../../base/wait.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
@@ -40,13 +49,23 @@ export class Cluster {
   readonly config: ClientConfig
   readonly monitor: Monitor
   readonly closeTimer: CloseTimer
-  /** @internal */
+  /** Schedules the metadata updates. @internal */
   readonly metadata: MetadataUpdater
-  /** Takes the warnings about failures that are retried. @internal */
+  /** The log for warnings about failures that are being retried. @internal */
   readonly outageLog: OutageLog
-  /** The producers, consumers and queues that have work. The client holds the others only weakly. @internal */
+  /**
+   * Strong references to the producers, consumers and queues that have work. The client references idle ones only
+   * weakly, so that they can be garbage-collected.
+   *
+   * @internal
+   */
   readonly activeParts = new Set<object>()
-  /** How often the watchers were called, for the parts that were suspended meanwhile. @internal */
+  /**
+   * The number of metadata changes so far. A producer that was suspended while idle compares it to detect missed
+   * changes.
+   *
+   * @internal
+   */
   changeCount = 0
   readonly #pool: LinkPool
   readonly #directory: BrokerDirectory
@@ -78,7 +97,8 @@ export class Cluster {
     this.metadata = new MetadataUpdater(ports, config, {
       update: async (reason) => {
         const isCutOff = await this.#source.update()
-        // A suspended producer or consumer continues with its topics, and loses nothing by an update that it did not cause.
+        // Evict unused topics, except in the periodic update of an idle client. A suspended producer or consumer will
+        // continue with its topics, and must not lose them through an update that it did not cause.
         if (reason !== 'idle client') this.#topics.forgetUnused(ports.clock.monotonicMs())
         this.#notify()
         return isCutOff
@@ -95,14 +115,14 @@ export class Cluster {
     return this.#directory.nodes
   }
 
-  /** Null until a broker has reported one. */
+  /** The cluster ID. Null until a broker has reported one. */
   get clusterId(): string | null {
     return this.#source.clusterId
   }
 
   /**
-   * How often the client has moved to another cluster. An ID that a cluster has issued, such as that of a producer or a lease, is
-   * valid only in the generation in which it was issued.
+   * How often the client has switched to another cluster. An ID that a cluster has issued, such as a producer ID or a
+   * lease ID, is valid only in the generation in which it was issued.
    *
    * @internal
    */
@@ -110,7 +130,7 @@ export class Cluster {
     return this.#source.generation
   }
 
-  /** The broker that supplied the cached metadata. */
+  /** The link to the broker that supplied the cached metadata. Null before the first update. */
   get informant(): BrokerLink | null {
     return this.#source.link
   }
@@ -119,18 +139,24 @@ export class Cluster {
     return this.#closing.signal.aborted
   }
 
-  /** Fires when the client closes. */
+  /** Aborted when the client closes. */
   get closeSignal(): AbortSignal {
     return this.#closing.signal
   }
 
-  /** Calls `watcher` after every change of the metadata. The watcher must look up the topics that it still uses. */
+  /**
+   * Calls `watcher` after every metadata change, and returns the function that unsubscribes. The watcher must call
+   * `findTopic` for the topics that it still uses, or they are evicted from the cache.
+   */
   watch(watcher: () => void): () => void {
     this.#watchers.add(watcher)
     return () => this.#watchers.delete(watcher)
   }
 
-  /** The last known state of a topic, which may have been deleted since. Marks the topic as used, and keeps it fresh. */
+  /**
+   * Returns the cached metadata of a topic, which may have been deleted since. It marks the topic as used, and starts a
+   * background update if the metadata is old.
+   */
   findTopic(name: string): TopicInfo | null {
     const nowMs = this.ports.clock.monotonicMs()
     const { info } = this.#topics.use(name, nowMs)
@@ -138,7 +164,10 @@ export class Cluster {
     return info
   }
 
-  /** Why the last update was not allowed to find the topic's leaders, or null. Waiting for a leader is futile then. */
+  /**
+   * Returns the authentication or authorization error that kept the last update from finding the topic's leaders, or
+   * null. After such an error, waiting for a leader is futile.
+   */
   findDenial(topic: string): ClientError | null {
     if (this.#topics.find(topic)?.errorCode !== TOPIC_DENIED) return this.#source.denial
     return brokerError(`Cannot access topic '${topic}'`, TOPIC_DENIED, null, { topic })
@@ -150,12 +179,16 @@ export class Cluster {
     return (topic && presentInfo(topic))?.partitions.length ?? 0
   }
 
-  /** Whether only a cluster that the client has left is known to have the topic. @internal */
+  /** Whether the topic's cached metadata comes from a cluster that the client has since left. @internal */
   isOfPreviousCluster(name: string): boolean {
     return this.#topics.find(name)?.isOfPreviousCluster === true
   }
 
-  /** Updates old metadata in the background. @param nowMs - On the monotonic clock. */
+  /**
+   * Starts a background update if the metadata is old.
+   *
+   * @param nowMs - The current time, on the monotonic clock.
+   */
   keepFresh(nowMs: number): void {
     this.metadata.keepFresh(nowMs)
   }
@@ -170,41 +203,48 @@ export class Cluster {
     return node === undefined ? null : this.#pool.get(node.address, purpose, node.way)
   }
 
-  /** The link to the partition's leader, or null while there is none. */
+  /** The link to the partition's leader, or null if no leader is known. */
   findLeaderLink(topic: string, partition: number, purpose: Purpose): BrokerLink | null {
     const info = this.findTopic(topic)?.partitions[partition]
     return info === undefined ? null : this.findLink(info.leaderId, purpose)
   }
 
-  /** A broker for a request that any broker handles or forwards: the controller, if it is known and not silent. */
+  /**
+   * Returns a link for a request that any broker handles or forwards to the controller. It prefers the controller, if
+   * that is known and responsive.
+   */
   async controllerLink(signal?: AbortSignal): Promise<BrokerLink> {
     if (this.nodes.size === 0) await this.connect(signal)
     const link = this.findLink(this.#source.controllerId, 'requests')
     return link === null || link.isSilent ? this.anyLink(signal) : link
   }
 
-  /** The most promising broker for a request that any broker handles. */
+  /** Returns the link to the best-ranked broker, for a request that any broker handles. */
   async anyLink(signal?: AbortSignal): Promise<BrokerLink> {
     return (await this.links(signal))[0]!
   }
 
-  /** The links to all listed brokers, the most promising first. Not empty. */
+  /** Returns the links to all listed brokers, in the order in which to try them. The list is never empty. */
   async links(signal?: AbortSignal): Promise<readonly BrokerLink[]> {
     if (this.nodes.size === 0) await this.connect(signal)
     return this.#directory.rankListed().map(({ link }) => link)
   }
 
-  /** Makes sure that a broker was reached once. @throws {ClientError} as `topic` does. */
+  /**
+   * Fetches the first metadata, unless the client already knows its brokers.
+   *
+   * @throws {ClientError} As `topic`.
+   */
   async connect(signal?: AbortSignal): Promise<void> {
     if (this.nodes.size > 0) return
     await abortable(this.metadata.update('first connection'), 'Cannot connect', signal)
   }
 
   /**
-   * The state of a topic, after an update if the topic is not known. From then on the topic is kept fresh.
+   * Returns a topic's metadata, and requests it first if the topic is not cached. Later updates include the topic.
    *
-   * @param options.deadlineMs - On the monotonic clock. Retriable failures are retried until then.
-   * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION`, other names of the protocol, `CLIENT_CANNOT_CONNECT`,
+   * @param options.deadlineMs - Retriable failures are retried until this time, on the monotonic clock.
+   * @throws {ClientError} `UNKNOWN_TOPIC_OR_PARTITION`, other Kafka errors, `CLIENT_CANNOT_CONNECT`,
    *   `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
   async topic(
@@ -219,7 +259,7 @@ export class Cluster {
     const startMs = clock.monotonicMs()
     const cached = presentInfo(this.#topics.use(name, startMs))
     if (cached !== null) return cached
-    // A cluster that was reached before is waited for. One that never was is reported at once.
+    // Retry connection failures only if the client has reached the cluster before. Otherwise report them at once.
     const mayRetry = (error: ClientError): boolean =>
       error.retriable && error.topic === undefined && this.nodes.size > 0
     const onError = (error: ClientError, attempt: number): void => {
@@ -227,14 +267,16 @@ export class Cluster {
       this.outageLog.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
     }
     return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async () => {
-      // Each attempt repeats this, because the topic may have been forgotten, or another caller may have given up.
+      // Register the topic on every attempt. It may have been evicted meanwhile, or a failed lookup by another caller
+      // may have reset `mayCreate`.
       const topic = this.#topics.use(name, clock.monotonicMs())
       const known = presentInfo(topic)
       if (known !== null) return known
       topic.mayCreate ||= options.mayCreate
-      if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0 // A new token may allow it.
+      // Clear an earlier authorization error, because a new token may grant access.
+      if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0
       throwIfAborted(signal, attempted)
-      // The broker that reported a known topic as deleted may lag behind.
+      // If a cached topic was reported as deleted, try another broker first: the reporting broker may be lagging.
       const suspect = topic.info === null ? null : this.informant
       await abortable(this.metadata.update('topic lookup', suspect), attempted, signal)
       const found = presentInfo(topic)
@@ -249,13 +291,17 @@ export class Cluster {
     })
   }
 
-  /** This client has deleted the topics, so their cached state must not be used again. */
+  /** Marks topics as deleted after this client has deleted them, so that their cached metadata is not used again. */
   topicsDeleted(topics: readonly { readonly name: string | null; readonly topicId: string }[]): void {
     for (const { name, topicId } of topics) this.#topics.deleted(name ?? '', topicId)
     this.#notify()
   }
 
-  /** Updates the metadata in the background, after a failed request. @param suspect - Other brokers are asked first. */
+  /**
+   * Updates the metadata in the background, after a failed request.
+   *
+   * @param suspect - The broker at which the request failed. The update tries other brokers first.
+   */
   refreshSoon(suspect: BrokerLink | null = null): void {
     this.metadata.updateSoon('request failed', suspect)
   }
@@ -263,7 +309,7 @@ export class Cluster {
   /**
    * Updates the metadata for a caller that needs the current state.
    *
-   * @param suspect - Other brokers are asked first.
+   * @param suspect - A broker whose metadata may be stale. The update tries other brokers first.
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_CLOSED`, or a broker's error.
    */
   refresh(suspect: BrokerLink | null = null): Promise<void> {
@@ -271,10 +317,11 @@ export class Cluster {
   }
 
   /**
-   * Applies the leader that a Produce or Fetch response names (KIP-951).
+   * Caches the new leader that a Produce or Fetch response names (KIP-951).
    *
-   * @param topicId - The ID in the request. The leader of an earlier topic with this name is irrelevant (docs/development/faults.md RP-21).
-   * @returns Whether the leader was not known yet.
+   * @param topicId - The topic ID in the request. The leader is ignored if the topic has been recreated with another ID
+   *   since (docs/development/faults.md RP-21).
+   * @returns Whether the cached leader was updated.
    */
   learnLeader(
     { topic, topicId, partition }: TopicPartition & { readonly topicId: string },
@@ -294,12 +341,12 @@ export class Cluster {
     return true
   }
 
-  /** Closes the connections of one purpose, because their owner has closed. */
+  /** Closes all connections of one purpose. The consumer or worker that used them calls this when it stops. */
   closeLinks(purpose: Purpose): void {
     this.#pool.closePurpose(purpose)
   }
 
-  /** Closes one connection and fails its requests. The next use reconnects. */
+  /** Closes one connection, and fails its pending requests with a retriable error. The next use reconnects. */
   closeLink(link: BrokerLink): void {
     this.#pool.retire((candidate) => candidate === link)
   }
@@ -317,7 +364,7 @@ export class Cluster {
     clusterId: () => this.clusterId,
     onOtherCluster: async () => {
       const { connectTimeoutMs, requestTimeoutMs } = this.config
-      // The link reports its own error if the update fails.
+      // Ignore a failed update: the link then throws its own error about the other cluster.
       const updating = this.metadata.update('other cluster').catch(() => undefined)
       await within(this.ports.clock, connectTimeoutMs + requestTimeoutMs, updating)
     },

@@ -1,4 +1,7 @@
-/** Recognizes connection failures that only other credentials or certificates can fix. No client loop retries them. */
+/**
+ * Recognizes SASL and TLS failures, which only other credentials or certificates can fix. The client never retries
+ * them.
+ */
 import { NetworkError } from '../../env/index.ts'
 import { ClientError } from '../client-error.ts'
 

@@ -1,19 +1,22 @@
-/** Recognizes the responses after which a request can be repeated with a new token. */
+/** Recognizes responses with authorization errors whose requests can safely be retried with a new OAuth token. */
 import type { ApiName } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 
 const FORBIDDEN = 403
 const READ_ONLY = /^(Metadata|Fetch|OffsetFetch|FindCoordinator|WatchKeys)$|^List|Describe/
 
-/** Whether the broker denied all of a request, or a part of one that changes nothing. */
+/**
+ * Whether a response has an authorization error and its request is safe to retry. That is so if every item was denied,
+ * or if the request is read-only.
+ */
 export function isRepeatableDenial(api: ApiName, response: object): boolean {
-  // A denied request uses up its share session epoch.
+  // Share requests cannot be repeated, because even a denied one uses up its share session epoch.
   if (api === 'ShareFetch' || api === 'ShareAcknowledge') return false
   const parts = findDenied(response)
   return parts.includes(true) && (READ_ONLY.test(api) || !parts.includes(false))
 }
 
-/** For each part of a response that has a result of its own, whether it was denied. */
+/** Walks a response, and returns one flag for each item that has an error code: true if the item was denied. */
 function findDenied(value: unknown): boolean[] {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return []
   const {

@@ -1,8 +1,8 @@
 /**
- * The way to the broker that coordinates a group or a transactional ID: found when it is needed, forgotten when it turns out to be another one, which
- * every answer and every broken connection may show.
+ * Finds the coordinator of a group, a transactional ID or the key store, and sends requests to it. The coordinator is
+ * looked up on first use and cached. A failed request, NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE clears the cache.
  *
- * Nothing is sent twice here: whether a request may be repeated depends on what it does.
+ * `request` never retries by itself, because only the caller knows whether its request is safe to repeat.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
@@ -16,13 +16,13 @@ import type { Cluster } from './cluster.ts'
 import type { Purpose } from './link-pool.ts'
 import { KEY_STORE_KEY_TYPE } from '../../protocol/key-limits.ts'
 
-/** Key types of FindCoordinator. */
+/** The `keyType` of a FindCoordinator request, by kind of coordinator. */
 const KEY_TYPES = { group: 0, 'transactional ID': 1, 'key store': KEY_STORE_KEY_TYPE } as const
 export type CoordinatorKind = keyof typeof KEY_TYPES
-/** The first version of FindCoordinator that takes several keys, and only that form. */
+/** The first version of FindCoordinator that takes a list of keys instead of a single key. */
 const KEYS_SINCE_VERSION = 4
 
-/** The group is, or may be, coordinated by another broker than the one that was asked. */
+/** The error codes which mean that another broker is, or may be, the coordinator. */
 const COORDINATOR_MOVED: ReadonlySet<number> = new Set(
   (['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE'] as const).map(errorCode),
 )
@@ -45,17 +45,19 @@ export class GroupCoordinator {
     return this.#cluster
   }
 
-  /** The broker that coordinates the group, by the last answer; null while it is not known. */
+  /** The broker ID of the cached coordinator; null while the coordinator is unknown. */
   get nodeId(): number | null {
     return this.#nodeId
   }
 
   /**
-   * Sends a request to the coordinator, which is looked for first if need be.
+   * Sends a request to the coordinator, and looks the coordinator up first if it is unknown.
    *
-   * @param bodyFor - The request, given the connection it goes to.
-   * @param purpose - Selects the connection. A request that the coordinator holds for long needs one of its own.
-   * @throws {ClientError} As `BrokerLink.request`, and the protocol's errors of the search; the coordinator is forgotten then.
+   * @param bodyFor - Builds the request for the connection that will carry it.
+   * @param purpose - Selects the connection. A request that the coordinator holds for long, such as JoinGroup, needs
+   *   its own.
+   * @throws {ClientError} As `BrokerLink.request`, or the error of FindCoordinator. The next call then repeats the
+   *   lookup.
    */
   async request<A extends ApiName>(
     api: A,
@@ -73,7 +75,8 @@ export class GroupCoordinator {
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // A coordinator that is cut off still confirms heartbeats, while another broker has taken over the group.
+      // Check the age of the metadata. A coordinator that is cut off from the controller still accepts heartbeats after
+      // another broker has taken over the group, so only a metadata update reveals the change.
       metadata.keepFresh(ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     } catch (error) {
@@ -82,17 +85,20 @@ export class GroupCoordinator {
     }
   }
 
-  /** Whether an error is the coordinator's own state and passes; looks for another one next time if it may be elsewhere. */
+  /**
+   * Returns whether an error code is a transient coordinator error (moved, unavailable or loading), which the caller
+   * should retry. If the coordinator may have moved, it also clears the cached coordinator.
+   */
   handleTransientError(code: number): boolean {
     if (COORDINATOR_MOVED.has(code)) this.#nodeId = null
     return COORDINATOR_MOVED.has(code) || code === LOADING
   }
 
   /**
-   * Runs `attempt` until it returns something else than null, or the time is over.
+   * Retries `attempt` with a backoff until it returns a result or the deadline passes.
    *
-   * @param attempt - Null, or a retriable error thrown: again after a pause.
-   * @throws {ClientError} `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, and what `attempt` throws that will not pass.
+   * @param attempt - Requests a retry by returning null or by throwing a retriable error.
+   * @throws {ClientError} `CLIENT_TIMED_OUT`, `CLIENT_ABORTED`, or a non-retriable error of `attempt`.
    */
   async withRetries<T>(
     attempted: string,
@@ -124,7 +130,10 @@ export class GroupCoordinator {
     if (this.#nodeId === nodeId) this.#nodeId = null
   }
 
-  /** All who look for it wait for the same answer; that one of them gives up is nothing to the others. */
+  /**
+   * Looks up the coordinator. Concurrent callers share one lookup, and a caller's signal aborts only that caller's
+   * wait.
+   */
   #find(api: ApiName, signal: AbortSignal | undefined): Promise<number> {
     this.#finding ??= this.#requestCoordinator().finally(() => (this.#finding = null))
     return abortable(this.#finding, `Cannot send ${api}`, signal)
@@ -138,7 +147,8 @@ export class GroupCoordinator {
       this.#cluster,
       'FindCoordinator',
       (ready) => {
-        // Throws a clearer error than that of a broker that does not know the key type.
+        // Check for key store support first. `version` throws a clearer error than a broker that does not know the key
+        // type.
         if (this.#kind === 'key store') ready.version('ChangeKeys')
         return ready.version('FindCoordinator') >= KEYS_SINCE_VERSION
           ? { keyType, coordinatorKeys: [groupId] }
@@ -148,7 +158,8 @@ export class GroupCoordinator {
     )
     const found = response.coordinators[0] ?? response
     if (found.errorCode !== 0) throw brokerError(attempted, found.errorCode, found.errorMessage)
-    // Its address comes with metadata, which knows the way for this kind of connection.
+    // Update the metadata if it lacks the coordinator's address, because links are created only for brokers that the
+    // metadata lists.
     const known = this.#cluster.nodes.get(found.nodeId)
     if (known?.host !== found.host || known.port !== found.port)
       await this.#cluster.metadata.update('broker lookup')
@@ -162,7 +173,7 @@ function timedOut(attempted: string, cause: ClientError | null): ClientError {
   return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, ...(cause !== null && { cause }) })
 }
 
-/** Whether the same request, sent again as it is, may be answered otherwise. */
+/** Whether an error code is retriable: the same request may succeed if it is sent again. */
 export function isRetriable(code: number): boolean {
   return errorByCode(code).retriable
 }

@@ -1,18 +1,21 @@
 /**
- * Asks several in turn, the next one as soon as one failed or has been silent for a while, and takes the first answer: a
- * peer that hangs costs that while, not its time-out.
+ * Hedged requests. Attempts start one after another, and the first success wins. The next attempt starts as soon as the
+ * previous one has failed or has run for `staggerMs`, so a peer that hangs costs that delay instead of its timeout.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 import { toError } from '../client-error.ts'
 
 export type Hedged<T> =
   | { readonly kind: 'answered'; readonly value: T }
-  /** By the place of the attempt. */
+  /** Every attempt has failed. `errors` is in the order of the attempts. */
   | { readonly kind: 'failed'; readonly errors: readonly Error[] }
 
 /**
- * @param attempts - At least one. Those that were begun go on when another one has answered; nobody hears of them.
- * @param staggerMs - Silence of the last attempt after which the next begins.
+ * Runs the attempts until one succeeds or all have failed. Never rejects.
+ *
+ * @param attempts - At least one. Attempts that are still running after a success are not cancelled, and their results
+ *   are ignored.
+ * @param staggerMs - How long an attempt may run before the next one starts.
  */
 export function hedged<T>(
   clock: Clock,

@@ -1,33 +1,40 @@
 /**
- * Finds a connection that a NAT or a firewall has silently dropped while it was idle, long before the request timeout does.
+ * Detects a connection that a NAT or a firewall dropped without notice while it was idle, long before the request
+ * timeout would.
  *
- * Silence alone proves nothing, because a broker may take long over a request. So the first request after a pause has a ping
- * pipelined ahead of it, which adds no round trip and which a live broker answers at once. If the ping gets no response while a new
- * connection to the same address does, the old connection is dead. A broker that hangs or is slow on both keeps its connection.
+ * A missing response alone proves nothing, because a broker may take long over a request. So a ping is pipelined ahead
+ * of the first request after an idle period. The ping adds no round trip, and a live broker responds to it at once. If
+ * the ping gets no response while a new connection to the same address does, the old connection is dead and is closed.
+ * If the broker hangs or is slow on both connections, the old connection stays open.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClientChannel } from '../../rpc/client-channel.ts'
 import { pause } from '../backoff.ts'
 
-/** A connection without a request in flight for this long gets a ping, in ms. It bounds the pings at ten a second. */
+/**
+ * A connection counts as idle after this many ms without a request in flight. This limits the pings to ten a second.
+ */
 export const IDLE_MS = 100
 
-/** Least time that the old connection gets after the new one has responded, in ms: a broker that wakes up serves them in any order. */
+/**
+ * The minimum time that the old connection gets to respond after the new one has, in ms. A broker that resumes after a
+ * stall serves its connections in any order.
+ */
 const GRACE_MS_MIN = 1_000
 
 interface IdleCheckPorts {
   readonly clock: Clock
-  /** Aborts when the link closes. */
+  /** Aborted when the link closes. */
   readonly signal: AbortSignal
   ping(timeoutMs: number): Promise<unknown>
-  /** Resolves if a new connection gets a response. */
+  /** Opens a new connection to the same address, and resolves if the broker responds on it. */
   probe(): Promise<void>
 }
 
 export class IdleCheck {
   readonly #channel: ClientChannel
   readonly #ports: IdleCheckPorts
-  /** The ping that awaits its response. */
+  /** A token that identifies the ping in flight; null if there is none. */
   #ping: object | null = null
   #isProbing = false
 
@@ -36,16 +43,19 @@ export class IdleCheck {
     this.#ports = ports
   }
 
-  /** A request with this timeout is about to follow a pause. */
+  /** Sends a ping ahead of the first request after an idle period. `timeoutMs` is that request's timeout. */
   beforeRequest(timeoutMs: number): void {
-    if (this.#ping !== null) return // That request is the ping.
+    if (this.#ping !== null) return // This call comes from sending the ping itself.
     this.#ping = {}
-    // If the ping fails, so does the request behind it, whose caller reports that.
+    // Ignore a failed ping. The request behind it fails too, and its caller reports the error.
     const ended = (): void => void (this.#ping = null)
     this.#ports.ping(timeoutMs).then(ended, ended)
   }
 
-  /** A response is overdue. */
+  /**
+   * Called when a response is overdue. If a ping is pending, it probes the broker on a new connection. It closes the
+   * old connection if only the new one responds.
+   */
   async onSilent(): Promise<void> {
     const ping = this.#ping
     if (ping === null || this.#isProbing) return
@@ -58,7 +68,8 @@ export class IdleCheck {
       if (this.#ping === ping)
         this.#channel.close('the connection was dropped while it was idle, probably by a NAT or a firewall')
     } catch {
-      // The broker is unreachable, or the link is closed. Further silence probes again, until the request times out.
+      // The probe failed: the broker is unreachable, or the link is closed. The next `onSilent` probes again, until the
+      // request times out.
     } finally {
       this.#isProbing = false
     }

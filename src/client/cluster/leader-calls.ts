@@ -1,4 +1,4 @@
-/** Sends repeatable requests to the leaders of partitions, and retries each partition through leader changes. Control plane. */
+/** Sends idempotent requests to partition leaders, and retries each partition across leader changes. Control plane. */
 import { abortable, settledBy } from '../backoff.ts'
 import { ClientError, locationOf, throwIfAborted } from '../client-error.ts'
 import { isRetriable, RETRY, retry } from '../retry.ts'
@@ -7,16 +7,22 @@ import type { Cluster } from './cluster.ts'
 import type { TopicPartition } from './topic-info.ts'
 
 export interface LeaderCall<Item, Result> {
-  /** Starts an error message, such as `Cannot delete records of events-0`. */
+  /** Returns the start of an item's error message, such as `Cannot delete records of events-0`. */
   readonly attempted: (item: Item) => string
-  /** On the monotonic clock. No retry starts after a failure at or beyond it. */
+  /** A failure at or after this time is not retried. On the monotonic clock. */
   readonly deadlineMs: number
-  /** How long after the deadline a response is still awaited. Default: until its request times out. */
+  /** How long after the deadline a pending response is still awaited, in ms. Default: until its request times out. */
   readonly graceMs?: number
   readonly signal?: AbortSignal | undefined
-  /** Gets each partition at most once, and returns results in the same order. A thrown `ClientError` applies to all items. */
+  /**
+   * Sends one request to a leader, and returns the results in the order of `items`. A partition occurs at most once in
+   * `items`. A thrown `ClientError` becomes the result of all items.
+   */
   readonly send: (link: BrokerLink, items: readonly Item[]) => Promise<readonly (Result | ClientError)[]>
-  /** Metadata that lacks the partition may be stale, as just after its creation. */
+  /**
+   * Whether to retry a partition that the metadata lacks. The metadata may be stale, for example just after the
+   * partition was created.
+   */
   readonly awaitsPartitions?: boolean
   readonly onRetry?: (attempt: number, error: ClientError) => void
 }
@@ -27,9 +33,10 @@ interface Request<Item> {
 }
 
 /**
- * The topics must be known to the cluster.
+ * Sends each item to its partition's leader. After retriable errors, it updates the metadata and retries the failed
+ * items. The topics must already be in the metadata cache.
  *
- * @returns The result or the last error of each item, in their order.
+ * @returns The result or the last error of each item, in the order of `items`.
  * @throws {ClientError} `CLIENT_ABORTED`, `CLIENT_CLOSED`.
  */
 export async function callLeaders<Item extends TopicPartition, Result>(
@@ -44,7 +51,7 @@ export async function callLeaders<Item extends TopicPartition, Result>(
   let open = items
   let suspect: BrokerLink | undefined
   const attempted = call.attempted(items[0]!)
-  // The next attempt reports a failed update.
+  // Ignore a failed metadata update: the next attempt then fails and reports the problem.
   const beforeRetry = (): Promise<void> =>
     abortable(cluster.metadata.update('wrong leader', suspect), attempted, signal).catch(() => undefined)
   return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async (attempt) => {
@@ -59,7 +66,8 @@ export async function callLeaders<Item extends TopicPartition, Result>(
     throwIfAborted(signal, attempted)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
     call.onRetry?.(attempt, results.get(failed) as ClientError)
-    // A leader that is cut off still names itself in its metadata.
+    // Request metadata from another broker than the failed leader. A leader that is cut off from the controller still
+    // names itself as the leader.
     suspect = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
     return RETRY
   })
@@ -70,7 +78,7 @@ export function orThrow<T>(result: T | ClientError): T {
   return result
 }
 
-/** One request per leader, and more where a partition occurs several times. */
+/** Groups the items into one request per leader. Further items for the same partition go into additional requests. */
 function groupByLeader<Item extends TopicPartition>(
   cluster: Cluster,
   items: readonly Item[],

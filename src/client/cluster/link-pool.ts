@@ -1,17 +1,21 @@
 /**
  * The client's links: one for each broker and purpose. A link connects on first use.
  *
- * A broker is named by its key, which is `NodeInfo.way` for a listed broker and the URL for any other address.
+ * The pool identifies a broker by a key: `NodeInfo.way` for a broker that the metadata lists, and the URL for any other
+ * address.
  */
 import type { Address } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 
-/** What a connection is for. Responses come in order, so a long poll must not share a connection with other requests. */
+/**
+ * What a connection is used for; each purpose has its own connection to a broker. Responses arrive in request order, so
+ * a long poll must not share a connection with other requests.
+ */
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 
 export class LinkPool {
   readonly #create: (address: Address) => BrokerLink
-  /** By purpose and key. */
+  /** The links, by purpose and broker key. */
   readonly #links = new Map<string, BrokerLink>()
   readonly #keys = new WeakMap<BrokerLink, string>()
   #isClosed = false
@@ -35,22 +39,22 @@ export class LinkPool {
     return this.#keys.get(link) ?? link.address.url
   }
 
-  /** The brokers that have a connection, of any purpose. */
+  /** The keys of the brokers that have an open connection, of any purpose. */
   connectedKeys(): ReadonlySet<string> {
     return this.#keysWhere((link) => link.ready !== null)
   }
 
-  /** The brokers to which one of the links could not connect at its last attempt. */
+  /** The keys of the brokers with a link whose last connection attempt failed. */
   unreachableKeys(): ReadonlySet<string> {
     return this.#keysWhere((link) => link.isUnreachable)
   }
 
-  /** The brokers that are silent on one of their connections. */
+  /** The keys of the brokers that are unresponsive on at least one connection. */
   silentKeys(): ReadonlySet<string> {
     return this.#keysWhere((link) => link.isSilent)
   }
 
-  /** Closes the links of one purpose, because their owner has closed. */
+  /** Closes and removes all links of one purpose. Their pending requests fail with `CLIENT_CLOSED`. */
   closePurpose(purpose: Purpose): void {
     for (const [name, link] of this.#links) {
       if (!name.startsWith(`${purpose} `)) continue
@@ -59,7 +63,10 @@ export class LinkPool {
     }
   }
 
-  /** Removes links. Their requests fail with a retriable error, and the next `get` creates a new link. */
+  /**
+   * Closes and removes the matching links. Their pending requests fail with a retriable error, and the next `get`
+   * creates a new link.
+   */
   retire(isRetired: (link: BrokerLink, key: string) => boolean): void {
     for (const [name, link] of this.#links) {
       if (!isRetired(link, this.keyOf(link))) continue
@@ -68,7 +75,7 @@ export class LinkPool {
     }
   }
 
-  /** Closes every connection but that of `spared`. The links stay, and connect again on their next use. */
+  /** Closes every connection except that of `spared`. The links stay in the pool, and reconnect on their next use. */
   disconnect(reason: string, spared: BrokerLink | null): void {
     for (const link of [...this.#links.values()]) if (link !== spared) link.disconnect(reason)
   }

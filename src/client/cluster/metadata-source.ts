@@ -1,10 +1,16 @@
 /**
- * Finds the broker that supplies one metadata update, and decides which cluster the client belongs to. Control plane.
+ * Performs one metadata update: finds a broker that responds, applies its metadata, and decides which cluster the
+ * client belongs to. Control plane.
  *
- * The addresses are tried in the order of the `BrokerDirectory`, the next one as soon as one fails or is slow. While a
- * silent address is awaited, those that have failed are tried again, because their brokers may have started since.
+ * Addresses are tried in the order of the `BrokerDirectory`. The next address is tried as soon as the previous one
+ * fails or is slow. While the update waits for an unresponsive address, it retries the addresses that have failed,
+ * because their brokers may have started since.
  *
- * Invariant: the cluster ID changes only to that of a bootstrap address, and only if no broker of the known cluster has responded.
+ * Metadata from a cut-off broker (one without a session with the controller) is applied too, but the client then looks
+ * for a better source: see `#leaveCutOffBroker`.
+ *
+ * Invariant: the client switches only to a cluster at a bootstrap address, and only if no broker of the known cluster
+ * has responded.
  */
 import { sleep, within } from '../../base/wait.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -28,7 +34,10 @@ import type { TopicsInUse } from './topics-in-use.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 
-/** Neither a lost connection nor a proxy's request to start again (KIP-1102) shows that the address is dead. */
+/**
+ * The errors after which a Metadata request is retried at the same address on a new connection. Neither a lost
+ * connection nor a proxy's request to rebootstrap (KIP-1102) proves that the address is dead.
+ */
 const NEEDS_NEW_CONNECTION: ReadonlySet<string> = new Set(['CLIENT_DISCONNECTED', 'REBOOTSTRAP_REQUIRED'])
 
 type MetadataResponse = ResponseOf<'Metadata'>
@@ -41,9 +50,12 @@ export interface SourceParts {
   readonly directory: BrokerDirectory
   readonly topics: TopicsInUse
   readonly closeSignal: AbortSignal
-  /** Creates a link outside the pool. */
+  /** Creates a link that is not part of the pool, for a probe. */
   createLink(address: Address): BrokerLink
-  /** Another broker may have newer metadata than the last update. */
+  /**
+   * Requests another update, because another broker may have newer metadata than the cut-off broker that supplied the
+   * last one.
+   */
   onBetterSource(): void
 }
 
@@ -54,19 +66,21 @@ interface Reply {
 
 export class MetadataSource {
   clusterId: string | null = null
-  /** How often the client has moved to another cluster. */
+  /** How often the client has switched to another cluster. */
   generation = 0
   controllerId = -1
   /** The link that supplied the last update. Null until a broker was reached. */
   link: BrokerLink | null = null
-  /** Set if the last update failed because of credentials or certificates. */
+  /** The error of the last update if it failed because of credentials or certificates; otherwise null. */
   denial: ClientError | null = null
   readonly #parts: SourceParts
   readonly #probe: AddressProbe
-  /** A broker with a live session that a probe has found. The next update begins with its list of brokers. */
+  /**
+   * The response of a healthy broker that a probe has found, or null. The next update starts from its list of brokers.
+   */
   #probeResult: ProbeResult | null = null
   #isCutOff = false
-  /** Since when `link` has supplied the updates, on the monotonic clock. */
+  /** Since when all updates have come from the broker of `link`, on the monotonic clock. */
   #sameLinkSinceMs = 0
 
   constructor(parts: SourceParts) {
@@ -75,10 +89,10 @@ export class MetadataSource {
   }
 
   /**
-   * Requests the metadata of the topics in use, and applies it to the directory and the topics. A client that has never connected
-   * retries for `bootstrapTimeoutMs`.
+   * Requests the metadata of the topics in use, and applies it to the broker directory and the topic cache. A client
+   * that has never connected retries for `bootstrapTimeoutMs`.
    *
-   * @returns Whether the metadata came from a broker that is cut off.
+   * @returns Whether the metadata came from a broker that is cut off from the controller.
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_CLOSED`, or a broker's error.
    */
   async update(): Promise<boolean> {
@@ -89,7 +103,8 @@ export class MetadataSource {
     try {
       return await retry(this.#parts, policy, (attempt) =>
         this.#update().catch((error: unknown) => {
-          // Even with a timeout of 0: a second connection finds out whether the listener requires SASL.
+          // Retry a first disconnect even if `bootstrapTimeoutMs` is 0. The second connection detects whether the
+          // listener requires SASL.
           if (attempt === 1 && wasDisconnected(error)) return this.#update()
           throw error
         }),
@@ -106,7 +121,8 @@ export class MetadataSource {
   async #update(): Promise<boolean> {
     const { directory, ports, config } = this.#parts
     if (this.#probeResult !== null) this.#setBrokers(this.#probeResult)
-    // Kafka and earlier releases do not report being cut off, and name the same leaders for as long as they are asked.
+    // Switch to another broker after `metadataMaxAgeMs` with the same one. Kafka and earlier Millrace releases do not
+    // report that they are cut off from the controller, and would return the same stale leaders forever.
     if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
       directory.suspect(this.link)
       this.#sameLinkSinceMs = ports.clock.monotonicMs()
@@ -124,12 +140,18 @@ export class MetadataSource {
     }
     const probing = this.#leaveCutOffBroker(reply.link)
     if (!isFirst) return true
-    // A command may make only one request, which should not go to the cut-off broker.
+    // The very first metadata came from a cut-off broker, so wait briefly for the probes to find a healthy one. A CLI
+    // command may send only one request, which should not go to the cut-off broker.
     await within(ports.clock, Math.min(HEDGE_PATIENCE_MS, config.connectTimeoutMs / 2), probing)
     return this.#probeResult === null ? true : this.#update()
   }
 
-  /** @param mayChangeCluster - False once the cluster has changed in this update. */
+  /**
+   * Returns the metadata of the first broker that responds. If none of the known cluster does, it may switch to another
+   * cluster at a bootstrap address.
+   *
+   * @param mayChangeCluster - False after one switch in this update.
+   */
   async #findReply(mayChangeCluster: boolean): Promise<Reply> {
     const { directory } = this.#parts
     const candidates = directory.rankAll()
@@ -157,7 +179,11 @@ export class MetadataSource {
     })
   }
 
-  /** Never rejects. @param ended - Cancels the timers of the attempts that are still running. */
+  /**
+   * Requests metadata from the candidates in turn, and returns the first reply or all errors. Never rejects.
+   *
+   * @param ended - Aborted by the caller afterwards, to cancel the timers of the attempts that are still running.
+   */
   async #requestInTurn(candidates: readonly Candidate[], ended: AbortSignal): Promise<Hedged<Reply>> {
     const { ports, config, directory } = this.#parts
     const { clock } = ports
@@ -168,7 +194,8 @@ export class MetadataSource {
     })
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
-    // Once a bootstrap address offers another cluster, a silent broker gets `connectTimeoutMs` instead of the request timeout.
+    // Once a bootstrap address has responded with another cluster's ID, wait only `connectTimeoutMs` for an
+    // unresponsive broker, instead of the request timeout.
     const timeOut = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
       await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
@@ -183,7 +210,8 @@ export class MetadataSource {
         ])
       } catch (error) {
         const isOtherCluster = findOtherCluster(error) !== null
-        // A server that rejects the login at such an address says nothing about the credentials for this cluster.
+        // The address of a former broker may now belong to another server, so forget it and throw a retriable error. A
+        // login that fails there does not mean that the credentials are wrong for this cluster.
         if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
           throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
         const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
@@ -211,7 +239,8 @@ export class MetadataSource {
   async #requestFrom({ address, key }: Candidate): Promise<Reply> {
     const { pool, config } = this.#parts
     let link = pool.get(address, 'requests', key)
-    // Behind a longer request this one would time out, which closes their connection.
+    // Use a separate connection if a long-running request is in flight. Behind that request, the Metadata request would
+    // time out and close the shared connection.
     if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
       link = pool.get(address, 'fetches metadata', key)
     const { ready } = link
@@ -227,7 +256,10 @@ export class MetadataSource {
     return this.#requestTopics(link)
   }
 
-  /** Topics that may be created go in a request of their own, because the permission covers all topics of a request. */
+  /**
+   * Requests the metadata of all topics in use. Topics that may be auto-created go in a separate request, because
+   * `allowAutoTopicCreation` applies to all topics of a request.
+   */
   async #requestTopics(link: BrokerLink): Promise<Reply> {
     const { topics } = this.#parts
     const known = topics.names(false)
@@ -244,7 +276,8 @@ export class MetadataSource {
     allowAutoTopicCreation: boolean,
   ): Promise<MetadataResponse> {
     const topics = names.map((name) => ({ name }))
-    // A topic that is known to be denied must not cost a token at every update.
+    // Renew the OAuth token only for a newly denied topic. Otherwise a topic that stays denied would cause a renewal at
+    // every update.
     const isDenialFinal = (response: MetadataResponse): boolean =>
       response.topics.every(
         (each) =>
@@ -261,7 +294,8 @@ export class MetadataSource {
     try {
       checkClusterId(link.address, response, this.clusterId)
     } catch (error) {
-      // A proxy can change its cluster without closing the connection.
+      // Drop the connection, which passed the cluster check when it opened: a proxy can switch clusters without closing
+      // it.
       link.disconnect('the broker belongs to another cluster')
       throw error
     }
@@ -272,14 +306,16 @@ export class MetadataSource {
     const { directory, pool, topics, ports } = this.#parts
     const response = responses.at(-1)!
     const nowMs = ports.clock.monotonicMs()
-    // The connections that opened before the first update were not checked.
+    // At the first update, close the other connections. They opened before the cluster ID was known, and so were not
+    // checked.
     if (this.link === null) pool.disconnect('the client has chosen another bootstrap address', link)
     if (this.link === null || pool.keyOf(link) !== pool.keyOf(this.link)) this.#sameLinkSinceMs = nowMs
     this.link = link
     this.clusterId ??= clusterIdOf(response)
     this.controllerId = response.controllerId
     this.#isCutOff = response.cutOffNodeId >= 0
-    // A cut-off broker does not know which brokers have started since, so a broker that is connected stays.
+    // If the metadata is from a cut-off broker, keep the connected brokers that it does not list. A cut-off broker does
+    // not know which brokers have started since it lost contact.
     const connected = this.#isCutOff ? pool.connectedKeys() : null
     directory.mergeBrokers(response.brokers, link.address, ({ way }) => connected?.has(way) === true)
     topics.learn(
@@ -289,7 +325,11 @@ export class MetadataSource {
     directory.closeUnlistedLinks()
   }
 
-  /** Asks another listed broker next, and probes the unlisted addresses. Resolves when the probes have ended. */
+  /**
+   * Looks for a better metadata source than a cut-off broker. It marks that broker as a suspect, so that the next
+   * update tries the other listed brokers first, and it probes the unlisted addresses. Resolves when the probes have
+   * ended.
+   */
   async #leaveCutOffBroker(link: BrokerLink): Promise<void> {
     const { directory } = this.#parts
     if (directory.suspect(link) && directory.nodes.size > 1) this.#parts.onBetterSource()

@@ -1,16 +1,18 @@
 /**
- * The one loop that decides when the client updates its metadata. Control plane.
+ * The single loop that decides when the client updates its metadata. Control plane.
  *
- * Each trigger gives a reason, and a deadline by which an update must begin. One update runs at a time. Triggers that arrive
- * meanwhile share the next update, so that a caller never gets a response to a request from before its call.
+ * Each trigger gives a reason, and a deadline by which an update must begin. One update runs at a time. Triggers that
+ * arrive during an update share the next one, so a caller never gets metadata that was requested before its call.
  *
  * | Trigger                                   | Deadline                                                     |
  * | ----------------------------------------- | ------------------------------------------------------------ |
  * | A call needs metadata, or found it wrong  | At once                                                      |
- * | A broker is silent                        | At once                                                      |
+ * | A broker is unresponsive                  | At once                                                      |
  * | A broker refuses connections              | After a short backoff, until its replacement is known        |
  * | The metadata is from a cut-off broker     | When it is a few seconds old, and the client uses it         |
  * | The metadata is old                       | After `metadataMaxAgeMs`, also while the client is idle      |
+ *
+ * A cut-off broker is one that has lost its session with the controller; see cluster.ts.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -20,21 +22,35 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
- * The age of metadata at which a client checks a broker that could be cut off without any request failing, such as a coordinator
- * that only gets heartbeats. With the 9 s in which a cluster replaces a broker, the client moves within 30 s.
+ * The maximum metadata age, in ms, for requests that succeed even at a broker that is cut off from the controller, such
+ * as heartbeats. Only a metadata update reveals such a broker. A cluster replaces a broker in 9 s, so the client moves
+ * within 30 s.
  */
 export const CUT_OFF_CHECK_MS = 20_000
-/** The age at which metadata of a cut-off broker is updated grows in these steps, because a lost quorum looks the same. */
+/**
+ * While the metadata comes from cut-off brokers, its maximum age grows by this many ms with each update, for up to
+ * `CUT_OFF_STEPS_MAX` steps. The updates slow down because after a lost quorum every broker is cut off, and no better
+ * source exists.
+ */
 const CUT_OFF_STEP_MS = 1000
 const CUT_OFF_STEPS_MAX = 5
-/** The least time after a failed update, and between the updates of an idle client, before age alone causes another. */
+/**
+ * The minimum time before old metadata triggers an update, in ms. It applies after a failed update, and between the
+ * updates of an idle client.
+ */
 const AGE_PAUSE_MS = 1000
-/** A client that is unused for this long stops updating, so that brokers can close the connections of one that was never closed. */
+/**
+ * A client that has been unused for this many ms stops its periodic updates. Brokers can then close the idle
+ * connections of a client that the application never closed.
+ */
 const UNUSED_MS = 600_000
-/** Updates for each lost broker: about 1.5 s with the default backoff. After them, the failing requests cause the updates. */
+/**
+ * The maximum number of quick updates after a broker has become unreachable: about 1.5 s with the default backoff.
+ * After that, only failing requests trigger updates.
+ */
 const POLLS_MAX = 20
 
-/** Why the client updates its metadata. The warning about a failed update names it. */
+/** Why the client updates its metadata. The warning about a failed update includes the reason. */
 export type UpdateReason =
   | 'first connection'
   | 'topic lookup'
@@ -53,21 +69,24 @@ export type UpdateReason =
   | 'idle client'
 
 export interface UpdaterHost {
-  /** Requests the metadata and applies it. Resolves with whether it came from a broker that is cut off. */
+  /**
+   * Requests the metadata and applies it. Resolves with true if it came from a broker that is cut off from the
+   * controller.
+   */
   update(reason: UpdateReason): Promise<boolean>
   suspect(link: BrokerLink): void
   isConnected(): boolean
-  /** Whether a listed broker refuses connections, while another broker can report its replacement. */
+  /** Whether a listed broker refuses connections, while another broker is connected and can report the new leaders. */
   awaitsFailover(): boolean
-  /** An update for which no caller waits has failed. */
+  /** Called when a background update has failed, so that the failure is logged. */
   onFailed(reason: UpdateReason, error: Error): void
 }
 
 interface PendingUpdate {
   reason: UpdateReason
-  /** On the monotonic clock. */
+  /** When the update must begin, on the monotonic clock. */
   deadlineMs: number
-  /** Whether a trigger does not wait for the outcome, so that a failure must be logged. */
+  /** Whether at least one trigger does not await the update. A failure must then be logged. */
   isInBackground: boolean
   readonly waiters: { resolve(): void; reject(error: Error): void }[]
 }
@@ -80,13 +99,16 @@ export class MetadataUpdater {
   #pending: PendingUpdate | null = null
   #isRunning = false
   #isClosed = false
-  /** On the monotonic clock. */
+  /**
+   * The times of the last successful update, the last failed update and the last use of the metadata, on the monotonic
+   * clock.
+   */
   #updatedAtMs = -Infinity
   #failedAtMs = -Infinity
   #usedAtMs = -Infinity
-  /** Consecutive updates from cut-off brokers. */
+  /** The number of consecutive updates that came from brokers that are cut off from the controller. */
   #cutOffCount = 0
-  /** Updates at short intervals since a broker last became unreachable. */
+  /** The number of quick updates since a broker last became unreachable. Polling stops at `POLLS_MAX`. */
   #pollCount = POLLS_MAX
 
   constructor(
@@ -101,9 +123,9 @@ export class MetadataUpdater {
   }
 
   /**
-   * Resolves after an update that began after this call.
+   * Updates the metadata. Resolves after an update that began after this call.
    *
-   * @param suspect - The broker that caused the call. Other brokers are asked first.
+   * @param suspect - The broker whose failure caused the call. The update tries other brokers first.
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_CLOSED`, or a broker's error.
    */
   update(reason: UpdateReason, suspect: BrokerLink | null = null): Promise<void> {
@@ -114,7 +136,7 @@ export class MetadataUpdater {
     })
   }
 
-  /** As `update`, in the background. A failure is logged. */
+  /** Like `update`, but runs in the background. A failure is logged. */
   updateSoon(reason: UpdateReason, suspect: BrokerLink | null = null): void {
     if (this.#isClosed) return
     this.#request(reason, this.#ports.clock.monotonicMs(), suspect).isInBackground = true
@@ -122,10 +144,10 @@ export class MetadataUpdater {
   }
 
   /**
-   * Notes that the metadata is in use, and updates it in the background if it is old. Hot path.
+   * Records that the metadata is in use, and updates it in the background if it is old. Hot path.
    *
-   * @param nowMs - On the monotonic clock.
-   * @param maxAgeMs - Applies if it is less than `metadataMaxAgeMs`.
+   * @param nowMs - The current time, on the monotonic clock.
+   * @param maxAgeMs - The caller's own age limit. It applies if it is less than `metadataMaxAgeMs`.
    */
   keepFresh(nowMs: number, maxAgeMs = Infinity): void {
     this.#usedAtMs = nowMs
@@ -136,8 +158,9 @@ export class MetadataUpdater {
   }
 
   /**
-   * A broker has become unreachable: updates at short intervals until it is replaced. A cluster replaces a broker that has exited within a fraction of a second,
-   * and the growing backoff of the failing requests would double that pause.
+   * Updates the metadata at short intervals after a broker has become unreachable, until that broker is replaced. A
+   * cluster replaces a broker that has exited within a fraction of a second. Relying on the growing backoff of the
+   * failing requests would double that outage.
    */
   pollForFailover(): void {
     this.#pollCount = 0
@@ -183,7 +206,7 @@ export class MetadataUpdater {
     this.#schedule()
   }
 
-  /** Sets the deadline of the next update that no call causes. */
+  /** Sets the timer for the next automatic update: the periodic one, or a quick one while a failover is expected. */
   #schedule(): void {
     const { clock, random } = this.#ports
     this.#alarm.clear()
@@ -208,6 +231,7 @@ export class MetadataUpdater {
       if (pending.reason === 'unreachable broker') this.#pollCount++
       pending.deadlineMs = nowMs
       void this.#run()
-    } else this.#pending = null // The next use finds the metadata old.
+      // The client is disconnected or unused, so skip the update. The next use finds the metadata old and triggers one.
+    } else this.#pending = null
   }
 }

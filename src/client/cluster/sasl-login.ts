@@ -13,20 +13,23 @@ import { callForCredential } from '../credential-functions.ts'
 import { checkPassword, checkToken } from '../security-options.ts'
 import type { SaslFunction, SaslOptions, SaslTokenOptions } from '../security-options.ts'
 
-/** The version after which SASL messages travel in SaslAuthenticate. */
+/**
+ * The version of SaslHandshake to send. With version 1, the SASL messages that follow are wrapped in SaslAuthenticate
+ * requests.
+ */
 const HANDSHAKE_VERSION = 1
 
-/** Share of the remaining session after which the client re-authenticates. */
+/** The fraction of the remaining session lifetime after which the client re-authenticates. */
 const RENEWAL_SHARE = 0.7
 
-/** Kafka rejects more than one re-authentication per second. */
+/** The minimum delay before a re-authentication, in ms. Kafka rejects more than one per second. */
 const RENEWAL_MS_MIN = 1000
 
 export interface LoginOptions {
   readonly sasl: SaslOptions | SaslFunction
-  /** The broker's address, for messages. */
+  /** The broker's address, for error messages. */
   readonly label: string
-  /** Of SaslAuthenticate. */
+  /** The version of SaslAuthenticate to send. */
   readonly version: number
   readonly timeoutMs: number
 }
@@ -35,7 +38,10 @@ export class SaslLogin {
   readonly #ports: ClientPorts
   readonly #channel: ClientChannel
   readonly #options: LoginOptions
-  /** Null until `getSasl` has returned one. */
+  /**
+   * The SASL mechanism. If the application's `getSasl` function chooses it, this is null until the first call has
+   * returned.
+   */
   #mechanismName: SaslOptions['mechanism'] | null
   readonly #stopping = new AbortController()
   #expiresAtMs = Infinity
@@ -54,7 +60,11 @@ export class SaslLogin {
     return `Cannot authenticate to ${this.#options.label}${method}`
   }
 
-  /** @throws {ClientError | ChannelError} The caller must close the channel. */
+  /**
+   * Authenticates the connection for the first time.
+   *
+   * @throws {ClientError | ChannelError} The caller must then close the channel.
+   */
   async start(): Promise<void> {
     await this.#authenticate(await this.#mechanism())
   }
@@ -65,7 +75,10 @@ export class SaslLogin {
     this.#stopping.abort()
   }
 
-  /** Logs in with a new token now. Requests wait meanwhile. It never rejects: the session stays as it is, or the channel closes. */
+  /**
+   * Re-authenticates with a new token now, and holds other requests meanwhile. Never rejects: after a failure, either
+   * the old session continues or the channel closes.
+   */
   renewNow(): Promise<void> {
     this.#channel.hold()
     return this.#renew()
@@ -94,7 +107,7 @@ export class SaslLogin {
 
   async #handshake(): Promise<void> {
     const mechanism = this.#mechanismName!
-    // The response follows those of the requests in flight, which may be long polls.
+    // Extend the timeout by that of the requests in flight. Their responses come first, and they may be long polls.
     const timeoutMs = this.#channel.remainingMs + this.#options.timeoutMs
     const { errorCode, mechanisms } = await this.#channel.call(
       'SaslHandshake',
@@ -134,7 +147,8 @@ export class SaslLogin {
       if (channel.isClosed) return
       const error = toError(thrown)
       this.#ports.logger.warn('Cannot re-authenticate', { event: 'client.reauthentication_failed', error })
-      // If only the application's function failed, the session is still usable. Otherwise the next connection reports the cause.
+      // If only the application's credential function failed, the session is still valid, so try again later. Otherwise
+      // close the connection; the next connection attempt reports the cause.
       if (mechanism === undefined && this.#ports.clock.monotonicMs() < this.#expiresAtMs) {
         channel.release()
         this.#scheduleRenewal()
@@ -182,8 +196,9 @@ export class SaslLogin {
 }
 
 /**
- * A SASL listener disconnects an unauthenticated client without an error code. A handshake for an unknown mechanism
- * distinguishes that from a network fault: only a SASL listener responds with a list of mechanisms.
+ * Checks whether a listener requires SASL, for a client without credentials. A SASL listener disconnects an
+ * unauthenticated client without an error code, which looks like a network fault. A handshake for an unknown mechanism
+ * distinguishes the two, because only a SASL listener responds with a list of mechanisms.
  *
  * @throws {ClientError} `SASL_AUTHENTICATION_FAILED` if the listener requires SASL.
  */

@@ -1,22 +1,28 @@
-/** Refreshes cached metadata before the client concludes that a partition does not exist, or that a list is complete. */
+/**
+ * Helpers for callers that must not rely on stale metadata. They refresh it before the client concludes that a
+ * partition does not exist, or that a list is complete.
+ */
 import { abortable, settledBy } from '../backoff.ts'
 import { RETRY, retry } from '../retry.ts'
 import type { TopicInfo, TopicPartition } from './topic-info.ts'
 import type { Cluster } from './cluster.ts'
 
-/** How long brokers must keep reporting that a partition does not exist, in ms: one of them may lag behind the controller. */
+/**
+ * How long brokers must keep reporting a partition as missing before the client believes it, in ms. A broker may lag
+ * behind the controller.
+ */
 const NEW_PARTITION_WAIT_MS = 1_000
 
 interface Limits {
-  /** On the monotonic clock. */
+  /** When to stop waiting, on the monotonic clock. */
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
 }
 
 /**
- * Refreshes metadata until it has all of the partitions. Their topics must be known.
+ * Refreshes the metadata until it has all of the partitions. Their topics must already be in the metadata cache.
  *
- * @returns False if one of them does not exist.
+ * @returns False if one of the partitions does not exist.
  * @throws {ClientError} If no broker responds before the deadline; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
  */
 export async function awaitPartitions(
@@ -42,8 +48,9 @@ export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartit
 }
 
 /**
- * Whether the partition has had an election since the cached metadata was `before`, or its topic was recreated. A fetch from before
- * that, on a connection that has gone silent, is not worth its timeout: the broker has probably restarted without closing it.
+ * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. Callers use it to abandon
+ * an older fetch on an unresponsive connection without waiting for the timeout: the broker has probably restarted
+ * without closing the connection.
  */
 export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: number): boolean {
   const now = cluster.findTopic(before.name) ?? before
@@ -54,7 +61,8 @@ export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: num
 }
 
 /**
- * Refreshes metadata once. If no broker responds in time, the cache stays as it is and the caller's next request reports that.
+ * Refreshes the metadata once, and ignores a failure. If no broker responds in time, the cache stays unchanged, and the
+ * caller's next request reports the outage.
  *
  * @throws {ClientError} `CLIENT_ABORTED`.
  */

@@ -1,12 +1,12 @@
-/** A topic as metadata tell of it, and which of two answers is to be believed. */
+/** The cached metadata of a topic, and the rule for merging it with a new Metadata response. */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 
 export interface PartitionInfo {
   readonly partition: number
-  /** Broker id; -1 while there is no leader. */
+  /** The leader's broker ID; -1 while there is no leader. */
   readonly leaderId: number
-  /** -1 when the broker does not tell. */
+  /** The leader epoch; -1 if the broker does not report it. */
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
@@ -15,16 +15,19 @@ export interface PartitionInfo {
 
 export interface TopicInfo {
   readonly name: string
-  /** `ZERO_UUID` when the broker has no ids. */
+  /** The topic ID; `ZERO_UUID` if the broker does not support topic IDs. */
   readonly topicId: string
-  /** The topic that this one is a copy of, with equal offsets. @internal */
+  /** For a mirrored or restored topic, the ID of the original topic, which has the same offsets. @internal */
   readonly sourceTopicId?: string
   readonly isInternal: boolean
-  /** By partition number, without gaps. */
+  /** The partitions, indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionInfo[]
 }
 
-/** Null when the answer has no partitions to go by. */
+/**
+ * Converts a topic of a Metadata response. Returns null if the topic has an error, no partitions, or gaps in its
+ * partition numbers.
+ */
 export function topicInfo(name: string, topic: ResponseOf<'Metadata'>['topics'][number]): TopicInfo | null {
   if (topic.errorCode !== 0 || topic.partitions.length === 0) return null
   const partitions = topic.partitions
@@ -45,8 +48,9 @@ export function topicInfo(name: string, topic: ResponseOf<'Metadata'>['topics'][
 }
 
 /**
- * The newer of each partition: a broker that lags behind tells old leaders, and of a topic that has grown fewer partitions. By
- * their number producers choose where a key goes, so it must not go back and forth.
+ * Merges reported metadata into the cached metadata. For each partition it keeps the higher leader epoch, and it never
+ * drops a partition. A lagging broker reports old leaders, and too few partitions for a topic that has grown. Producers
+ * map keys to partitions by the partition count, so that count must never go back.
  */
 export function newestOf(known: TopicInfo | null, reported: TopicInfo): TopicInfo {
   if (known === null || known.topicId !== reported.topicId) return reported

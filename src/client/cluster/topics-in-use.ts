@@ -1,26 +1,36 @@
 /**
- * The topics that a client uses, and what brokers have said of them: it asks about these and no others.
+ * The metadata cache of the topics that the client uses. Metadata updates request exactly these topics.
  *
- * To look a topic up is to use it. Who uses one for long without looking (a consumer that is paused, a record that waits) looks after
- * every answer. So what nobody has looked up since the last answer is forgotten: at once when the topic is gone, else after a while.
+ * Looking a topic up marks it as used. A component that holds a topic for long, such as a paused consumer or a waiting
+ * record, looks it up again after every update. A topic that has not been looked up since the previous update is
+ * therefore unused. It is evicted at once if it was deleted, and otherwise after `IDLE_MS`.
  *
- * Invariant: a topic that is gone is created anew only for somebody who came after that was known.
+ * Invariant: a deleted topic is auto-created again only for a call that began after the client learned of the deletion.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import { hasTopicId, newestOf, topicInfo } from './topic-info.ts'
 import type { TopicInfo } from './topic-info.ts'
 
-/** How long a topic that no broker knows may yet appear (another client has just created it), in ms. */
+/** How long the client waits for an unknown topic to appear, in ms. Another client may have just created the topic. */
 export const UNKNOWN_TOPIC_WAIT_MS = 3_000
 
-/** How long a topic is remembered that nobody uses, in ms: as Kafka's `metadata.max.idle.ms`, and longer than a request of admin takes. */
+/**
+ * How long an unused topic stays cached, in ms. It equals Kafka's `metadata.max.idle.ms`, and exceeds the duration of
+ * an admin request.
+ */
 const IDLE_MS = 300_000
 
-/** No topic has a longer name, in characters; and one that fits into no request would keep the answers about all others away. */
+/**
+ * The maximum length of a topic name, in characters. Longer names are never cached: a name too long to encode would
+ * make the Metadata request fail for all topics.
+ */
 export const TOPIC_NAME_LENGTH_MAX = 249
 
-/** Topics of which it is remembered that this client has deleted them: those of the last seconds, in which brokers lag behind, and more. */
+/**
+ * How many IDs of topics that this client has deleted are remembered. The number is ample for the few seconds in which
+ * lagging brokers still report those topics.
+ */
 const DELETED_MAX = 1_000
 
 const UNKNOWN_TOPIC = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
@@ -28,24 +38,36 @@ const UNKNOWN_TOPIC = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
 type ReportedTopic = ResponseOf<'Metadata'>['topics'][number]
 
 export interface TopicInUse {
-  /** What was last known, also of a topic that is gone: whoever says so may lag behind, and its leaders know. */
+  /**
+   * The last known metadata. It is kept when a broker reports the topic as unknown, because that broker may be lagging
+   * while the partition leaders still have the topic.
+   */
   info: TopicInfo | null
-  /** A question about it may create it: while somebody waits for that. */
+  /** Whether Metadata requests may auto-create the topic. It is true only while a caller waits for the creation. */
   mayCreate: boolean
   errorCode: number
-  /** Since when brokers say that there is no such topic, on the monotonic clock; Infinity: they do not. */
+  /** Since when brokers have reported the topic as unknown, on the monotonic clock; Infinity if they do not. */
   unknownSinceMs: number
-  /** They have said so again after `UNKNOWN_TOPIC_WAIT_MS`, or this client has deleted it. */
+  /**
+   * Whether the topic counts as deleted: brokers have reported it as unknown for `UNKNOWN_TOPIC_WAIT_MS`, or this
+   * client has deleted it.
+   */
   isGone: boolean
-  /** `info` is from a cluster that the client has left. Its epochs and partitions say nothing about the present cluster. */
+  /**
+   * Whether `info` comes from a cluster that the client has left. Its epochs and partitions must then not be merged
+   * with those of the current cluster.
+   */
   isOfPreviousCluster: boolean
-  /** On the monotonic clock. */
+  /** When the topic was last looked up, on the monotonic clock. */
   usedAtMs: number
 }
 
 export class TopicsInUse {
   readonly #topics = new Map<string, TopicInUse>()
-  /** Ids are never given again, so what is said of these is old. Oldest first. */
+  /**
+   * The IDs of the topics that this client has deleted, oldest first. Topic IDs are never reused, so any metadata with
+   * one of these IDs is stale.
+   */
   readonly #deletedIds = new Set<string>()
   #lastUpdateAtMs = -Infinity
 
@@ -53,7 +75,11 @@ export class TopicsInUse {
     return this.#topics.size
   }
 
-  /** @param nowMs - On the monotonic clock, here and below. */
+  /**
+   * Returns a topic's cache entry, which is created if necessary, and marks the topic as used.
+   *
+   * @param nowMs - On the monotonic clock, like all times in this class.
+   */
   use(name: string, nowMs: number): TopicInUse {
     let topic = this.#topics.get(name)
     if (topic === undefined) {
@@ -65,17 +91,20 @@ export class TopicsInUse {
     return topic
   }
 
-  /** Looks without using it. */
+  /** Returns a topic's cache entry without marking the topic as used. */
   find(name: string): TopicInUse | null {
     return this.#topics.get(name) ?? null
   }
 
-  /** Names to ask about: those that the question may create, or those that it may not. */
+  /**
+   * The topic names for a Metadata request: those that may be auto-created if `mayCreate` is true, and otherwise the
+   * rest.
+   */
   names(mayCreate: boolean): string[] {
     return [...this.#topics].filter(([, topic]) => topic.mayCreate === mayCreate).map(([name]) => name)
   }
 
-  /** Applies a response about all topics in use. */
+  /** Applies the topics of a Metadata response to the cache. */
   learn(reported: readonly ReportedTopic[], nowMs: number): void {
     for (const one of reported) {
       const topic = this.#topics.get(one.name ?? '')
@@ -88,7 +117,8 @@ export class TopicsInUse {
         topic.isOfPreviousCluster = false
         topic.unknownSinceMs = Infinity
         topic.isGone = false
-        topic.mayCreate = false // if it is gone one day, somebody has deleted it
+        // The topic exists now. If it disappears later, it was deleted on purpose and must not be auto-created again.
+        topic.mayCreate = false
       } else if (topic.errorCode === UNKNOWN_TOPIC) {
         topic.unknownSinceMs = Math.min(topic.unknownSinceMs, nowMs)
         topic.isGone ||= nowMs - topic.unknownSinceMs >= UNKNOWN_TOPIC_WAIT_MS
@@ -96,7 +126,10 @@ export class TopicsInUse {
     }
   }
 
-  /** Forgets the topics that were not looked up since the last call: at once if they are deleted, and otherwise after a while. */
+  /**
+   * Evicts the topics that were not looked up since the previous call: deleted or unknown topics at once, and others
+   * after `IDLE_MS`.
+   */
   forgetUnused(nowMs: number): void {
     for (const [name, topic] of this.#topics) {
       const idleMs = presentInfo(topic) === null ? 0 : IDLE_MS
@@ -105,13 +138,16 @@ export class TopicsInUse {
     this.#lastUpdateAtMs = nowMs
   }
 
-  /** The client has moved to another cluster. A copy of a cluster can have the same topic IDs. */
+  /**
+   * Marks all entries as outdated after a switch to another cluster. Comparing topic IDs would not be enough, because a
+   * copy of a cluster can have the same IDs.
+   */
   clusterChanged(): void {
     this.#deletedIds.clear()
     for (const topic of this.#topics.values()) topic.isOfPreviousCluster = true
   }
 
-  /** This client has deleted the topic: it is gone, whatever brokers say that lag behind. */
+  /** Records that this client has deleted the topic. Lagging brokers that still report it are then ignored. */
   deleted(name: string, topicId: string): void {
     const topic = this.#topics.get(name)
     if (topic !== undefined) topic.isGone = true
@@ -121,7 +157,7 @@ export class TopicsInUse {
   }
 }
 
-/** What is known of the topic, or null when it is gone. */
+/** The cached metadata of a topic, or null if the topic is unknown or deleted. */
 export function presentInfo({ info, isGone }: TopicInUse): TopicInfo | null {
   return isGone ? null : info
 }

@@ -1,8 +1,11 @@
 /**
- * One partition as a consumer reads it: where the application is, what was fetched ahead, and what stands in the way.
+ * The consumer's state for one assigned partition: its position, its prefetched records, and any pause, backoff or
+ * error.
  *
- * Invariants: `position <= fetchOffset`; what lies between them is in `chunks`. `generation` grows with every jump of the
- * position, so that an answer to a fetch from before the jump is known and dropped.
+ * Invariants:
+ * - `position <= fetchOffset`. The records between the two offsets are buffered in `chunks`.
+ * - `generation` increases whenever the position jumps (a seek or an offset reset), so that the response to an earlier
+ *   fetch is recognized and dropped.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Cancel } from '../../env/index.ts'
@@ -14,83 +17,118 @@ import { Deferral } from './deferral.ts'
 import { OffsetGuess } from './offset-guess.ts'
 import { ReadSource } from './read-source.ts'
 
-/** `position`, while it has to be looked up. */
+/** The value of an offset field, such as `position`, while the offset is not known yet. */
 export const UNKNOWN = -1
-/** `askedGeneration`, while no fetch is under way. */
+/** The value of `inFlightGeneration` while no fetch is in flight for the partition. */
 export const NOT_IN_FLIGHT = -1
 
-/** The position at which reading started or last jumped. Each jump creates a new object. */
+/**
+ * The position at which reading started, or to which a seek or an offset reset last moved it. Each move creates a new
+ * object.
+ */
 export interface Origin {
-  /** No record below this offset has been delivered since. */
+  /** The offset of that position. No record below it has been delivered since. */
   readonly offset: number
-  /** The jump was an automatic offset reset, not a seek. */
+  /** Whether the position was moved by an automatic offset reset instead of a seek. */
   readonly isReset: boolean
 }
 
-/** Records that were decoded and not yet all handed out. */
+/** Decoded records of one partition that have not all been delivered to the application yet. */
 export interface DecodedRecords<K, V> {
   readonly partition: AssignedPartition
-  /** The partition's, when they were decoded: after a jump they are not wanted any more. */
+  /**
+   * The partition's `generation` when the records were decoded. If it has changed since, a seek has made the records
+   * obsolete.
+   */
   readonly generation: number
   readonly chunk: FetchedChunk
   readonly batch: ConsumerBatch<K, V>
-  /** The next of `batch.records`. */
+  /** The index in `batch.records` of the next record to deliver. */
   index: number
 }
 
 export class AssignedPartition {
   readonly topic: string
   readonly partition: number
-  /** Where to begin, while `position` is unknown. */
+  /**
+   * Where reading should start, such as 'end' or a timestamp. It is resolved to an offset while `position` is
+   * `UNKNOWN`.
+   */
   start: StartPosition
-  /** Offset of the next record for the application, or `UNKNOWN`. */
+  /** The offset of the next record to deliver to the application, or `UNKNOWN`. */
   position = UNKNOWN
-  /** Of the last jump. */
+  /** The offset at which reading started, or to which the last seek or offset reset moved it. */
   origin: Origin = { offset: UNKNOWN, isReset: false }
-  /** Offset of the next fetch, or `UNKNOWN`. */
+  /** The offset at which the next fetch starts, or `UNKNOWN`. */
   fetchOffset = UNKNOWN
-  /** Leader epoch of the last batch that was fetched, by which a truncated log shows; -1 for none. */
+  /**
+   * The leader epoch of the last fetched batch, or -1. Fetch requests carry it, so that the broker can detect log
+   * truncation.
+   */
   lastFetchedEpoch = -1
   readonly source = new ReadSource()
-  /** @internal */
+  /** Predicts the offset of the next fetch, so that fetches can be pipelined. @internal */
   readonly guess = new OffsetGuess()
   #isReset = false
   generation = 0
-  /** Generation for which a fetch is under way, or `NOT_ASKED`. */
+  /** The `generation` for which a fetch is in flight, or `NOT_IN_FLIGHT`. */
   inFlightGeneration = NOT_IN_FLIGHT
-  /** The application has just come here, by a seek or a resume: its fetch must not stand behind a long poll. */
+  /**
+   * Whether the application is waiting for this partition after a seek or a resume. Its next fetch must then not wait
+   * behind a long poll.
+   */
   needsPromptFetch = true
   isPaused = false
-  /** @internal A worker of `run` has its records. This outlasts a jump, because a handler may still be running. */
+  /**
+   * @internal Whether a worker of `run` is processing the partition's records. A seek does not clear it, because the
+   * handler may still be running.
+   */
   isHeldByWorker = false
-  /** @internal Set while it waits to retry a record. */
+  /**
+   * @internal Cancels the backoff before the retry of a failed record. Null unless the partition is in such a backoff.
+   */
   cancelBackoff: Cancel | null = null
-  /** @internal */
+  /** @internal Lets other partitions go first after one of this partition's records has failed. */
   readonly deferral = new Deferral()
-  /** @internal Decoded records that remain from its last turn. They come before `chunks`. */
+  /**
+   * @internal Records that were decoded but not delivered in the partition's last turn. They are delivered before
+   * `chunks`.
+   */
   leftover: DecodedRecords<unknown, unknown> | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
-  /** Of the topic in whose log the position is, once its leader has answered a fetch; null: whichever has the name. */
+  /**
+   * The ID of the topic that the position refers to. Unless the assignment has specified the ID, it is null until the
+   * leader's first fetch response, and any topic with this name is accepted.
+   */
   topicId: string | null
-  /** A group has assigned it, with the id of its topic, and will take it away when that is no more. */
+  /**
+   * Whether the assignment specified the topic ID, as a group's does. The partition then never switches to a recreated
+   * topic: the group revokes it when its topic is deleted.
+   */
   readonly hasAssignedTopicId: boolean
-  /** Since when its leaders say that their log ends before the position, on the monotonic clock; Infinity: they do not. */
+  /**
+   * Since when the leader has reported that its log ends before the fetch offset, on the monotonic clock; Infinity if
+   * it does not.
+   */
   beyondEndSinceMs = Infinity
-  /** Highest that was told since the log was last found cut, or `UNKNOWN`. */
+  /** The highest high watermark that a broker has reported since the last detected truncation, or `UNKNOWN`. */
   highWatermark = UNKNOWN
-  /** What stops the partition until the application seeks. */
+  /** An error that stops the partition until the application seeks. Loops throw it after the buffered records. */
   error: ClientError | null = null
-  /** No fetch before this, on the monotonic clock. */
+  /** The end of the backoff after a failed fetch, on the monotonic clock. */
   notBeforeMs = 0
   failureCount = 0
-  /** The leader epoch in which the last fetch failed. A backoff does not outlast it. */
+  /** The leader epoch in which the last fetch failed. The fetch backoff ends as soon as the epoch changes. */
   failedLeaderEpoch = -1
-  /** Since when no broker knows the partition, on the monotonic clock; Infinity while one does. */
+  /**
+   * Since when fetches have failed because the topic or partition is unknown, on the monotonic clock; Infinity if they
+   * do not.
+   */
   unknownSinceMs = Infinity
-  /** Bytes to ask for; more than usual where a batch did not fit. */
+  /** The partition's byte limit in the next fetch. It is raised above `partitionBytesMax` after a batch did not fit. */
   fetchBytesMax: number
-  /** Where `untilEnd` stops, or `UNKNOWN`. */
+  /** The offset at which a consumer with `untilEnd` stops, or `UNKNOWN`. */
   endOffset = UNKNOWN
 
   constructor(
@@ -107,31 +145,44 @@ export class AssignedPartition {
     if (typeof start === 'number') this.jump(start)
   }
 
-  /** Forgets what was fetched ahead and reads on from `start`. @param isReset - See `Origin`. */
+  /**
+   * Discards the prefetched records, and continues reading at `start`.
+   *
+   * @param isReset - Whether this is an automatic offset reset instead of the application's seek.
+   */
   seek(start: StartPosition, isReset = false): void {
     this.#isReset = isReset
     this.start = start
     this.jump(typeof start === 'number' ? start : UNKNOWN)
   }
 
-  /** @internal Whether it is neither delivered nor fetched now. */
+  /**
+   * @internal Whether delivery and fetching are suspended: the partition is paused, held by a worker, or in a retry
+   * backoff.
+   */
   get isStopped(): boolean {
     return this.isPaused || this.isHeldByWorker || this.cancelBackoff !== null
   }
 
-  /** @internal Whether the application is known to have work in it. */
+  /**
+   * @internal Whether the partition has work for the application: a running handler, buffered records, or a backlog at
+   * the broker.
+   */
   get isBusy(): boolean {
     if (this.isHeldByWorker) return true
     return !this.isStopped && (this.heldBytes > 0 || this.fetchOffset < this.highWatermark)
   }
 
-  /** @internal `bufferedBytes`, plus a chunk that only the leftover keeps in memory. */
+  /**
+   * @internal The bytes that the partition keeps in memory: `bufferedBytes`, plus a fully decoded chunk that only
+   * `leftover` still references.
+   */
   get heldBytes(): number {
     const chunk = this.leftover?.chunk
     return this.bufferedBytes + (chunk?.isRead === true ? chunk.size : 0)
   }
 
-  /** @internal */
+  /** @internal Ends the retry backoff, if there is one. */
   endBackoff(): void {
     this.cancelBackoff?.()
     this.cancelBackoff = null
@@ -142,6 +193,7 @@ export class AssignedPartition {
     this.needsPromptFetch = true
   }
 
+  /** Sets the position, and discards everything that belongs to the old one: buffers, errors and backoffs. */
   jump(offset: number): void {
     this.generation++
     this.needsPromptFetch = true
@@ -162,7 +214,7 @@ export class AssignedPartition {
     this.failureCount = 0
   }
 
-  /** The chunk that is read next; drops those that were read. */
+  /** Returns the next chunk with unread records, or null. It drops the chunks that have been read completely. */
   currentChunk(): FetchedChunk | null {
     for (;;) {
       const chunk = this.chunks.peek()
@@ -178,7 +230,7 @@ export function nameOf(partition: AssignedPartition): string {
   return `${partition.topic}-${partition.partition}`
 }
 
-/** The location of an error about the next fetch. */
+/** The topic, partition and fetch offset, as the location of a fetch error. */
 export function fetchLocation({ topic, partition, fetchOffset }: AssignedPartition): ErrorLocation {
   return { topic, partition, offset: fetchOffset }
 }

@@ -1,6 +1,7 @@
 /**
- * Deserializers that return promises. The application gets such a promise as the key or value, but only after it has resolved, so a
- * rejection is handled like an exception of the deserializer. Of a promise from `json(schema)` it gets the value.
+ * Supports deserializers that return promises. A record is delivered only after its promises have resolved, so a
+ * rejection is handled like an exception of the deserializer. The record's key or value is then the resolved promise
+ * itself. Only a promise from `json(schema)` is replaced by its value.
  */
 import { isPromise } from '../../base/object-contents.ts'
 import { deferred, isDeferred } from '../async-serde.ts'
@@ -18,14 +19,17 @@ export interface KeyAndValue<K, V> {
   readonly value: V
 }
 
-/** Data plane: the first test fails quickly for ordinary values. */
+/** Whether a deserializer returned a promise. This runs for every record, so the cheap test for `then` comes first. */
 export function isAsync(result: unknown): result is Promise<unknown> {
   return (
     typeof (result as Partial<Promise<unknown>> | null | undefined)?.then === 'function' && isPromise(result)
   )
 }
 
-/** Drops a key whose value could not be deserialized. That failure is the one to report. */
+/**
+ * Suppresses the rejection of an asynchronous key after the record's value has failed to deserialize. Only the value's
+ * error is reported.
+ */
 export function discard(key: unknown): void {
   if (isAsync(key)) key.catch(() => undefined)
 }
@@ -45,10 +49,11 @@ export function deserialize<K, V>(
 }
 
 /**
- * Waits for the promises in `first`. An asynchronous wrapper of a schema's deserializer passes on `DeserializerPending`, and is then
- * called again.
+ * Waits for the promises in `first`, the result of the first call of the deserializers. If a promise rejects with
+ * `DeserializerPending` (an asynchronous wrapper is waiting for a schema), it waits for the schema and calls the
+ * deserializers again.
  *
- * @throws What a deserializer threw or rejected with.
+ * @throws The error that a deserializer threw or rejected with.
  */
 export async function whenDeserialized<K, V>(
   first: KeyAndValue<K, V>,
@@ -71,7 +76,10 @@ export async function whenDeserialized<K, V>(
   }
 }
 
-/** Wraps a deserializer's result so that a consumer still waits for it. */
+/**
+ * Applies `wrap` to a deserializer's result. If the result is a promise, so is the return value, and the consumer still
+ * waits for it.
+ */
 export function wrapAsync<R, T extends object>(result: R, wrap: (result: R) => T): T {
   if (isDeferred(result)) return deferred(result.then((value) => wrap(value as R)))
   return isAsync(result) ? deferred(Promise.resolve(result).then(() => wrap(result))) : wrap(result)

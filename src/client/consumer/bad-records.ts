@@ -1,7 +1,7 @@
 /**
- * Applies a consumer's `onDeserializeError` policy.
+ * Applies a consumer's `onDeserializeError` policy to the records that fail to deserialize.
  *
- * Invariant: with a dead-letter topic, a record may be skipped only after its copy is acknowledged.
+ * Invariant: with a dead-letter topic, a record is skipped only after its copy in that topic is acknowledged.
  */
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -16,14 +16,20 @@ export class BadRecords {
   readonly #copies = new WeakMap<BadRecord, 'pending' | 'written' | ClientError>()
   readonly #warnedTopics = new Set<string>()
 
-  /** @param onSettled - A copy was written or has failed: call `maySkip` again. */
+  /**
+   * @param onSettled - Called when a dead-letter copy was written or has failed. The consumer then calls `maySkip`
+   *   again.
+   */
   constructor(cluster: Cluster, writer: DeadLetterWriter, onSettled: () => void) {
     this.#cluster = cluster
     this.#writer = writer
     this.#onSettled = onSettled
   }
 
-  /** Returns, once, the reason that the record's copy failed. The next `maySkip` then tries again. */
+  /**
+   * Returns and clears the error of the record's failed dead-letter copy, if any. The next `maySkip` then retries the
+   * copy.
+   */
   takeFailure(bad: BadRecord): ClientError | null {
     const copy = this.#copies.get(bad)
     if (!(copy instanceof ClientError)) return null
@@ -32,7 +38,8 @@ export class BadRecords {
   }
 
   /**
-   * Returns false while the partition must wait for the copy.
+   * Applies the policy, and returns whether the record may be skipped. It returns false until the dead-letter copy is
+   * acknowledged.
    *
    * @throws {ClientError} `CLIENT_BAD_FORMAT`.
    */
@@ -45,7 +52,8 @@ export class BadRecords {
       this.#warnOnce(bad)
       return true
     }
-    // A copy to the record's own topic would be read and copied again without end.
+    // Also throw if the record comes from the dead-letter topic itself. Its copy would be read and copied again
+    // endlessly.
     if (policy === 'throw' || policy.deadLetterTopic === bad.record.topic) throw bad.error
     void this.#copy(bad, policy.deadLetterTopic)
     return false

@@ -1,29 +1,37 @@
 /**
- * Sizes the batches of `batches()` so that the application's work on one blocks the event loop for less than a second. The client
- * cannot yield within a batch, and 2,000 records at 5 ms each would hold up heartbeats and signals for 10 s.
+ * Sizes the batches of `batches()` so that the application's work on one batch blocks the event loop for less than a
+ * second. The client cannot yield within a batch, and 2,000 records at 5 ms each would delay heartbeats and signals by
+ * 10 s.
  *
- * Only blocking counts, measured as the longest gap between timer ticks: a bulk write that awaits I/O keeps its large batches.
+ * Only blocking time counts, measured as the longest gap between timer ticks. A bulk write that awaits I/O therefore
+ * keeps its large batches.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
-/** Records in the first batch, as in the Java client's `max.poll.records`. */
+/** The record limit of the first batch. It equals the default of the Java client's `max.poll.records`. */
 const FIRST_LIMIT = 500
 const TICK_MS = 100
-/** Batches grow below the first gap, and shrink above the last one to a size that takes the middle one. In ms. */
+/**
+ * Thresholds for how long a batch blocked the event loop, in ms. Below `GROW_BELOW_MS` the limit grows. Above
+ * `SHRINK_ABOVE_MS` it shrinks to a size that should take `TARGET_MS`.
+ */
 const GROW_BELOW_MS = 200
 const TARGET_MS = 400
 const SHRINK_ABOVE_MS = 1_000
 
 export class BatchLimit {
-  /** The most records that the next batch may have. */
+  /** The maximum number of records in the next batch. */
   recordsMax = FIRST_LIMIT
   readonly #clock: Clock
-  /** Records in the batch that the application has; 0 for none. */
+  /** The number of records in the batch that the application is processing; 0 if there is none. */
   #count = 0
   #tickedAtMs = 0
   #longestGapMs = 0
   #cancelTick: Cancel | null = null
-  /** The batch that caused a reduction, until a smaller one has shown its effect. */
+  /**
+   * The size and blocking time of the batch that caused the last reduction. The next batch is compared with it, to see
+   * whether the reduction helped.
+   */
   #before: { readonly count: number; readonly gapMs: number } | null = null
   #isFixedCost = false
 
@@ -31,7 +39,7 @@ export class BatchLimit {
     this.#clock = clock
   }
 
-  /** A batch goes to the application. */
+  /** Starts measuring, when a batch of `count` records is delivered to the application. */
   begin(count: number): void {
     if (this.#isFixedCost) return
     this.#count = count
@@ -40,7 +48,7 @@ export class BatchLimit {
     this.#cancelTick ??= this.#clock.after(TICK_MS, this.#tick)
   }
 
-  /** The application asks for the next batch, or has left its loop. */
+  /** Stops measuring and adjusts the limit, when the application requests the next batch or leaves its loop. */
   end(): void {
     if (this.#count === 0) return
     this.#noteGap()
@@ -48,7 +56,8 @@ export class BatchLimit {
     this.#count = 0
     this.#before = null
     if (before !== null && count < before.count / 2 && Math.abs(gapMs / before.gapMs - 1) < 0.25) {
-      // The work costs the same for any number of records, so smaller batches would only lower the throughput.
+      // A much smaller batch blocked just as long, so the cost does not depend on the record count. Remove the limit,
+      // which would only lower the throughput.
       this.#isFixedCost = true
       this.recordsMax = Infinity
     } else if (gapMs > SHRINK_ABOVE_MS) {

@@ -1,51 +1,63 @@
 /**
- * The two ways to loop over a consumer: by records and by batches. A loop holds the consumer until it ends or is left; what it
- * has not taken goes back, and a later loop goes on there.
+ * The two async iterators of a consumer: one over records and one over batches. A loop has exclusive use of the
+ * consumer until it ends or the application leaves it. Undelivered records are then returned to the consumer, and the
+ * next loop starts with them.
  *
- * Invariant: each record goes to one call of `next`, in the order of the calls, whoever else waits or leaves meanwhile.
+ * Invariant: each record is delivered to exactly one call of `next`, in the order of the calls. This also holds if
+ * calls overlap, or if the loop is left while a call is waiting.
  */
 import type { DecodedRecords } from './assigned-partition.ts'
 import type { BatchLimit } from './batch-limit.ts'
 import type { ConsumerBatch, ConsumerRecord } from './consumer-options.ts'
 
-/** How long one partition's records are handed out while other partitions wait, in ms. A turn has at least one record. */
+/**
+ * The length of a partition's turn, in ms: how long its records are delivered while other partitions wait. A turn
+ * delivers at least one record.
+ */
 export const TURN_MS = 100
 
-/** The consumer, as a loop sees it. */
+/** The operations that a loop needs from its consumer. */
 export interface LoopSource<K, V> {
-  /** @throws {ClientError} `CLIENT_BAD_ARGUMENT` if there is a loop already; `CLIENT_CLOSED`. */
+  /**
+   * Reserves the consumer for this loop.
+   *
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT` if another loop is running; `CLIENT_CLOSED`.
+   */
   claim(): void
-  /** Lets another loop begin, and ends the wait of this one. */
+  /** Frees the consumer for another loop, and wakes a pending `next` call of this loop. */
   release(): void
   /**
-   * Gives the next records to `take` in the very turn in which they are found, however long that takes: whoever leaves the loop
-   * meanwhile leaves them to the next one.
+   * Waits for the next records, and passes them to `take` synchronously as soon as they are found. A loop that is left
+   * during the wait therefore takes no records, and the next loop gets them.
    *
-   * @param isLeft - The loop is over: nothing is found for it any more.
-   * @returns What `take` returned; null at the end.
+   * @param isLeft - Returns true once the application has left the loop. The wait then ends.
+   * @returns The result of `take`; null at the end of the loop.
    */
   next<T>(
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
     take: (found: DecodedRecords<K, V>) => T,
   ): Promise<T | null>
-  /** Whether the rest of them may be handed out now. */
+  /** Whether the remaining records of `current` may be delivered now. False after a seek, a pause or a close. */
   isServable(current: DecodedRecords<K, V>): boolean
   /** Whether the loop has run for so long that it must call `next`, which yields to the event loop. */
   mustYield(): boolean
-  /** Takes the rest of them back. */
+  /** Returns the undelivered records of `current` to their partition, which delivers them later. */
   keep(current: DecodedRecords<K, V>): void
 }
 
 /**
- * Calls of `next` that come while one waits (after a time-out in `Promise.race`, say) get theirs in turn, as from an async
- * generator. Costs nothing while there is one at a time.
+ * A first-in, first-out lock that serializes overlapping calls of an iterator's `next`, as an async generator does.
+ * Calls can overlap after a timeout in `Promise.race`, for example. Without contention the lock creates no promise.
  */
 export class FifoLock {
   isLocked = false
   readonly #waiters: (() => void)[] = []
 
-  /** Null: it is the caller's turn, until it calls `pass`. */
+  /**
+   * Acquires the lock. Returns null if it was free, and otherwise a promise to await. The caller must call `release`
+   * afterwards.
+   */
   acquire(): Promise<void> | null {
     if (this.isLocked) return new Promise((resolve) => this.#waiters.push(resolve))
     this.isLocked = true

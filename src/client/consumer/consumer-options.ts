@@ -1,4 +1,4 @@
-/** What a consumer is given and gives back, and its options with their defaults. */
+/** A consumer's options with their defaults, and the types of the records and batches that it delivers. */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import type { RecordHeader } from '../../records/batch-builder.ts'
 import { flag, functionOf, oneOf, show, INT64_MAX, millisecondsOf } from '../check-options.ts'
@@ -135,7 +135,7 @@ export interface ConsumerConfig<K, V> {
   readonly onDeserializeError: DeserializePolicy
 }
 
-/** Option names of consumers with and without a group. */
+/** The option names that consumers with and without a group have in common. */
 export const SHARED_OPTIONS: Readonly<Record<Exclude<keyof ConsumerOptions, 'untilEnd'>, true>> = {
   topics: true,
   from: true,
@@ -159,7 +159,7 @@ export const CONSUMER_OPTIONS: Readonly<Record<keyof ConsumerOptions, true>> = {
 
 const ISOLATIONS = ['read_uncommitted', 'read_committed'] as const
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a consumer's options and applies the defaults. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerConfig<K, V> {
   const from = options.from ?? 'end'
   checkStart(from)
@@ -181,14 +181,14 @@ export function consumerConfig<K, V>(options: ConsumerOptions<K, V>): ConsumerCo
   }
 }
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates the `rack` option, and returns null if it is absent. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function rackOf(rack: string | undefined): string | null {
   if (rack === undefined) return null
   if (typeof rack === 'string' && rack !== '') return rack
   throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use rack: ${JSON.stringify(rack)}, expected a name`)
 }
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a start position. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function checkStart(from: StartPosition): void {
   if (from === 'beginning' || from === 'end') return
   const number = typeof from === 'object' && (from as unknown) !== null ? millisecondsOf(from) : from

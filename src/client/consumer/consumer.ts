@@ -1,12 +1,14 @@
 /**
- * The consumer: reads partitions from positions it is given, without a group. `for await` over the consumer gives records,
- * over `batches()` batches, which is the fast way; fetching goes on meanwhile, within a bound.
+ * The consumer without a group: reads assigned partitions from given positions. `for await` over the consumer yields
+ * records, and over `batches()` it yields batches, which is faster. A `Fetcher` prefetches in the background, up to a
+ * memory limit. A `GroupConsumer` uses an instance of this class, its "engine", to read the partitions that the group
+ * assigns.
  *
  * Invariants:
- * - One loop at a time: two would share the positions and each see half of the log.
- * - A position moves when a record (or a batch) is handed to the loop; what the loop has not taken is handed out again.
- * - Partitions take turns of at most `TURN_MS`, or one record or batch.
- * - Records of a partition come in ascending order of offset, none below the position asked for.
+ * - Only one loop runs at a time. Two loops would share the positions, and each would see half of the log.
+ * - A position advances when a record or batch is delivered to the loop. Undelivered records remain for the next loop.
+ * - Partitions take turns. A turn lasts at most `TURN_MS`, or one record or batch.
+ * - A partition's records are delivered in ascending offset order, and none is below the requested position.
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { Alarm } from '../../base/alarm.ts'
@@ -54,46 +56,61 @@ export interface ReadOptions {
 }
 
 /**
- * Bytes that a loop gets before what has come meanwhile is looked at: without it a loop that never waits would keep
- * everything else from running until all that was fetched ahead is read. Some 2 ms of work.
+ * A loop yields to the event loop after consuming this many bytes, which is about 2 ms of work. Otherwise a loop that
+ * never waits would block all other work until it had read everything that was prefetched.
  */
 const YIELD_AFTER_BYTES = 2 * 1024 * 1024
 
-/** What a skipped record counts towards that: its exceptions are slow, and a topic full of them must not delay heartbeats. */
+/**
+ * The bytes that a skipped, undeserializable record counts towards `YIELD_AFTER_BYTES`. Its exceptions are slow, and a
+ * topic full of such records must not delay heartbeats.
+ */
 const BAD_RECORD_BYTES = 16 * 1024
 
 /**
- * How long a consumer without a group keeps its connections while it has no loop, in ms: before its first loop, and after one that
- * was left. After the end of an `untilEnd` loop it closes them at once. The next loop connects again.
+ * How long a consumer without a group keeps its connections open while no loop runs, in ms: `UNREAD_MS` before the
+ * first loop, and `BETWEEN_LOOPS_MS` after a loop was left. When an `untilEnd` loop reaches its end, the connections
+ * close at once. The next loop reconnects.
  */
 const UNREAD_MS = 10_000
 const BETWEEN_LOOPS_MS = 1_000
 
-/** The delay before a failed copy of an unreadable record is repeated, in ms. */
+/** The delay before a failed dead-letter copy of an undeserializable record is retried, in ms. */
 const COPY_RETRY_MS = 5_000
 
 const NOTHING_TO_READ =
   'Cannot read: the consumer has no topics or partitions; give it topics, or assign partitions to it first'
 
-/** Numbers consumers, since each has its own connections. */
+/** A counter that gives each consumer a unique name for its own fetch connections. */
 let nextConsumerId = 0
 
-/** The group member that uses a consumer to read its partitions. */
+/** The group member that uses this consumer to read its partitions. */
 interface Member {
   readonly group: string
-  /** Shared with the member's handlers. It is checked before every record or batch. */
+  /**
+   * The time budget after which the loop yields to the event loop. The member's handlers share it, and it is checked
+   * before every record or batch.
+   */
   readonly slice: TimeSlice
-  /** The offsets `[from, to)` hold no record for the application. */
+  /** Called when the offsets `[from, to)` were skipped because a record failed to deserialize. */
   onSkipped(partition: TopicPartition, from: number, to: number): void
 }
 
-/** @internal The consumer, as the workers of a group's `run` see it. They read several partitions at once. */
+/**
+ * @internal The operations that the workers of a group's `run` need from the consumer. Workers read several partitions
+ * at once.
+ */
 export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next'> {
-  /** Ends a worker's turn, which began when it set `isLent`. The remaining records are kept for the partition's next turn. */
+  /**
+   * Ends a worker's turn with a partition, and clears `isHeldByWorker`. Unprocessed records are kept for the
+   * partition's next turn.
+   */
   endTurn(current: DecodedRecords<K, V>): void
-  /** Neither delivers nor fetches the partition for this long, or until a seek or the next loop. */
+  /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
   backOff(partition: AssignedPartition, delayMs: number): void
-  /** As `DeadLetterWriter.copy`, for one of these records. */
+  /**
+   * Copies the record at `offset` in `current` to a dead-letter topic. The result is that of `DeadLetterWriter.copy`.
+   */
   copy(
     current: DecodedRecords<K, V>,
     offset: number,
@@ -104,11 +121,17 @@ export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 're
 
 /** Reads partitions without a group, in one loop at a time. Create one with `client.consumer()`. */
 export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
-  /** @internal The position has passed offsets without a record for the loop, which is waiting for its next one. */
+  /**
+   * @internal Called when a position advances past offsets that have no record to deliver, such as transaction markers,
+   * while the loop waits for its next record.
+   */
   onPassed: ((partition: TopicPartition, nextOffset: number) => void) | undefined
-  /** @internal Replaces the configured policy until the loop ends. */
+  /** @internal Overrides the `onDeserializeError` policy until the current loop ends. */
   loopPolicy: DeserializePolicy | null = null
-  /** @internal Until the loop ends, a failed copy of an unreadable record is repeated instead of thrown. */
+  /**
+   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown. It is reset
+   * when the loop ends.
+   */
   retriesCopies = false
   readonly #cluster: Cluster
   readonly #config: ConsumerConfig<K, V>
@@ -120,7 +143,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #member: Member | null
   readonly #badRecords: BadRecords
   readonly #deadLetters: DeadLetterWriter
-  /** Wakes the loop when a deferral ends. */
+  /** Wakes the loop when a deferred partition is due again (see deferral.ts). */
   readonly #alarm: Alarm
   readonly #slice: TimeSlice
   readonly #batchLimit: BatchLimit
@@ -128,18 +151,24 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #unwatch: () => void = () => undefined
   readonly #closing = new AbortController()
   #partitions: AssignedPartition[] = []
-  /** The partition that is looked at next, so that each has its turn. */
+  /**
+   * The index in `#partitions` at which the next search for records starts. It rotates, so that every partition gets a
+   * turn.
+   */
   #nextPartitionIndex = 0
-  /** The partition that has the turn, and when that ends, on the monotonic clock. */
+  /** The partition whose records are being delivered. Its turn ends at `#turnEndMs`, on the monotonic clock. */
   #turnOwner: AssignedPartition | null = null
   #turnEndMs = 0
-  /** What loops throw while the member cannot join its group. */
+  /** The error that loops throw while the group member cannot join its group; otherwise null. */
   #interruption: Error | null = null
   #isIterating = false
   #wake: (() => void) | null = null
-  /** It was told what to read, be it nothing: then more will follow. */
+  /**
+   * Whether the consumer has been given topics or an assignment. An empty assignment counts: the loop then waits for
+   * partitions instead of throwing.
+   */
   #isAssigned: boolean
-  /** Bytes of the chunks that the loop has finished in this turn. */
+  /** The bytes of the chunks that the loop has consumed since it last yielded to the event loop. */
   #bytesSinceYield = 0
   readonly #source: LoopSource<K, V> = {
     claim: () => this.#claim(),
@@ -154,7 +183,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
-    // A member must not be 15 slow records late with its heartbeat.
+    // A group member reads the clock for every record. Sampling it could delay a heartbeat by 15 slow records.
     mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
@@ -226,7 +255,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkAssignable()
     checkPartitions('Cannot assign', assignments)
     for (const { from } of assignments) if (from !== undefined) checkStart(from)
-    for (const partition of this.#partitions) partition.jump(UNKNOWN) // answers under way are not for the new ones
+    // Invalidate the old partitions, so that responses to their in-flight fetches are dropped.
+    for (const partition of this.#partitions) partition.jump(UNKNOWN)
     this.#isAssigned = true
     this.#partitions = assignments.map(
       ({ topic, partition, from = this.#config.from }) =>
@@ -254,7 +284,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#checkOpen()
     const isKept = ({ topic, partition }: TopicPartition): boolean =>
       !partitions.some((one) => one.topic === topic && one.partition === partition)
-    for (const one of this.#partitions) if (!isKept(one)) one.jump(UNKNOWN) // what is under way or decoded is not wanted
+    // Invalidate the removed partitions, so that their in-flight fetches and decoded records are dropped.
+    for (const one of this.#partitions) if (!isKept(one)) one.jump(UNKNOWN)
     this.#partitions = this.#partitions.filter(isKept)
     this.#fetcher.assign(this.#partitions)
     this.#wakeUp()
@@ -276,7 +307,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** Stops delivering these partitions (default: all) until `resume`. Prefetched records are kept. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).isPaused = true
-    this.#fetcher.schedule() // the others may have waited for room
+    // Other partitions may have been waiting for the buffer space that the paused ones occupy.
+    this.#fetcher.schedule()
   }
 
   /** Resumes paused partitions (default: all). */
@@ -331,7 +363,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.records()
   }
 
-  /** @internal */
+  /** @internal Returns the interface through which the workers of a group's `run` read records. */
   workerSource(): WorkerSource<K, V> {
     return {
       ...this.#source,
@@ -349,12 +381,15 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
-  /** @internal The record at this offset has ended a loop, so other partitions go first in the next one. Call it after the seek. */
+  /**
+   * @internal Lets other partitions go first in the next loop, because the record at `offset` has ended this one. Call
+   * it after the seek back to that record, since a seek cancels the deferral.
+   */
   defer({ topic, partition }: TopicPartition, offset: number): void {
     this.#get(topic, partition).deferral.begin(offset)
   }
 
-  /** @internal Makes loops throw this error, until it is called with null. */
+  /** @internal Makes every loop throw `error`, until this method is called with null. */
   interrupt(error: Error | null): void {
     this.#interruption = error
     this.#wakeUp()
@@ -381,7 +416,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.close()
   }
 
-  /** As `LoopSource.next`. */
+  /** Implements `LoopSource.next`: waits for the next records and passes them to `take`. */
   async #next<T>(
     signal: AbortSignal | undefined,
     isLeft: () => boolean,
@@ -418,7 +453,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
-  /** The next records of the partition whose turn it is; a promise when the caller must wait and look again. */
+  /**
+   * Returns the next records of the partition whose turn it is, or null if no partition has any. If it returns a
+   * promise, the caller must await it and call again.
+   */
   #find(): DecodedRecords<K, V> | Promise<unknown> | null {
     const nowMs = this.#slice.checkedAtMs
     const owner = this.#turnOwner
@@ -455,12 +493,13 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return true
   }
 
-  /** As `#find`, for one partition. */
+  /** Decodes the next records of one partition. The result has the same meaning as that of `#find`. */
   #read(partition: AssignedPartition): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
-      if (leftover.chunk.isRead) this.#fetcher.schedule() // It no longer counts as buffered.
+      // The leftover's chunk no longer counts against the buffer limit, so more can be fetched.
+      if (leftover.chunk.isRead) this.#fetcher.schedule()
       return leftover as DecodedRecords<K, V>
     }
     for (let chunk = partition.currentChunk(); chunk !== null; chunk = partition.currentChunk()) {
@@ -479,7 +518,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {
         this.#bytesSinceYield += chunk.size
-        partition.currentChunk() // drops it
+        partition.currentChunk() // Drops the finished chunk.
         this.#fetcher.schedule()
       }
       if (records.length === 0) {
@@ -515,7 +554,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #backOff(partition: AssignedPartition, delayMs: number): void {
     partition.cancelBackoff = this.#cluster.ports.clock.after(delayMs, () => {
       partition.endBackoff()
-      // A retry can wait for a long poll to end. Interrupting that would cost a connection for each attempt.
+      // Let the retry's fetch wait for a running long poll. Interrupting the poll would cost a new connection for each
+      // attempt.
       partition.needsPromptFetch = false
       this.#progressed()
     })
@@ -528,7 +568,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #dropIfDeleted(topic: string, error: unknown): boolean {
     if (this.#topics.dropIfDeleted(topic, error))
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
-    // It may have been dropped already, while a lookup was in progress.
+    // Also return true if the topic was dropped earlier, while a lookup was in progress.
     return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
   }
 
@@ -599,7 +639,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#unwatch = this.#cluster.watch(() => this.#resolver.metadataChanged())
   }
 
-  /** Catches up with the topics and partitions that were added while it was suspended. */
+  /**
+   * Resumes a consumer that was suspended while idle, and picks up the topics and partitions that were added meanwhile.
+   */
   #reactivate(): void {
     if (!this.#activity.isSuspended) return
     this.#activity.resume()
@@ -638,12 +680,13 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #wakeUp(): void {
     const wake = this.#wake
-    this.#wake = null // before the one who slept goes on: by then another loop may sleep
+    // Clear the callback before calling it, because another loop may set its own once the woken loop continues.
+    this.#wake = null
     wake?.()
   }
 
   #progressed(): void {
-    // A partition that was out of range was sent back to an end of the log: that must be looked up.
+    // An offset reset leaves the position unknown, so look up the start or end offset of the log.
     if (this.#partitions.some(({ position }) => position === UNKNOWN)) this.#resolver.start()
     this.#fetcher.schedule()
     this.#wakeUp()

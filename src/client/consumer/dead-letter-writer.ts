@@ -7,7 +7,10 @@ import { Producer } from '../producer/producer.ts'
 import type { HeadersInput } from '../producer/producer-options.ts'
 import type { ConsumerRecord } from './consumer-options.ts'
 
-/** An error message may quote the whole record; the copy has to fit into the dead-letter topic. */
+/**
+ * The maximum length of the error message in a dead letter's header. A message may quote the whole record, and the copy
+ * must still fit into the dead-letter topic.
+ */
 const MESSAGE_LENGTH_MAX = 500
 
 type Compression = 'none' | 'gzip'
@@ -22,16 +25,19 @@ export class DeadLetterWriter {
     this.#cluster = cluster
   }
 
-  /** Resolves with null once the copy is acknowledged, or with the reason that it failed. */
+  /**
+   * Copies a record to the dead-letter topic. Resolves with null once the copy is acknowledged, or with the error if it
+   * failed.
+   */
   async copy(record: ConsumerRecord, reason: string, deadLetterTopic: string): Promise<ClientError | null> {
     const { topic, partition, offset, key, value } = record
     try {
-      // With the original timestamp, retention could delete the copy at once.
+      // The copy gets a new timestamp. With the original one, retention could delete the copy at once.
       const copy = { topic: deadLetterTopic, key, value, headers: headersOf(record, reason) }
       try {
         await this.#producer('none').send(copy)
       } catch (error) {
-        // The original may have fit into its topic only because it was compressed.
+        // Retry an oversized copy with gzip. The original may have fit into its topic only because it was compressed.
         if (!isTooLarge(error)) throw error
         await this.#producer('gzip').send(copy)
       }
@@ -49,7 +55,7 @@ export class DeadLetterWriter {
     }
   }
 
-  /** Abandons pending copies. Their records were not skipped, so the next consumer copies them. */
+  /** Aborts the pending copies. Their records were not skipped, so the next consumer reads and copies them again. */
   close(): void {
     this.#isClosed = true
     for (const producer of this.#producers.values()) void producer.abort()

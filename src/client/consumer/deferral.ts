@@ -1,11 +1,12 @@
 /**
- * Lets other partitions go first after a record has ended the application's loop. Otherwise a record that always fails would end each
- * new loop at once, and the others would hardly advance.
+ * Defers a partition after one of its records has ended the application's loop, so that other partitions go first in
+ * the next loop. Otherwise a record that always fails would end each new loop at once, and the other partitions would
+ * hardly advance.
  *
- * Invariant: a partition is deferred only while another one has work, and for at most `DEFERRAL_MS_MAX`.
+ * Invariant: a partition is deferred only while another partition has work, and for at most `DEFERRAL_MS_MAX`.
  */
 
-/** In ms. It doubles with each failure of the same record. */
+/** The length of the first deferral, in ms. It doubles with each further failure of the same record. */
 const FIRST_DEFERRAL_MS = 1_000
 const DEFERRAL_MS_MAX = 10_000
 
@@ -13,10 +14,13 @@ export class Deferral {
   isActive = false
   #offset: number | null = null
   #durationMs = 0
-  /** Monotonic. Null until the next loop looks at the partition: the time between two loops helps no other partition. */
+  /**
+   * When the deferral ends, on the monotonic clock. It is null until the next loop first checks the partition, because
+   * the time between two loops does not help other partitions.
+   */
   #endMs: number | null = null
 
-  /** The record at this offset has ended a loop. */
+  /** Starts a deferral, because the record at `offset` has ended a loop. */
   begin(offset: number): void {
     const isRepeated = offset === this.#offset
     this.#durationMs = isRepeated ? Math.min(DEFERRAL_MS_MAX, 2 * this.#durationMs) : FIRST_DEFERRAL_MS
@@ -25,7 +29,7 @@ export class Deferral {
     this.isActive = true
   }
 
-  /** When the partition gets its turn at the latest, on the monotonic clock. */
+  /** Returns when the deferral ends at the latest, on the monotonic clock. The first call starts the countdown. */
   endMs(nowMs: number): number {
     return (this.#endMs ??= nowMs + this.#durationMs)
   }

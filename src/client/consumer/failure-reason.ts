@@ -1,11 +1,11 @@
-/** Describes whatever a handler has thrown. */
+/** Converts any value that a handler has thrown into text or into an `Error`. */
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
 
-/** Levels of causes and aggregated errors that are followed; they may form a cycle. */
+/** How many levels of causes and aggregated errors are followed. The limit is needed because they may form a cycle. */
 const DEPTH_MAX = 4
 const AGGREGATED_MAX = 3
 
-/** The text for the dead letter: name, message and causes, without the stack. */
+/** Describes a thrown value for a dead letter: its name, message and causes, without the stack trace. */
 export function reasonOf(thrown: unknown): string {
   try {
     const name = thrown instanceof Error ? thrown.name : 'Error'
@@ -32,7 +32,10 @@ function textOf(thrown: unknown, depth: number): string {
   return cause === undefined || cause === null ? text : `${text} (cause: ${textOf(cause, depth - 1)})`
 }
 
-/** Only the first level: nested objects may be circular, or hold a request with its credentials. */
+/**
+ * Serializes only the top-level primitive fields. Nested objects may be circular, or may hold a request with its
+ * credentials.
+ */
 function jsonOf(thrown: object): string {
   const fields = Object.entries(thrown).filter(([, value]) => /^(string|number|boolean)$/.test(typeof value))
   return JSON.stringify(Object.fromEntries(fields))

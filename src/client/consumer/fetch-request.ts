@@ -1,13 +1,16 @@
-/** What a consumer sends to fetch: partitions by topic, in the form that the version of the request has. */
+/** Builds a consumer's Fetch requests, and chooses the broker to fetch each partition from. */
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
 import type { TopicInfo } from '../cluster/topic-info.ts'
 
-/** From the next version on topics go by id; from this one on brokers look at the epochs of what was fetched. */
+/**
+ * The last version of Fetch that identifies topics by name; later versions use topic IDs. It is also the first version
+ * with `lastFetchedEpoch`.
+ */
 export const LAST_VERSION_WITH_NAMES = 12
-/** Version from which a consumer names its rack. */
+/** The first version of Fetch with the consumer's rack ID. */
 const RACKS_SINCE_VERSION = 11
 
 const CONSUMER_REPLICA_ID = -1
@@ -19,19 +22,24 @@ export interface RequestedTopic {
 }
 
 export interface FetchParameters {
-  /** Of the request. */
+  /** The API version of the Fetch request. */
   readonly version: number
-  /** Bytes of the answer, soft by a batch. */
+  /** The size limit of the response, in bytes. The broker may exceed it by one batch. */
   readonly maxBytes: number
   /** How long the broker may wait for records, in ms. */
   readonly maxWaitMs: number
-  /** The broker may answer as a follower, or say who is closer. */
+  /**
+   * Whether the request includes the rack ID. A follower may then serve it, and the leader may redirect it to a closer
+   * replica.
+   */
   readonly sendsRack: boolean
-  /** Replaces the fetch offset of the only partition; null for none. */
+  /**
+   * For a pipelined fetch of a single partition, the guessed offset to use instead of its fetch offset; otherwise null.
+   */
   readonly guessedOffset: number | null
 }
 
-/** Groups partitions by topic. The cluster must know the topics. */
+/** Groups partitions by topic. The topics must be in the metadata cache. */
 export function topicsOf(
   cluster: Cluster,
   partitions: readonly AssignedPartition[],
@@ -73,7 +81,11 @@ export function fetchRequest(
   }
 }
 
-/** The broker to fetch from, or -1. @param nowMs - On the monotonic clock. */
+/**
+ * Returns the ID of the broker to fetch a partition from: its preferred read replica, or else its leader, or -1.
+ *
+ * @param nowMs - The current time, on the monotonic clock.
+ */
 export function sourceOf(
   cluster: Cluster,
   { topic, partition, source }: AssignedPartition,
@@ -81,7 +93,7 @@ export function sourceOf(
 ): number {
   const known = cluster.findPartition(topic, partition)
   const replicaId = source.replicaId(nowMs)
-  // A topic that was made anew may have fewer partitions: then there is nothing to ask a replica for, either.
+  // Use the replica only if the partition is still in the metadata. A recreated topic may have fewer partitions.
   if (known !== null && replicaId !== null && cluster.nodes.has(replicaId)) return replicaId
   source.forget()
   return known?.leaderId ?? -1

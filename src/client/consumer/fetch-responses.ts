@@ -1,6 +1,10 @@
 /**
- * Applies Fetch responses to the assigned partitions: buffers records, follows leader and replica redirects, and decides whether an
- * error is retried or reported.
+ * Applies Fetch responses to the assigned partitions: buffers records, follows leader and replica redirects, and
+ * decides whether an error is retried or reported.
+ *
+ * To retry a partition, it sets a backoff and usually triggers a metadata update; the `Fetcher` fetches again when the
+ * backoff ends or a new leader is known. To report an error, it stores it in the partition, and the application's loop
+ * throws it.
  *
  * Invariant: a response to a request from before a seek is dropped.
  */
@@ -22,25 +26,31 @@ import { isAboutLeader } from '../producer/produce-outcome.ts'
 import { hasTopicId } from '../cluster/topic-info.ts'
 import type { TopicInfo } from '../cluster/topic-info.ts'
 
-/** How long a partition may be unknown to all brokers before that is an error, in ms: a leader may be moving. */
+/**
+ * How long fetches may fail with an unknown topic or partition before the error is reported, in ms. Until then they are
+ * retried, because the leader may be moving.
+ */
 const UNKNOWN_PARTITION_WAIT_MS = 10_000
-/** Largest batch that is asked for after a cut one, in bytes; brokers take 1 MiB unless told otherwise. */
+/**
+ * The largest batch for which the fetch size is raised after a response held only part of it, in bytes. By default,
+ * brokers accept batches of 1 MiB.
+ */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
 type PartitionResponse = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
-/** A partition as it was when it was asked for. */
+/** A partition of a Fetch request, with its state at the time when the request was sent. */
 export interface RequestedPartition {
   readonly partition: AssignedPartition
   readonly generation: number
-  /** The broker was asked because the leader has said that it is closer. */
+  /** Whether the request went to a preferred read replica instead of the leader. */
   readonly isAtReplica: boolean
 }
 
 export interface SentFetch {
   readonly requested: readonly RequestedPartition[]
   readonly sendsRack: boolean
-  /** Where a fetch of one partition began that was sent before the response to the previous one; null for other fetches. */
+  /** The guessed start offset of a pipelined fetch (see offset-guess.ts); null for an ordinary fetch. */
   readonly guessedOffset: number | null
 }
 
@@ -76,8 +86,9 @@ export class FetchResponses {
         const sent = partition && requested.get(partition)
         if (partition === undefined || sent?.generation !== partition.generation) continue
         if (fetch.guessedOffset !== null) {
-          // An error may be the guess's fault. If it is not, the ordinary fetch that follows gets it too.
-          // The memory bound allows for one oversized batch, which the fetch ahead may have brought.
+          // Discard the response to a guessed offset if it has an error or an oversized batch. The guess may have
+          // caused the error; if not, the ordinary fetch that follows gets the error too. The memory limit allows for
+          // only one oversized batch, and the preceding fetch may already have returned one.
           const isUsable = one.errorCode === 0 && partition.error === null && !this.#isOversized(one)
           if (!partition.guess.continues(isUsable ? one.records : null, partition)) continue
         }
@@ -100,7 +111,10 @@ export class FetchResponses {
     if (mustRefresh) this.#cluster.metadata.updateSoon('wrong leader', link)
   }
 
-  /** Whether a leader has answered for a topic that was made anew under the name: the position is none in its log (RP-21). */
+  /**
+   * Detects that a response comes from a recreated topic (same name, new ID), in which the position is meaningless. If
+   * so, it applies `onOutOfRange` and returns true (docs/development/faults.md RP-21).
+   */
   #handleRecreatedTopic(partition: AssignedPartition, info: TopicInfo, one: PartitionResponse): boolean {
     const { name } = errorByCode(one.errorCode)
     if (!hasTopicId(info) || (name !== 'NONE' && name !== 'OFFSET_OUT_OF_RANGE')) return false
@@ -112,8 +126,9 @@ export class FetchResponses {
   }
 
   /**
-   * Whether the answer to a fetch that named the rack is to be had from elsewhere, or again of the leader alone; false: it
-   * counts. A replica that is behind could make a log look cut, or an offset out of range.
+   * Handles the response to a fetch that included the rack ID. Returns true if the response must be discarded and the
+   * partition fetched again, either from the preferred replica or from the leader without a rack ID. A lagging replica
+   * can wrongly report truncation or an out-of-range offset, so only the leader is trusted with those.
    */
   #handleRedirect(
     { partition, isAtReplica }: RequestedPartition,
@@ -131,7 +146,8 @@ export class FetchResponses {
       const isValid = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
       if (isValid && this.#cluster.nodes.has(preferredReadReplica))
         source.setPreferredReplica(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
-      else source.stayWithLeader(nowMs) // sent in a circle, or to a broker of which nobody knows where it is
+      // The redirect is circular, or names a broker that is not in the metadata.
+      else source.stayWithLeader(nowMs)
       return true
     }
     if (name === 'NONE') source.fetchSucceeded(one.records?.length ?? 0, nowMs)
@@ -142,7 +158,8 @@ export class FetchResponses {
   #bufferRecords(partition: AssignedPartition, one: PartitionResponse): void {
     partition.failureCount = 0
     partition.unknownSinceMs = Infinity
-    // A new leader learns late how far its predecessor had come (docs/development/faults.md R7): what was committed once, is.
+    // Never lower the high watermark. A new leader can briefly report a lower one than its predecessor, but committed
+    // records stay committed (docs/development/faults.md R7).
     partition.highWatermark = Math.max(partition.highWatermark, one.highWatermark)
     partition.beyondEndSinceMs = Infinity
     if (one.divergingEpoch.endOffset >= 0) {
@@ -192,7 +209,7 @@ export class FetchResponses {
     return records !== null && records.length > this.#config.partitionBytesMax
   }
 
-  /** Handles an error that concerns one partition; returns whether to look for its leader again. */
+  /** Handles the error code of one partition. Returns whether the metadata should be updated to find its leader. */
   #handlePartitionError(partition: AssignedPartition, one: PartitionResponse, nowMs: number): boolean {
     const { name, retriable } = errorByCode(one.errorCode)
     if (name === 'OFFSET_OUT_OF_RANGE') {
@@ -205,7 +222,8 @@ export class FetchResponses {
         return false
       }
       if (this.#config.onOutOfRange !== 'error' && partition.position < partition.fetchOffset) {
-        this.backOff(partition, nowMs) // what was fetched is handed out first: it is nowhere else any more
+        // Deliver the buffered records before resetting the offset, because the broker no longer has them.
+        this.backOff(partition, nowMs)
         return false
       }
       handleOutOfRange(partition, one.logStartOffset, this.#config.onOutOfRange, this.#cluster.ports.logger)
@@ -235,7 +253,8 @@ export class FetchResponses {
     for (const { partition, generation, isAtReplica } of requested) {
       if (partition.generation !== generation) continue
       if (isAtReplica) partition.source.stayWithLeader(nowMs)
-      if (isAtReplica && !isFinal) continue // its leader can be asked at once
+      // No backoff is needed after a replica's failure: the leader can be fetched from at once.
+      if (isAtReplica && !isFinal) continue
       this.backOff(partition, nowMs)
       if (isFinal)
         partition.error =
@@ -252,7 +271,11 @@ export class FetchResponses {
     this.#cluster.metadata.updateSoon('request failed')
   }
 
-  /** Ends the backoff if another leader has been elected since the last failure. @returns Whether there was one to end. */
+  /**
+   * Ends the partition's fetch backoff if a new leader has been elected since the last failure.
+   *
+   * @returns Whether a backoff was ended.
+   */
   resetBackoffForNewLeader(partition: AssignedPartition): boolean {
     const leaderEpoch = this.#cluster.findPartition(partition.topic, partition.partition)?.leaderEpoch ?? -1
     if (leaderEpoch === partition.failedLeaderEpoch) return false

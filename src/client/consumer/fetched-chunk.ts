@@ -1,12 +1,12 @@
 /**
- * What one fetch brought of one partition: record batches as they came, decoded when the application asks, a part at a
- * time, so that compressed batches do not inflate all at once. Hot path of the consumer.
+ * A chunk: the raw record batches that one Fetch response returned for one partition. They are decoded on demand, one
+ * part at a time, so that compressed batches are not all decompressed at once. Hot path of the consumer.
  *
- * Skipped are: records below the asked offset (a batch comes whole), control batches, and for `read_committed` the
- * batches of aborted transactions. A batch counts as aborted from the first offset that the broker names for its producer
- * up to that producer's abort marker (KIP-98).
+ * Decoding skips records below the fetch offset (brokers return whole batches) and control batches. With
+ * `read_committed`, it also skips the batches of aborted transactions. A producer's batches count as aborted from the
+ * first offset that the broker lists for it up to its abort marker (KIP-98).
  *
- * Invariant: offsets handed out ascend, and are at least the one asked for.
+ * Invariant: the returned offsets ascend, and none is below the fetch offset.
  */
 import { Deque } from '../../base/deque.ts'
 import { markConsumed } from '../consumed-conditions.ts'
@@ -39,12 +39,13 @@ import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
 /**
- * Records after which decoding pauses: enough to make the price of a part small, and few enough to be read and forgotten
- * before the collector copies them (measured with Node 20: 10,000 cost a fifth more CPU).
+ * The maximum number of records that one `read` decodes. It is large enough to amortize the cost of the call, and small
+ * enough that the records are freed before the garbage collector copies them. With Node 20, 10,000 cost a fifth more
+ * CPU.
  */
 const RECORDS_PER_PART = 2_000
 
-/** Bytes of batches after which decoding pauses, when records are large or inflate. */
+/** The batch bytes after which one `read` stops decoding. It bounds the work when records are large or compressed. */
 const BYTES_PER_PART = 1024 * 1024
 
 export interface AbortedTransaction {
@@ -64,7 +65,7 @@ export interface BadRecord {
   readonly error: ClientError
 }
 
-/** A decoded record that waits for its deserializer's promise, or behind a record that does. */
+/** A decoded record that is waiting for its asynchronous deserializer, or is queued behind such a record. */
 interface Settling {
   readonly offset: number
   outcome: ConsumerRecord<unknown, unknown> | BadRecord | null
@@ -77,37 +78,46 @@ const RAW = { checksCrc: false, deserializeKey: rawBytes.deserialize, deserializ
 export class FetchedChunk {
   readonly topic: string
   readonly partition: number
-  /** Bytes that count against the consumer's bound. */
+  /** The chunk's size in bytes, which counts against the consumer's `prefetchBytesMax`. */
   readonly size: number
   readonly highWatermark: number
-  /** Where the next fetch begins. */
+  /** The offset after the last complete batch, where the next fetch begins. */
   readonly nextFetchOffset: number
-  /** Leader epoch of the last batch; -1 when there is none. */
+  /** The leader epoch of the last complete batch; -1 if there is none. */
   readonly lastLeaderEpoch: number
   readonly bytes: Uint8Array
-  /** Where the whole batches end. */
+  /** The byte position at which the complete batches end. A partial batch may follow. */
   readonly #end: number
-  /** Of the batch that is read next or being read. */
+  /** The byte position of the batch that is being read, or is read next. */
   #position = 0
-  /** The batch at `#position`, once its reading has begun. */
+  /** The cursor over the batch at `#position`; null until that batch is opened. */
   #batch: RecordCursor | null = null
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
-  /** The current record of `#batch` has yet to be deserialized. */
+  /**
+   * Whether the cursor's current record must be deserialized again, because its deserializer was waiting for a schema.
+   */
   #isRecordHeld = false
   #awaited: Promise<void> | null = null
-  /** In offset order, and at most one part. Null rather than empty. */
+  /**
+   * The records that wait for asynchronous deserializers, in offset order; at most `RECORDS_PER_PART`. Null when there
+   * are none.
+   */
   #settling: Deque<Settling> | null = null
-  /** Records below are skipped; moves up as records are read. */
+  /** The offset after the last record that was read. Records below it are skipped. */
   #nextOffset: number
-  /** Aborted transactions that did not begin yet, by first offset; null when nothing is filtered. */
+  /**
+   * The aborted transactions that reading has not reached yet, sorted by first offset. Null with `read_uncommitted`.
+   */
   readonly #aborted: AbortedTransaction[] | null
   readonly #abortedProducers = new Set<number>()
 
   /**
-   * @param bytes - Batches; a cut one at the end is left out.
-   * @param aborted - Of a `read_committed` fetch, else null.
-   * @throws {ClientError} `CLIENT_CORRUPT_BATCH` at a size or offset that no batch can have.
+   * Scans the batch headers, without decoding any record.
+   *
+   * @param bytes - The record batches. A partial batch at the end is ignored.
+   * @param aborted - The aborted transactions of a `read_committed` fetch; otherwise null.
+   * @throws {ClientError} `CLIENT_CORRUPT_BATCH` if a batch has an impossible size or offset.
    */
   constructor(
     topic: string,
@@ -149,17 +159,17 @@ export class FetchedChunk {
     return this.#position >= this.#end && this.#settling === null
   }
 
-  /** Offset behind everything that was read or skipped so far. */
+  /** The offset after all records that have been returned or skipped so far. */
   get nextOffset(): number {
     return this.#settling?.peek()?.offset ?? this.#nextOffset
   }
 
-  /** The record at which reading has stopped, until `skipBadRecord`. */
+  /** The record that failed to deserialize, or null. Reading stays at that record until `skipBadRecord` is called. */
   get badRecord(): BadRecord | null {
     return this.#badRecord
   }
 
-  /** What a deserializer waits for; reading continues when it has resolved. */
+  /** The promise that a deserializer is waiting for, or null. Reading can continue when it has resolved. */
   get awaited(): Promise<void> | null {
     return this.#awaited
   }
@@ -170,7 +180,10 @@ export class FetchedChunk {
     this.#badRecord = null
   }
 
-  /** @internal Decodes a record that `read` has returned once more, without deserializers. */
+  /**
+   * @internal Decodes the record at `offset` again, without deserializers, for a dead-letter copy. `read` must have
+   * returned that record before.
+   */
   rawRecord(offset: number, codecs: CodecSet): ConsumerRecord {
     let position = 0
     while (lastOffsetAt(this.bytes, position) < offset) position += batchSizeAt(this.bytes, position)
@@ -178,20 +191,21 @@ export class FetchedChunk {
     return new FetchedChunk(this.topic, this.partition, batch, offset, 0, null).read(RAW, codecs, 1)[0]!
   }
 
-  /** Codec that must be loaded before the next batch can be read, or null. */
+  /** Returns the compression codec that must be loaded before the next batch can be read, or null. */
   findMissingCodec(codecs: CodecSet): ReturnType<CodecSet['findMissing']> {
     if (this.#position >= this.#end || this.#batch !== null) return null
     const attributes = attributesAt(this.bytes, this.#position)
-    // `read` reports an unknown codec as a corrupt batch.
+    // Return null for an unknown codec ID, which `read` then reports as a corrupt batch.
     return codecId(attributes) < CODEC_NAMES.length ? codecs.findMissing(attributes) : null
   }
 
   /**
-   * Reads some records on; fewer than there are, or none where all of a part was skipped.
+   * Decodes the next part of the chunk. It may return only some of the remaining records, or none if the whole part was
+   * skipped.
    *
-   * @param requestedCount - It stops after this many records, at least 1.
-   * @throws {ClientError} `CLIENT_CORRUPT_BATCH`. What was read before the trouble is returned first;
-   *   the calls after that throw, and `nextOffset` is where the trouble begins.
+   * @param requestedCount - The maximum number of records to return, at least 1.
+   * @throws {ClientError} `CLIENT_CORRUPT_BATCH`. The records before the corrupt batch are returned first. Later calls
+   *   throw, and `nextOffset` stays at the corruption.
    */
   read<K, V>(
     options: ChunkOptions<K, V>,
@@ -224,7 +238,7 @@ export class FetchedChunk {
     return records
   }
 
-  /** Begins to read the next batch, or skips it. */
+  /** Opens the next batch for reading, or skips it if it is a control batch or was aborted. */
   #openBatch(codecs: CodecSet, checksCrc: boolean): void {
     const size = batchSizeAt(this.bytes, this.#position)
     const batch = this.bytes.subarray(this.#position, this.#position + size)
@@ -273,7 +287,7 @@ export class FetchedChunk {
         if (records.length + this.#settlingCount >= recordsMax && batch.remaining > 0) return
         continue
       }
-      // Not `push`, which is a call here, and a tenth of what a record costs.
+      // Assign by index. V8 does not inline `push` here, and the call would be a tenth of the cost of a record.
       records[records.length] = { topic, partition, offset, timestamp, key, value, headers }
       if (records.length >= recordsMax && batch.remaining > 0) return
     }

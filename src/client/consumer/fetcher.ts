@@ -1,16 +1,21 @@
 /**
- * Fetches ahead of the application, on connections of its own: one fetch per broker for all of its partitions that have room
- * and, while that one waits for records, a second one for partitions that came to need one. Answers come in the order of the
- * requests, so on one connection a seek would wait out a long poll.
+ * Prefetches records for a consumer, on the consumer's own connections.
  *
- * A partition that is alone at its broker and has a backlog gets a second fetch behind the first, on the same connection and from a
- * guessed offset (offset-guess.ts). Otherwise the broker would idle while its response travels, and the consumer while its request does.
+ * Each broker has two connections, called lanes. One fetch per broker covers all of its partitions that have buffer
+ * space. While that fetch waits for records, the second lane serves partitions that need a fetch in the meantime.
+ * Responses arrive in request order, so with a single connection a seek would have to wait for the end of a long poll.
  *
- * A consumer that has named its rack reads from where the leader sends it (read-source.ts); one fetch names the rack for all of
- * its partitions, or for none.
+ * Fetches are pipelined for a partition that has a backlog and is the only active one at its broker. A second fetch,
+ * called a guess, follows the first on the same connection, from a guessed offset (offset-guess.ts). Otherwise the
+ * broker would be idle while its response travels, and the consumer while its request travels.
  *
- * Invariants: what is buffered plus what was asked for stays within `prefetchBytesMax`, soft by a batch a partition; at most
- * one fetch that counts is under way for a partition, and one guess behind it; an answer from before a seek is dropped.
+ * A consumer with a rack ID reads from the replica that the leader chooses (read-source.ts). The rack ID applies to a
+ * whole request, so partitions that must not send it go in a separate one.
+ *
+ * Invariants:
+ * - Buffered plus requested bytes stay within `prefetchBytesMax`, which may be exceeded by one batch per partition.
+ * - A partition has at most one valid fetch in flight, plus one guess behind it.
+ * - The response to a fetch from before a seek is dropped.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
@@ -31,32 +36,40 @@ import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
 
 /**
- * How long a broker may hold a fetch that leaves out partitions whose buffers are full, in ms: a long poll for the idle
- * ones would keep the busy ones waiting after the application has read them.
+ * The maximum wait of a fetch that omits partitions because their buffers are full, in ms. A long poll for the idle
+ * partitions would delay the next fetch of the busy ones after the application has drained them.
  */
 const FULL_BUFFER_WAIT_MS = 10
 
-/** Connections to a broker: one for what is usual, one for what cannot wait behind that. */
+/**
+ * The number of fetch connections (lanes) per broker: one for regular fetches, and one for fetches that cannot wait
+ * behind a long poll.
+ */
 const LANE_COUNT = 2
 
 /**
- * A partition is fetched while less than this many fetches of it lie unread: with one the broker would have nothing to do
- * while the application reads, and the application nothing while the broker does.
+ * A partition is fetched while it has fewer unread bytes than this many full fetches. With only one, the broker would
+ * be idle while the application reads, and the application would be idle while the broker works.
  */
 const PARTITION_FETCHES_AHEAD = 2
 
 /**
- * Bytes of one fetch over all partitions, soft by a batch: larger answers are put together outside the processor's caches
- * (100 B records from six partitions: 0.20 CPU s a million with 4 MiB, 0.25 with 12 MiB).
+ * The size limit of one fetch over all partitions, in bytes; the broker may exceed it by one batch. Larger responses do
+ * not fit into the CPU caches. Reading 100-byte records from six partitions costs 0.20 CPU seconds per million with 4
+ * MiB, and 0.25 with 12 MiB.
  */
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * How long a full buffer may keep partitions without any fetched record waiting, in ms. After that they get one batch each, so that
- * a slow application with a backlog elsewhere still sees them.
+ * How long a full prefetch buffer may block the partitions that have no buffered records, in ms. After that, each of
+ * them fetches one batch beyond the limit (the overdraft). A slow application with a backlog in other partitions thus
+ * still sees their records.
  */
 const FULL_MS_MAX = 250
-/** A partition with more records than this to fetch has a backlog itself, and gets only half of the overdraft. */
+/**
+ * A partition with more unfetched records than this counts as having a backlog. Such a partition may use only half of
+ * the overdraft, the bytes that may be fetched beyond a full buffer.
+ */
 const BACKLOG_RECORDS = 100
 
 type FetcherConfig = Pick<
@@ -70,21 +83,27 @@ type FetcherConfig = Pick<
   | 'rack'
 >
 
-/** What one fetch is to ask for. */
+/** The partitions to request in one fetch. */
 interface PlannedFetch {
   readonly partitions: AssignedPartition[]
-  /** The broker may answer as a follower, or say who is closer. */
+  /**
+   * Whether the request includes the rack ID. A follower may then serve it, and the leader may redirect it to a closer
+   * replica.
+   */
   readonly sendsRack: boolean
 }
 
 interface InFlightFetch extends SentFetch {
-  /** Bytes that it may bring. */
+  /** The size limit of the response, in bytes. It is reserved in the prefetch budget. */
   readonly maxBytes: number
-  /** With the metadata by which it was sent. */
+  /** The requested topics, with their metadata at the time when the request was sent. */
   readonly topics: readonly RequestedTopic[]
-  /** Nobody waits for its answer any more. */
+  /** Whether the fetch has completed or was abandoned. A response that arrives later is ignored. */
   isDropped: boolean
-  /** The guess that was sent behind it, and takes its place in the lane. */
+  /**
+   * The pipelined fetch (guess) that was sent behind this one, or null. It becomes the connection's in-flight fetch
+   * when this one completes.
+   */
   next: InFlightFetch | null
 }
 
@@ -92,25 +111,28 @@ export class Fetcher {
   readonly #cluster: Cluster
   readonly #config: FetcherConfig
   readonly #responses: FetchResponses
-  /** Of the lanes: connections to the same broker. */
+  /** The `LinkPool` purpose of each lane. Different purposes give separate connections to the same broker. */
   readonly #purposes: readonly Purpose[]
   readonly #onProgress: () => void
   #partitions: readonly AssignedPartition[] = []
   readonly #inFlight = new Map<BrokerLink, InFlightFetch>()
-  /** Where the next fetch begins among the partitions, so that each comes first in turn. */
+  /**
+   * The index of the partition that the next round of fetches considers first. It rotates, so that no partition is
+   * starved.
+   */
   #firstPartitionIndex = 0
-  /** Since when `prefetchBytesMax` is used up, on the monotonic clock; Infinity while there is room. */
+  /** Since when `prefetchBytesMax` has been used up, on the monotonic clock; Infinity while buffer space is free. */
   #fullSinceMs = Infinity
   #isScheduled = false
   #isClosed = false
-  /** When to look again at the latest. */
+  /** Schedules the next round of fetches when a backoff or the wait for buffer space ends. */
   readonly #alarm: Alarm
   #unwatch: () => void = () => undefined
   #isSuspended = true
 
   /**
-   * @param name - Tells the connections from those of other fetchers.
-   * @param onProgress - Something came, or something failed: look again.
+   * @param name - A unique name that separates this fetcher's connections from those of other fetchers.
+   * @param onProgress - Called after a fetch has completed or failed, so that the consumer checks its partitions again.
    */
   constructor(cluster: Cluster, config: FetcherConfig, name: string, onProgress: () => void) {
     this.#cluster = cluster
@@ -126,7 +148,7 @@ export class Fetcher {
     this.schedule()
   }
 
-  /** Looks at the end of the turn what may be fetched. */
+  /** Schedules a round of fetches for the end of the current event loop turn. */
   schedule(): void {
     if (this.#isScheduled || this.#isSuspended) return
     this.#isScheduled = true
@@ -136,13 +158,13 @@ export class Fetcher {
     })
   }
 
-  /** Call it before the first fetch, and after `suspend`. */
+  /** Enables fetching. Call it before the first fetch, and after `suspend`. */
   resume(): void {
     this.#isSuspended = false
     this.#unwatch = this.#cluster.watch(() => this.#retryAtNewLeaders())
   }
 
-  /** Drops the fetches in progress and closes the connections. What was fetched is kept. */
+  /** Abandons the fetches in flight and closes the connections. Buffered records are kept. */
   suspend(): void {
     for (const link of [...this.#inFlight.keys()]) this.#abandon(link)
     this.#release()
@@ -225,18 +247,20 @@ export class Fetcher {
       else plan.partitions.push(partition)
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
-    // A leader that is cut off gives no hint to a fetch that does not wait or that finds records of another partition.
+    // Check the age of the metadata. A leader that is cut off from the controller gives no sign of that in response to
+    // a fetch that does not wait, or that finds records in another partition.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
       if (isOverdrawn) {
-        // A broker returns the first batch whatever the limit.
+        // A limit of 1 byte fetches a single batch, because a broker returns the first batch regardless of the limit.
         this.#fetch(link, plan, 1, Math.min(FULL_MS_MAX, this.#config.maxWaitMs), nowMs)
         continue
       }
       if (budgetBytes <= 0) {
         this.#alarm.set(Math.min(this.#fullSinceMs, nowMs) + FULL_MS_MAX)
-        return // what the application reads makes room and schedules
+        // The buffer is full. When the application consumes records, the consumer schedules the next round.
+        return
       }
       let requestedBytes = 0
       let largest = 0
@@ -263,13 +287,13 @@ export class Fetcher {
     }
   }
 
-  /** The offset of a fetch to send behind `fetch`; null if none should follow it yet. */
+  /** Returns the guessed offset for a fetch to pipeline behind `fetch`, or null if none should be sent now. */
   #findGuess(link: BrokerLink, fetch: InFlightFetch, nowMs: number): number | null {
     const { partition, generation } = fetch.requested[0]!
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
     const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
     if (isStopped || error !== null || failureCount > 0 || link.ready?.throttleMs() !== 0) return null
-    // The fetch under way counts as unread.
+    // Count the fetch in flight as unread data.
     if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
       return null
     const offset = partition.guess.findNext(
@@ -278,7 +302,8 @@ export class Fetcher {
     )
     if (offset === null || !this.#partitions.includes(partition) || !this.#hasExpectedTopicId(partition))
       return null
-    // One guess after the other never frees the lane, which another partition of the broker may need.
+    // Pipeline only if no other active partition uses this broker. A chain of pipelined fetches never frees the
+    // connection, which another partition may need.
     const nodeId = sourceOf(this.#cluster, partition, nowMs)
     const isAlone = this.#partitions.every(
       (other) => other === partition || other.isStopped || sourceOf(this.#cluster, other, nowMs) !== nodeId,
@@ -286,7 +311,10 @@ export class Fetcher {
     return isAlone && this.#lanesTo(nodeId)?.includes(link) === true ? offset : null
   }
 
-  /** Whether all that lies here is of partitions that are paused: nothing that is read will make room for the others. */
+  /**
+   * Whether no fetch is in flight and all buffered data belongs to paused or otherwise stopped partitions. Consuming
+   * records then cannot free buffer space for the other partitions.
+   */
   #isStarved(): boolean {
     return (
       this.#inFlight.size === 0 &&
@@ -294,7 +322,11 @@ export class Fetcher {
     )
   }
 
-  /** @param overdraftBytes - What is held beyond `prefetchBytesMax`. */
+  /**
+   * Whether a partition may fetch one batch although the prefetch buffer is full. It must have no buffered data.
+   *
+   * @param overdraftBytes - The bytes already held beyond `prefetchBytesMax`.
+   */
   #mayOverdraw(
     { heldBytes, highWatermark, fetchOffset }: AssignedPartition,
     overdraftBytes: number,
@@ -306,8 +338,8 @@ export class Fetcher {
   }
 
   /**
-   * Frees a lane where all are taken while the application waits for a place that none of them asks for. What that lane
-   * asked for is asked again.
+   * Frees a connection for a partition that needs a prompt fetch (after a seek or a resume) while all connections to
+   * its broker are busy. The fetch on the last connection is abandoned, and its partitions are requested again.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
@@ -318,15 +350,16 @@ export class Fetcher {
     }
   }
 
-  /** Drops the fetches of a lane, and closes its connection. */
+  /** Abandons the fetches in flight on a link, and closes its connection. */
   #abandon(link: BrokerLink): void {
     while (this.#inFlight.has(link)) this.#removeInFlight(link)
     this.#cluster.closeLink(link)
   }
 
   /**
-   * A throttled consumer gains nothing from guesses. The broker holds one that is already sent and answers no ping meanwhile, so
-   * after a long throttle it would seem to hang. The quota also applies to the next connection.
+   * Pauses pipelining after a throttled response, because a throttled consumer gains nothing from it. After a long
+   * throttle, it also abandons a pipelined fetch that was already sent. The broker would hold that fetch and respond to
+   * no ping meanwhile, and so would seem to hang. The quota still applies on the next connection.
    */
   #stopGuessing(link: BrokerLink, fetch: InFlightFetch, throttleMs: number): void {
     for (const { partition } of fetch.requested) partition.guess.pause()
@@ -334,25 +367,34 @@ export class Fetcher {
     if (isLong && fetch.next !== null) this.#abandon(link)
   }
 
-  /** Gives up replicas that owe an answer and are silent: whatever the cluster thinks of them, the leader has it all. */
+  /**
+   * Closes the connections to read replicas that do not respond to a fetch, so that their partitions return to the
+   * leader. The leader has all the data, so there is no need to wait until the cluster fences the replica.
+   */
   #leaveSilentReplicas(): void {
     if (this.#config.rack === null) return
     for (const [link, { requested }] of this.#inFlight)
       if (link.isSilent && requested.some(({ isAtReplica }) => isAtReplica)) this.#cluster.closeLink(link)
   }
 
-  /** What a group has assigned is read of that very topic: it will say what is to be read of one that has taken the name. */
+  /**
+   * Whether the cached topic has the ID that the group assigned, if it assigned one. A recreated topic with the same
+   * name is not fetched until the group assigns it.
+   */
   #hasExpectedTopicId({ topic, topicId, hasAssignedTopicId }: AssignedPartition): boolean {
     return !hasAssignedTopicId || this.#cluster.findTopic(topic)?.topicId === topicId
   }
 
-  /** The ways to a broker; null when no broker has that id. */
+  /** The fetch links (lanes) to a broker; null if the metadata lists no broker with that ID. */
   #lanesTo(nodeId: number): readonly BrokerLink[] | null {
     const lanes = this.#purposes.map((purpose) => this.#cluster.findLink(nodeId, purpose))
     return lanes.every((lane) => lane !== null) ? lanes : null
   }
 
-  /** Asks at once where there is a connection, so that the broker works while the application does. */
+  /**
+   * Sends a fetch, and records it as in flight. On an open connection it is sent synchronously, so that the broker
+   * works while the application does.
+   */
   #fetch(
     link: BrokerLink,
     { partitions, sendsRack }: PlannedFetch,
@@ -386,7 +428,8 @@ export class Fetcher {
     const { topics } = fetch
     const failed = (error: Error): void => {
       if (fetch.guessedOffset === null) this.#responses.requestFailed(fetch.requested, error)
-      else fetch.requested[0]!.partition.guess.forget() // An ordinary fetch follows, and reports an error that lasts.
+      // Ignore the failure of a guess. An ordinary fetch follows, and reports the error if it persists.
+      else fetch.requested[0]!.partition.guess.forget()
     }
     const { ready } = link
     const sendOn = (connection: ReadyLink) => this.#request(connection, topics, fetch, maxWaitMs)
@@ -410,19 +453,25 @@ export class Fetcher {
     )
   }
 
-  /** Sends the next fetches first: while the application reads what has come, the broker is to have work. */
+  /**
+   * Sends the next fetches, and only then wakes the consumer. The broker thus has work while the application processes
+   * the new records.
+   */
   #progressed(): void {
     this.#fetchAll()
     this.#cluster.ports.clock.endOfTurn(() => this.#onProgress())
   }
 
-  /** The fetch of a lane is over; false if it was before, or the fetcher is closed. */
+  /**
+   * Removes a completed or abandoned fetch from its link. Returns false if its response must be ignored, for example
+   * because the fetch was abandoned earlier or the fetcher is closed.
+   */
   #removeInFlight(link: BrokerLink, fetch = this.#inFlight.get(link)!): boolean {
     if (fetch.isDropped || this.#isClosed) return false
     fetch.isDropped = true
     const first = this.#inFlight.get(link)!
     if (first !== fetch) {
-      // A guess that ends before the fetch ahead of it is of no use.
+      // A pipelined fetch that ends before the fetch ahead of it cannot be used.
       first.next = null
       fetch.requested[0]!.partition.guess.forget()
       return false
@@ -438,7 +487,12 @@ export class Fetcher {
     return true
   }
 
-  /** @throws {ClientError} As `ReadyLink.request`, and by its promise alone: nobody could catch it at the end of a turn. */
+  /**
+   * Builds and sends a Fetch request. The method is async so that every error becomes a rejection: it runs from a
+   * timer, where an exception would be uncaught.
+   *
+   * @throws {ClientError} As `ReadyLink.request`.
+   */
   async #request(
     ready: ReadyLink,
     topics: readonly RequestedTopic[],
@@ -454,14 +508,18 @@ export class Fetcher {
       sendsRack,
       guessedOffset,
     })
-    // A guess is answered after the fetch ahead of it, which the broker may hold.
+    // The response to a pipelined fetch follows that of the preceding fetch, which the broker may hold for the full
+    // `maxWaitMs`.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs
     const timeoutMs = this.#cluster.config.requestTimeoutMs + expectedMs
     return ready.request('Fetch', body, { versionMax, timeoutMs, expectedMs })
   }
 }
 
-/** Whether there is a reason to ask for the partition: it is wanted, and what comes next is not under way. */
+/**
+ * Whether a partition needs a fetch: it is not stopped, has no error, has a known fetch offset, and has no valid fetch
+ * in flight.
+ */
 function canBeFetched(partition: AssignedPartition): boolean {
   const { isStopped, error, fetchOffset, inFlightGeneration, generation } = partition
   return !isStopped && error === null && fetchOffset !== UNKNOWN && inFlightGeneration !== generation

@@ -1,8 +1,10 @@
 /**
- * Guesses where a partition's next fetch will begin, so that it can be sent before the response to the current one has arrived. A
- * fetch names an offset and is limited in bytes, so only its response tells where the next one begins. It does no I/O. Data plane.
+ * Guesses the offset of a partition's next fetch, so that it can be sent before the response to the current fetch has
+ * arrived. A guess is needed because a fetch is limited in bytes, so only its response shows where the next fetch
+ * begins. This class does no I/O. Data plane.
  *
- * Invariant: a wrong guess costs bytes, never records. A response is used only if it continues what was fetched without a gap.
+ * Invariant: a wrong guess wastes bytes, but never loses records. A response is used only if it continues the fetched
+ * data without a gap.
  */
 import {
   baseOffsetAt,
@@ -12,20 +14,34 @@ import {
   leaderEpochAt,
 } from '../../records/batch-header.ts'
 
-/** A guess falls short by this share of a response: a few batches too many are skipped, but a gap wastes the whole response. */
+/**
+ * The fraction of a response by which a guess deliberately aims too low. A few repeated batches are simply skipped,
+ * whereas a gap wastes the whole response.
+ */
 const SHORTFALL = 1 / 32
-/** A guess is also wrong if more than this share of its response was fetched before, as happens with a few large batches. */
+/**
+ * A guess also counts as wrong if more than this fraction of its response had already been fetched. That happens when a
+ * response consists of a few large batches.
+ */
 const REPEATED_SHARE_MAX = 1 / 8
-/** Responses without a guess after a wrong one. A wrong guess wastes two responses at most, so irregular data loses about 6 %. */
+/**
+ * The number of responses for which guessing pauses after a wrong guess. A wrong guess wastes at most two responses, so
+ * irregular data costs about 6 %.
+ */
 const PAUSE_RESPONSES = 32
 
 export class OffsetGuess {
-  /** The offsets that the last response spanned; 0 if that is unknown. */
+  /** The number of offsets that the last response covered; 0 if that is unknown. */
   #span = 0
   #batchSpan = 0
   #pauseCount = 0
 
-  /** @param records - Of a response; they begin with a whole batch. @param endOffset - Of their last whole batch. */
+  /**
+   * Records how many offsets a response covered, as the basis of the next guess.
+   *
+   * @param records - The response's batches. The first one must be complete.
+   * @param endOffset - The offset after the last complete batch.
+   */
   learn(records: Uint8Array, endOffset: number): void {
     const baseOffset = baseOffsetAt(records, 0)
     this.#span = endOffset - baseOffset
@@ -42,9 +58,10 @@ export class OffsetGuess {
   }
 
   /**
-   * Aims at the middle of a batch, because a broker returns the whole batch that holds the offset.
+   * Guesses the offset of the fetch that follows the fetch from `startOffset`. It aims at the middle of a batch,
+   * because a broker returns the whole batch that contains the offset.
    *
-   * @returns An offset for the fetch after the one from `startOffset`; null unless two full responses lie before `endOffset`.
+   * @returns Null while guessing is paused, or unless at least two full responses remain before `endOffset`.
    */
   findNext(startOffset: number, endOffset: number): number | null {
     if (this.#span <= 0 || this.#pauseCount > 0 || startOffset + 2 * this.#span > endOffset) return null
@@ -52,10 +69,12 @@ export class OffsetGuess {
   }
 
   /**
-   * Whether the response to a guess continues the log at `fetchOffset`. Guessing pauses if not, or if it repeats much.
+   * Whether the response to a guess continues the log at `fetchOffset` without a gap. Guessing pauses if it does not,
+   * or if it repeats too many records.
    *
-   * Such a fetch cannot ask the broker to check for truncation. Instead its first batch, and every batch that it repeats, must be of
-   * the leader epoch of the last one that was fetched: logs that both hold a batch of an epoch are equal up to it.
+   * A guessed fetch cannot use the broker's truncation check. Instead, its first batch and every repeated batch must
+   * have the leader epoch of the last fetched batch. That suffices, because two logs that share a batch of one epoch
+   * are identical up to that batch.
    */
   continues(
     records: Uint8Array | null,
@@ -72,7 +91,7 @@ export class OffsetGuess {
   }
 }
 
-/** Whether all batches that begin before `endOffset` are of the epoch. */
+/** Whether all batches that begin before `endOffset` have the given leader epoch. */
 function isOfEpochBefore(records: Uint8Array, endOffset: number, leaderEpoch: number): boolean {
   for (let position = 0; records.length - position >= BATCH_HEADER_BYTES;) {
     if (baseOffsetAt(records, position) >= endOffset) break

@@ -1,8 +1,10 @@
 /**
- * What becomes of a partition whose position its leader does not have: records were deleted, the log was cut, the topic is another,
- * or the leader is none any more and does not know.
+ * Handles a fetch offset that is not in the leader's log, according to `onOutOfRange`. The possible causes are that
+ * records were deleted, that the log was truncated, that the topic was recreated, or that the broker does not know yet
+ * that it is no longer the leader.
  *
- * Invariant: nothing is skipped unseen. Either the application is told, or reading goes on where nothing lies in between.
+ * Invariant: no record is skipped silently. Either the application gets an error or a warning, or reading resumes at an
+ * offset that skips nothing.
  */
 import type { Logger } from '../../env/index.ts'
 import type { AssignedPartition } from './assigned-partition.ts'
@@ -13,16 +15,18 @@ import type { ConsumerConfig } from './consumer-options.ts'
 type OnOutOfRange = ConsumerConfig<never, never>['onOutOfRange']
 
 /**
- * How long a position may lie beyond the end of its leader's log before that is an error, in ms. A leader that is cut off from the
- * others does not know that another leads, nor what that one has committed since; and a client that has just come may have heard of
- * the leader from nobody else. The others say who leads as soon as they have elected one.
+ * How long a fetch offset beyond the leader's high watermark is retried before it counts as out of range, in ms. A
+ * leader that is cut off from the cluster does not know about its successor, or about the records that the successor
+ * has committed. A new client may have received its metadata only from that old leader. The other brokers report the
+ * new leader as soon as it is elected.
  */
 const BEYOND_END_WAIT_MS = 10_000
 
 /**
- * Whether the leader that refuses the position may lack what was committed elsewhere.
+ * Whether OFFSET_OUT_OF_RANGE may come from an outdated leader that lacks committed records, and so should be retried.
  *
- * @param highWatermark - As it says; -1 if it does not. @param nowMs - On the monotonic clock.
+ * @param highWatermark - The high watermark in the response; -1 if it has none.
+ * @param nowMs - The current time, on the monotonic clock.
  */
 export function mayLagBehind(partition: AssignedPartition, highWatermark: number, nowMs: number): boolean {
   if (highWatermark < 0 || partition.fetchOffset <= highWatermark) return false
@@ -30,7 +34,11 @@ export function mayLagBehind(partition: AssignedPartition, highWatermark: number
   return nowMs - partition.beyondEndSinceMs < BEYOND_END_WAIT_MS
 }
 
-/** The log does not have the offset. @param logStartOffset - Where it begins; -1: unknown. */
+/**
+ * Handles OFFSET_OUT_OF_RANGE: resets the position, or stops the partition with an error.
+ *
+ * @param logStartOffset - The log start offset in the response; -1 if it is unknown.
+ */
 export function handleOutOfRange(
   partition: AssignedPartition,
   logStartOffset: number,
@@ -61,13 +69,17 @@ export function handleOutOfRange(
   )
 }
 
-/** What this consumer read from `endOffset` on is no longer in the log (KIP-320). */
+/**
+ * Handles log truncation (KIP-320): the records that the consumer has read from `endOffset` on are no longer in the
+ * log. It seeks back to `endOffset`, or stops the partition with an error.
+ */
 export function handleTruncation(
   partition: AssignedPartition,
   endOffset: number,
   onOutOfRange: OnOutOfRange,
 ): void {
-  partition.highWatermark = UNKNOWN // a log that is cut below what was committed is another one
+  // Committed records were truncated, so the old high watermark no longer applies.
+  partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {
     partition.seek(Math.min(endOffset, partition.fetchOffset), true)
     return
@@ -79,7 +91,11 @@ export function handleTruncation(
   )
 }
 
-/** The topic was deleted, and another has its name: all of that is new to this consumer, whatever its offsets are (docs/development/faults.md RP-21). */
+/**
+ * Handles a topic that was deleted and recreated under the same name. All of its records are new to the consumer,
+ * regardless of their offsets. It seeks to the beginning, or stops the partition with an error
+ * (docs/development/faults.md RP-21).
+ */
 export function handleTopicRecreated(
   partition: AssignedPartition,
   onOutOfRange: OnOutOfRange,
@@ -92,7 +108,7 @@ export function handleTopicRecreated(
       event: 'client.topic_recreated',
       ...fields,
     })
-    partition.endOffset = UNKNOWN // it was that of the other log
+    partition.endOffset = UNKNOWN // The end offset for `untilEnd` belonged to the deleted topic.
     partition.seek('beginning', true)
     return
   }

@@ -1,7 +1,7 @@
 /**
- * Finds, in the background, the partitions of a consumer's topics and the offsets at which they start.
+ * Looks up, in the background, the partitions of a consumer's topics and their start offsets.
  *
- * Invariant: one attempt runs at a time. A change during an attempt starts another one after it.
+ * Invariant: one lookup attempt runs at a time. A change during an attempt starts another attempt afterwards.
  */
 import { AssignedPartition } from './assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
@@ -22,16 +22,19 @@ type ResolverConfig = Pick<
   'from' | 'isReadCommitted' | 'partitionBytesMax' | 'untilEnd'
 >
 
-/** The consumer, which owns the assignment. */
+/** The operations that the resolver needs from the consumer, which owns the assignment. */
 interface ResolverHost {
   readonly fetcher: Fetcher
   /** Aborted when the consumer closes. */
   readonly signal: AbortSignal
   partitions(): readonly AssignedPartition[]
   add(partition: AssignedPartition): void
-  /** Returns true if the consumer continues without the topic. */
+  /**
+   * Drops a topic that matched a pattern, if `error` shows that it was deleted. Returns true if the consumer continues
+   * without the topic.
+   */
   dropIfDeleted(topic: string, error: unknown): boolean
-  /** An attempt has succeeded or failed. */
+  /** Called when a lookup attempt has succeeded or failed. */
   onResolved(): void
 }
 
@@ -40,10 +43,10 @@ export class PositionResolver {
   readonly #config: ResolverConfig
   readonly #topics: TopicMatcher
   readonly #host: ResolverHost
-  /** Finding out where to begin: the topics' partitions, and positions by time or end. */
+  /** The running lookup of partitions and start offsets, or null. */
   #starting: Promise<void> | null = null
   #mustStartAgain = false
-  /** The application has changed what is to be found out: an error of the attempt under way does not count. */
+  /** Whether a seek or a new assignment has superseded the running lookup. An error of that lookup is then ignored. */
   #isStartOutdated = false
   #startError: Error | null = null
   #isStartErrorReported = false
@@ -56,7 +59,7 @@ export class PositionResolver {
     this.#host = host
   }
 
-  /** The attempt in progress, which never rejects; or null. */
+  /** The running lookup, which never rejects; null if there is none. */
   get attempt(): Promise<void> | null {
     return this.#starting
   }
@@ -67,18 +70,21 @@ export class PositionResolver {
     throw this.#startError
   }
 
-  /** A call after a reported failure tries again: the topic may exist by now. */
+  /**
+   * Restarts the lookup if its failure has already been thrown to the application. A missing topic may exist by now.
+   */
   retryIfReported(): void {
     if (this.#startError !== null && this.#isStartErrorReported) this.start()
   }
 
   metadataChanged(): void {
-    for (const { topic } of this.#host.partitions()) this.#cluster.findTopic(topic) // it is in use, also while nothing is fetched
+    // Keep the topics in the metadata cache, even while nothing is fetched.
+    for (const { topic } of this.#host.partitions()) this.#cluster.findTopic(topic)
     if (this.#hasFoundTopics && this.#starting === null && this.#newPartitions().length > 0) this.start()
     this.#host.fetcher.schedule()
   }
 
-  /** Partitions of the consumer's topics that it does not have. */
+  /** The partitions of the consumer's topics that are in the metadata but not assigned yet. */
   #newPartitions(): TopicPartition[] {
     return this.#topics.names.flatMap((topic) => {
       const known = this.#host.partitions().filter((one) => one.topic === topic).length
@@ -87,13 +93,13 @@ export class PositionResolver {
     })
   }
 
-  /** After a seek or a new assignment: a failure of the attempt in progress no longer counts. */
+  /** Starts a new lookup after a seek or a new assignment. An error of the running lookup is ignored. */
   restart(): void {
     this.#isStartOutdated = this.#starting !== null
     this.start()
   }
 
-  /** Finds out what is not known yet, in the background. */
+  /** Starts a background lookup of the unknown partitions and offsets. If one is running, another follows it. */
   start(): void {
     if (this.#host.signal.aborted) return
     if (this.#starting !== null) {
@@ -124,7 +130,7 @@ export class PositionResolver {
     let isCached =
       !this.#hasFoundTopics && this.#topics.names.some((topic) => this.#cluster.countPartitions(topic) > 0)
     const attempt = async (): Promise<undefined | typeof RETRY> => {
-      // Each time anew: `assign` may have brought other topics meanwhile.
+      // Look up the topics on every attempt, because `assign` may have added topics meanwhile.
       const deadlineMs = clock.monotonicMs() + requestTimeoutMs
       for (const topic of new Set([
         ...this.#topics.names,
@@ -138,17 +144,20 @@ export class PositionResolver {
       }
       this.#addPartitions()
       if (!isCached) this.#hasFoundTopics = true
-      this.#host.fetcher.assign(this.#host.partitions()) // those that know where they begin need not wait for the others
+      // Start fetching the partitions whose positions are known. They need not wait for the lookup of the others.
+      this.#host.fetcher.assign(this.#host.partitions())
       const { untilEnd } = this.#config
       const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
       if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp, signal))) {
         if (!isCached) return
-        // After the first lookup, so that `from: 'end'` is fixed as early as possible.
+        // The partition list came from the cache, so refresh it and repeat. This follows the first offset lookup, so
+        // that the offsets for `from: 'end'` are fixed as early as possible.
         await tryRefresh(this.#cluster, { deadlineMs, signal })
         isCached = false
         return attempt()
       }
-      isCached = false // a failed lookup refreshes metadata
+      // No extra refresh is needed any more, because a failed offset lookup refreshes the metadata itself.
+      isCached = false
       return RETRY
     }
     await retry(
@@ -158,7 +167,10 @@ export class PositionResolver {
     )
   }
 
-  /** Takes on new partitions; those added later are read from the beginning. */
+  /**
+   * Assigns the partitions that are new in the metadata. Partitions that appear after the first lookup are read from
+   * their beginning.
+   */
   #addPartitions(): void {
     const from = this.#hasFoundTopics ? 'beginning' : this.#config.from
     for (const one of this.#newPartitions())

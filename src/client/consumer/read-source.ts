@@ -1,81 +1,108 @@
 /**
- * Where a partition is read from by a consumer that has named its rack (KIP-392): at the replica to which the leader sent it,
- * or at the leader, and there with the rack named or without.
+ * Chooses the broker from which a consumer with a rack ID reads a partition (KIP-392): the preferred read replica, the
+ * leader with the rack ID in the request, or the leader without it.
  *
- *   leader, rack named ── sent on ──> replica ── lease over, or idle ──> leader, rack named
- *     ^                                  │ refused once             (asks again who is closest)
+ *   leader, with rack ── redirect ──> replica ── lease expired, or idle ──> leader, with rack
+ *     ^                                  │ one error                    (chooses a replica again)
  *     └──────────────────────────────────┤
- *                                        └ refused again, or lost ──> leader, no rack, for a while
+ *                                        └ second error, or unreachable ──> leader, without rack, for a while
  *
- * Only the leader knows what is committed, where the log begins, and whether it was cut: what any broker says of that to one
- * that named its rack may come from a replica that is behind, and is asked again of the leader without a rack.
+ * Only the leader reliably knows the high watermark, the log start offset, and whether the log was truncated. A
+ * response to a fetch with a rack ID may come from a lagging replica. If it reports such a problem, the fetch is
+ * repeated at the leader without a rack ID.
  *
- * Invariants: no partition goes back and forth between brokers without a pause; one whose replica is gone is read on from the
- * leader at once, and stays there for longer than a cluster needs to find out.
+ * Invariants:
+ * - A partition never alternates between brokers without a pause.
+ * - When its replica fails, a partition returns to the leader at once. It stays there for longer than the cluster needs
+ *   to detect the failure.
  */
 
-/** How long a partition stays with its leader after a replica has failed it, in ms: longer than a session time-out. */
+/**
+ * How long a partition is read from its leader after its read replica has failed, in ms. It exceeds a broker's session
+ * timeout.
+ */
 export const LEADER_STAY_MS = 30_000
 
 /**
- * A replica that has brought nothing for this long, in ms, may be cut off from the others and not know it: the leader is asked
- * who is closest now. Where there is nothing to bring that costs one round trip.
+ * After this many ms without records from a read replica, the leader chooses the replica again. The replica may be cut
+ * off from the cluster without knowing it. For an idle partition, the check costs one round trip.
  */
 export const REPLICA_IDLE_MS = 10_000
 
-/** So many refusals by replicas in a row, and the leader is asked without a rack: it and they do not agree. */
+/**
+ * After this many consecutive errors from read replicas, the partition is fetched from the leader without a rack ID.
+ * The leader and the replicas evidently disagree about the partition.
+ */
 const REJECTIONS_MAX = 2
 
 export class ReadSource {
   #replicaId: number | null = null
-  /** End of the lease, on the monotonic clock: then the leader is asked anew who is closest. */
+  /** When the choice of the read replica expires, on the monotonic clock. The leader then chooses again. */
   #leaseEndMs = 0
-  /** When the replica was named or last had records, on the monotonic clock. */
+  /** When the read replica was chosen or last returned records, on the monotonic clock. */
   #lastRecordsAtMs = 0
-  /** No rack is named before this, on the monotonic clock. */
+  /** Until this time, fetches omit the rack ID and so are served by the leader. On the monotonic clock. */
   #leaderOnlyUntilMs = 0
-  /** By replicas, since one of them has answered. */
+  /** The number of errors from read replicas since the last successful fetch. */
   #rejectionCount = 0
 
-  /** The broker to read from; null: the leader. @param nowMs - On the monotonic clock, as all times here. */
+  /**
+   * The broker ID of the preferred read replica, or null to read from the leader.
+   *
+   * @param nowMs - On the monotonic clock, like all times in this class.
+   */
   replicaId(nowMs: number): number | null {
     const isOver = nowMs >= this.#leaseEndMs || nowMs - this.#lastRecordsAtMs >= REPLICA_IDLE_MS
     if (this.#replicaId !== null && isOver) this.#replicaId = null
     return this.#replicaId
   }
 
-  /** Whether the leader may say that another replica is closer. */
+  /** Whether a fetch may include the rack ID, which allows the leader to redirect it to a closer replica. */
   maySendRack(nowMs: number): boolean {
     return nowMs >= this.#leaderOnlyUntilMs
   }
 
-  /** The leader has said who is closest. @param leaseMs - How long that counts. */
+  /**
+   * Records the preferred read replica that the leader has chosen.
+   *
+   * @param leaseMs - How long the choice is valid.
+   */
   setPreferredReplica(replicaId: number, nowMs: number, leaseMs: number): void {
     this.#replicaId = replicaId
     this.#leaseEndMs = nowMs + leaseMs
     this.#lastRecordsAtMs = nowMs
   }
 
-  /** A replica has answered as a leader would have. @param bytes - Of records. */
+  /**
+   * Records a successful fetch.
+   *
+   * @param bytes - The size of the returned records.
+   */
   fetchSucceeded(bytes: number, nowMs: number): void {
     this.#rejectionCount = 0
     if (bytes > 0) this.#lastRecordsAtMs = nowMs
   }
 
-  /** A replica cannot answer now: it has no such partition any more, or is in another epoch. */
+  /**
+   * Records an error from the read replica, for example because it no longer has the partition or is in another leader
+   * epoch. The next fetch goes to the leader.
+   */
   fetchRejected(nowMs: number): void {
     this.#replicaId = null
     if (++this.#rejectionCount >= REJECTIONS_MAX) this.stayWithLeader(nowMs)
   }
 
-  /** A replica is gone, or what it says has to be heard from the leader. */
+  /**
+   * Reads only from the leader for `LEADER_STAY_MS`. It is called when the replica is unreachable, or when its response
+   * needs the leader's confirmation.
+   */
   stayWithLeader(nowMs: number): void {
     this.#replicaId = null
     this.#rejectionCount = 0
     this.#leaderOnlyUntilMs = nowMs + LEADER_STAY_MS
   }
 
-  /** The broker that was named is none any more. */
+  /** Forgets the preferred read replica, when the metadata no longer has that broker or the partition. */
   forget(): void {
     this.#replicaId = null
   }

@@ -2,8 +2,8 @@
 import { brandErrorClass } from '../../base/error-brand.ts'
 
 /**
- * Throw it from a handler if a retry is futile. The record goes to the dead-letter topic. Without one, a queue drops it, and a
- * consumer group stays at it.
+ * Throw this error from a handler if a retry is futile. The record then goes to the dead-letter topic. Without a
+ * dead-letter topic, a queue drops the record, and a consumer group does not advance past it.
  */
 export class RejectError extends Error {
   static {

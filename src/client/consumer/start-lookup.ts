@@ -1,8 +1,8 @@
 /**
- * Finds out where partitions begin, and for `untilEnd` where they end: what is given as an end of the log or a time is asked
- * of the leaders.
+ * Resolves start positions ('beginning', 'end' or a timestamp) to offsets with ListOffsets. For `untilEnd`, it also
+ * looks up the end offsets.
  *
- * Invariant: a partition that the application has moved meanwhile keeps its new place.
+ * Invariant: if the application seeks during a lookup, the partition keeps the position of the seek.
  */
 import type { AssignedPartition } from './assigned-partition.ts'
 import { UNKNOWN } from './assigned-partition.ts'
@@ -15,10 +15,13 @@ import { EARLIEST, LATEST } from '../offset-lookup.ts'
 import { awaitPartitions, hasPartition } from '../cluster/stale-metadata.ts'
 import { millisecondsOf } from '../check-options.ts'
 
-/** Answers queries in their order. */
+/** Looks up offsets, and returns the results in the order of the queries. */
 export type LookUp = (queries: readonly OffsetQuery[]) => Promise<readonly OffsetAnswer[]>
 
-/** Asks for what positions and ends depend on; returns whether something is still unknown and may be had later. */
+/**
+ * Looks up the unknown start and end offsets, and stores them in the partitions. Returns true if some are still unknown
+ * and the lookup should be retried.
+ */
 export async function lookUpStarts(
   cluster: Cluster,
   partitions: readonly AssignedPartition[],
@@ -36,7 +39,8 @@ export async function lookUpStarts(
       throw error
     }
   }
-  // A partition that the coordinator assigned exists, or will be revoked: the metadata is behind.
+  // Skip a group-assigned partition that the metadata lacks, instead of failing it. Either the metadata is stale, or
+  // the coordinator will revoke the partition.
   const valid = known.filter(
     (partition) =>
       partition.error === null && (!partition.hasAssignedTopicId || hasPartition(cluster, partition)),
@@ -65,7 +69,8 @@ export async function lookUpStarts(
     const end = endOf.get(`${partition.topic}-${partition.partition}`)
     if (error === null && offset >= 0) partition.jump(offset)
     else if (error === null && end?.error === null)
-      partition.jump(end.offset) // nothing at or after that time
+      // No record has this timestamp or a later one, so start at the end of the log.
+      partition.jump(end.offset)
     else if (error !== null && !error.retriable) partition.error = error
   }
   if (valid.length < known.length) return true

@@ -1,7 +1,8 @@
 /**
- * Tracks the topics of a consumer without a group. With regular expressions it lists the cluster's topics periodically.
+ * Tracks the topics of a consumer without a group. If the consumer has regular expressions, it lists the cluster's
+ * topics periodically.
  *
- * A listing only adds topics: one from a lagging broker must not cost the consumer its positions.
+ * A listing only adds topics. A lagging broker may omit a topic, and that must not cost the consumer its positions.
  */
 import { pause } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -10,7 +11,10 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { isDenial } from '../cluster/denial.ts'
 import type { TopicSelection } from './topic-selection.ts'
 
-/** Time between listings, in ms, unless `metadataMaxAgeMs` is shorter. Each returns the metadata of every topic. */
+/**
+ * The time between topic listings, in ms, unless `metadataMaxAgeMs` is shorter. Each listing returns the metadata of
+ * every topic.
+ */
 const LIST_INTERVAL_MS = 30_000
 
 export class TopicMatcher {
@@ -19,10 +23,10 @@ export class TopicMatcher {
   readonly #signal: AbortSignal
   readonly #onAdded: () => void
   readonly #matched = new Set<string>()
-  /** Ends the polling; null while there is none. */
+  /** Stops the periodic listings when it is aborted; null while they are not running. */
   #polling: AbortController | null = null
 
-  /** @param signal - Stops the listings. */
+  /** @param signal - Stops the topic listings permanently when it is aborted. */
   constructor(cluster: Cluster, selection: TopicSelection, signal: AbortSignal, onAdded: () => void) {
     this.#cluster = cluster
     this.#selection = selection
@@ -30,7 +34,7 @@ export class TopicMatcher {
     this.#onAdded = onAdded
   }
 
-  /** The consumer was given neither names nor patterns. */
+  /** Whether the consumer was given neither topic names nor patterns. */
   get isEmpty(): boolean {
     return this.#selection.names.length + this.#selection.patterns.length === 0
   }
@@ -43,20 +47,27 @@ export class TopicMatcher {
     return this.#selection.patterns.length > 0 && this.#polling === null
   }
 
-  /** Takes the first listing, then polls in the background. @throws {ClientError} If no broker responds. */
+  /**
+   * Lists the topics once, and then periodically in the background.
+   *
+   * @throws {ClientError} If no broker responds.
+   */
   async start(): Promise<void> {
     await this.#list()
     this.#polling = new AbortController()
     void this.#poll(this.#polling.signal)
   }
 
-  /** Ends the polling until the next `start`. */
+  /** Stops the periodic listings until the next `start`. */
   stop(): void {
     this.#polling?.abort()
     this.#polling = null
   }
 
-  /** Forgets a topic that only a pattern selected, if the error shows that it was deleted. Returns whether it did. */
+  /**
+   * Forgets a topic that only a pattern selected, if `error` shows that the topic was deleted. Returns whether it was
+   * forgotten.
+   */
   dropIfDeleted(topic: string, error: unknown): boolean {
     const isDeleted =
       error instanceof ClientError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.code)
@@ -81,7 +92,8 @@ export class TopicMatcher {
       } catch (thrown) {
         if (this.#signal.aborted || stopped.aborted) return
         if (isDenial(thrown)) {
-          // The consumer calls `start` again, which reports the error to the application.
+          // Stop polling after a SASL or TLS failure. `onAdded` makes the consumer call `start` again, which reports
+          // the error to the application.
           this.#polling = null
           this.#onAdded()
           return
@@ -94,7 +106,7 @@ export class TopicMatcher {
     }
   }
 
-  /** Returns whether a topic was added. */
+  /** Lists the cluster's topics, and adds those that match a pattern. Returns whether any topic was added. */
   async #list(): Promise<boolean> {
     const body = { topics: null, allowAutoTopicCreation: false }
     const { topics } = await askAnyBroker(this.#cluster, 'Metadata', () => body, { signal: this.#signal })

@@ -12,7 +12,11 @@ export interface TopicSelection {
   readonly patterns: readonly RegExp[]
 }
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/**
+ * Validates the `topics` option, and splits it into names and patterns.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
 export function selectTopics(topics: Topics): TopicSelection {
   if (isRegExp(topics)) return { names: [], patterns: [topics] }
   const list: unknown = topics
@@ -23,7 +27,10 @@ export function selectTopics(topics: Topics): TopicSelection {
   }
 }
 
-/** One RE2 expression that a coordinator, which matches whole names, evaluates as JavaScript would the patterns. '' for none. */
+/**
+ * Combines JavaScript patterns into one RE2 expression for the group coordinator; '' if there are none. The coordinator
+ * matches whole names, so each pattern is padded with `.*` to match anywhere in a name, as it does in JavaScript.
+ */
 export function toRe2(patterns: readonly RegExp[]): string {
   return patterns
     .map(({ source, ignoreCase, sticky }) => `${sticky ? '' : '.*'}(?${ignoreCase ? 'i' : ''}:${source}).*`)

@@ -1,4 +1,4 @@
-/** Commits the offsets that a group member has processed: periodically, before a revocation and on close. */
+/** Commits the offsets that a group member has processed: periodically, before a revocation, and on close. */
 import type { Cancel } from '../../env/index.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -17,7 +17,7 @@ interface AutoCommitPorts {
   readonly progress: Progress
   /** Aborted when the consumer begins to close. */
   readonly signal: AbortSignal
-  /** A commit failed with an error that a retry cannot fix. */
+  /** Called when a commit has failed with an error that a retry cannot fix. */
   readonly onFailed: (error: Error) => void
 }
 
@@ -34,17 +34,21 @@ export class AutoCommit {
     this.#cancelCommit()
   }
 
-  /** What is to be committed of these partitions. */
+  /** Returns the processed offsets of these partitions that are not committed yet. */
   offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
-      // Where a group begins is committed as well: or else its next member would begin at another end of the log. Not the
-      // position: that is past a record which the loop is about to get.
+      // Commit the start offset too, even before any record is processed. Otherwise the partition's next owner would
+      // resolve `from` again, to a different offset. The consumer's position cannot be used for this, because it may be
+      // past a record that the loop has not received yet.
       if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
     }
     return this.#ports.progress.toCommit(partitions)
   }
 
-  /** Commits the processed offsets. In manual mode, only waits for pending commits. Never rejects. */
+  /**
+   * Commits the processed offsets of these partitions. In manual mode, it only waits for pending commits. Never
+   * rejects.
+   */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
     try {
@@ -83,10 +87,13 @@ export class AutoCommit {
   }
 }
 
-/** Partitions that a log line names. */
+/** The maximum number of partitions that one log message lists. */
 const DESCRIBED_MAX = 100
 
-/** For example `orders-0: 17 to 20`: the committed offset, if there is one, and the offset that was to replace it. */
+/**
+ * Describes uncommitted offsets for a log message. For example, `orders-0: 17 to 20` gives the committed offset, if
+ * any, and the offset that was to replace it.
+ */
 export function describeUncommitted(offsets: readonly OwnedOffset[]): string {
   const ranges = offsets
     .slice(0, DESCRIBED_MAX)

@@ -1,6 +1,6 @@
 /**
- * The subscriptions and assignments that the members of a classic consumer group exchange. The broker only passes these bytes on,
- * so they may be anything.
+ * Encodes and decodes the subscriptions and assignments that the members of a classic consumer group exchange. The
+ * broker forwards these bytes without checking them, so they may be malformed.
  *
  *   subscription := version: int16 | topics: [name] | userData: bytes | v1 owned: [topic] | v2 generation: int32 | v3 rack: name
  *   assignment   := version: int16 | topics: [topic] | userData: bytes                                             big-endian
@@ -8,7 +8,8 @@
  *   name         := length: int16 | UTF-8          bytes := length: int32 | that many          length -1: null
  *   [x]          := count: int32 | that many x
  *
- * Later versions only append. Counts are checked against the remaining bytes before anything is allocated for them.
+ * Later versions only append fields. Counts are checked against the remaining bytes before anything is allocated for
+ * them.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -21,18 +22,22 @@ export interface ClassicSubscription {
   readonly topics: ReadonlySet<string>
   /** The partitions that the member keeps during the rebalance. */
   readonly owned: readonly TopicPartition[]
-  /** In which it owned them; -1 for none. */
+  /** The group generation in which the member owned those partitions; -1 for none. */
   readonly generation: number
 }
 
 const VERSION = 3
 const NULL_LENGTH = -1
 const NAME_BYTES_MIN = 2
-/** The length of the name and the count of the partitions. */
+/** The minimum encoded size of a topic: the length of its name and the count of its partitions. */
 const TOPIC_BYTES_MIN = 6
 const INT32_BYTES = 4
 
-/** @returns Null when the bytes are not a consumer assignment. No bytes are an empty assignment. */
+/**
+ * Decodes an assignment. Zero bytes mean an empty assignment.
+ *
+ * @returns Null if the bytes are not in the consumer format.
+ */
 export function readClassicAssignment(assignment: Uint8Array): TopicPartition[] | null {
   return assignment.length === 0 ? [] : read(assignment, readPartitions)
 }
@@ -44,12 +49,16 @@ export function writeClassicAssignment(partitions: readonly TopicPartition[]): U
   })
 }
 
-/** @returns Null when the bytes are not a consumer subscription. */
+/**
+ * Decodes a member's subscription.
+ *
+ * @returns Null if the bytes are not in the consumer format.
+ */
 export function readClassicSubscription(metadata: Uint8Array): ClassicSubscription | null {
   return read(metadata, (reader, version) => {
     const topics = new Set(readList(reader, NAME_BYTES_MIN, () => reader.string(reader.int16())))
     const userData = new ByteReader(reader.slice(Math.max(0, reader.int32())))
-    // Some kafkajs assigners declare version 1 and write version 0.
+    // Check that bytes remain, because some kafkajs assigners declare version 1 but write version 0.
     const owned = version >= 1 && reader.remaining > 0 ? readPartitions(reader) : []
     const source = version >= 2 ? reader : userData
     const hasGeneration = version >= 2 || userData.remaining === INT32_BYTES
@@ -57,7 +66,12 @@ export function readClassicSubscription(metadata: Uint8Array): ClassicSubscripti
   })
 }
 
-/** @param isSticky - Java's `cooperative-sticky` before version 2 reads the generation from the user data. */
+/**
+ * Encodes a member's subscription.
+ *
+ * @param isSticky - Also writes the generation into the user data. Java's `cooperative-sticky` assignor reads it from
+ *   there before subscription version 2.
+ */
 export function writeClassicSubscription(
   { topics, owned, generation }: ClassicSubscription,
   rack: string | null,
@@ -81,7 +95,8 @@ function read<T>(bytes: Uint8Array, readFields: (reader: ByteReader, version: nu
     const version = reader.int16()
     return version < 0 ? null : readFields(reader, version)
   } catch (error) {
-    if (error instanceof DecodeError) return null // The members use a format of their own.
+    // The bytes are not in the consumer format: the group's members use a custom one.
+    if (error instanceof DecodeError) return null
     throw error
   }
 }

@@ -1,9 +1,9 @@
 /**
- * The assignors of the classic group protocol, which the group's leader runs. Each has the name and the result that other
- * clients expect of it, so any member may be the leader.
+ * The assignors of the classic group protocol, which the group's leader runs. Each has the same name and result as in
+ * other Kafka clients, so any member may be the leader.
  *
- * Invariant of `cooperative-sticky` (KIP-429): a partition that another member still claims is left out. Its owner revokes it and
- * rejoins, and the next generation assigns it.
+ * Invariant of `cooperative-sticky` (KIP-429): a partition is not assigned to a new member while another member still
+ * claims it. The old owner revokes it and rejoins, and the next generation assigns it.
  */
 import { oneOf } from '../check-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -30,7 +30,9 @@ type Assignor = (topics: readonly SubscribedTopic[], assignments: readonly Membe
 
 export const COOPERATIVE = 'cooperative-sticky'
 
-/** In order of preference. `RoundRobinAssigner` is the only one that kafkajs has by default. */
+/**
+ * The assignors by name, in order of preference. `RoundRobinAssigner` is the only one that kafkajs offers by default.
+ */
 const ASSIGNORS: Readonly<Record<string, Assignor>> = {
   range: assignRanges,
   [COOPERATIVE]: assignSticky,
@@ -38,21 +40,29 @@ const ASSIGNORS: Readonly<Record<string, Assignor>> = {
   RoundRobinAssigner: assignRoundRobin,
 }
 
-/** The names that a member offers when it joins. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/**
+ * Returns the assignor names that a member offers in JoinGroup, given the `assignor` option.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
 export function offeredAssignors(option: string | null): string[] {
   const names = Object.keys(ASSIGNORS)
   if (option === null) return names
   return [option === 'uniform' ? COOPERATIVE : oneOf('assignor', option, names)]
 }
 
-/** Whether brokers have no server-side assignor of this name. */
+/**
+ * Whether the assignor exists only in the classic protocol, because brokers have no server-side assignor of this name.
+ */
 export function isClassicOnly(option: string | null): boolean {
   return option !== null && option !== 'range' && Object.hasOwn(ASSIGNORS, option)
 }
 
 /**
- * @param name - One of `offeredAssignors`.
- * @param partitionCounts - Of the topics that exist.
+ * Runs an assignor.
+ *
+ * @param name - One of the names from `offeredAssignors`.
+ * @param partitionCounts - The partition count of each subscribed topic that exists.
  * @returns The partitions of every member, by member ID.
  */
 export function assignPartitions(
@@ -60,7 +70,7 @@ export function assignPartitions(
   members: readonly GroupMember[],
   partitionCounts: ReadonlyMap<string, number>,
 ): Map<string, TopicPartition[]> {
-  // A static member keeps its place across restarts, which change its member ID.
+  // Sort static members by instance ID, so that they keep their order across restarts, which change the member ID.
   const orderOf = ({ instanceId, memberId }: GroupMember): string =>
     instanceId === null ? `1${memberId}` : `0${instanceId}`
   const assignments = [...members]
@@ -103,9 +113,9 @@ function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly 
       return { partition, subscribers, claimant, owner }
     }),
   )
-  // Unowned partitions come first, so that balancing moves an owned one only if it has to.
+  // Place unowned partitions first, so that balancing moves an owned partition only if it has to.
   slots.sort((one, other) => Number(one.owner !== undefined) - Number(other.owner !== undefined))
-  // Every move lowers the sum of the squared loads, so this ends.
+  // This loop terminates, because every move lowers the sum of the members' squared partition counts.
   for (let hasMoved = true; hasMoved;) {
     hasMoved = false
     for (const slot of slots) {
@@ -121,7 +131,10 @@ function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly 
     if (claimant !== undefined && claimant !== owner) owner?.partitions.delete(partition)
 }
 
-/** Of two members that claim a partition, the one from the earlier generation has lost it. */
+/**
+ * Maps each claimed partition to the member that owns it. If two members claim a partition, the one with the later
+ * generation wins.
+ */
 function latestClaimants(assignments: readonly MemberAssignment[]): Map<string, MemberAssignment> {
   const claimants = new Map<string, MemberAssignment>()
   for (const assignment of assignments) {

@@ -1,13 +1,15 @@
 /**
- * One incarnation of a member under the classic group protocol: JoinGroup, SyncGroup, then heartbeats until the next rebalance.
- * `Membership` calls `step` in a loop, retries its failures, and replaces the member when the group has removed it.
+ * One incarnation of a member under the classic group protocol: JoinGroup, SyncGroup, then heartbeats until the next
+ * rebalance. `Membership` calls `step` in a loop, retries its failures, and replaces this object when the group has
+ * removed the member. The host is the consumer, which revokes and assigns partitions to reach each target assignment.
  *
- * A member that offers only `cooperative-sticky` keeps its partitions through a rebalance (KIP-429). Any other revokes them first,
- * as the Java client does: the group may select an assignor that ignores their owners.
+ * A member that offers only `cooperative-sticky` keeps its partitions through a rebalance (KIP-429). Any other member
+ * rebalances eagerly, as in the Java client: it revokes all partitions before it joins, because the group may select an
+ * assignor that ignores current owners.
  *
  * Invariants:
- * - A cooperative join claims every partition that the host owns or may still take.
- * - An eager join is sent only when the host owns nothing and may take nothing.
+ * - A cooperative JoinGroup claims every partition that the host owns or may still start to read.
+ * - An eager JoinGroup is sent only when the host owns no partition and will not start to read any.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -29,44 +31,59 @@ import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 import type { MembershipHost, TopicIdPartitions } from './membership.ts'
 
 interface ClassicHost extends Pick<MembershipHost, 'onTarget'> {
-  /** Each entry has its topic's name. */
+  /** The partitions that the consumer owns now. Every entry includes its topic name. */
   owned(): readonly TopicIdPartitions[]
 }
 
 const PROTOCOL_TYPE = 'consumer'
-/** Heartbeats also announce rebalances, so this is how long one waits for a member, in ms. */
+/**
+ * The heartbeat interval, in ms. A member learns of a rebalance only from a heartbeat, so this is also how long a
+ * rebalance may wait for the member to notice it.
+ */
 const HEARTBEAT_INTERVAL_MS = 1_000
-/** For a heartbeat, and for a join beyond the rebalance timeout, in ms. */
+/**
+ * The timeout of a heartbeat, in ms. It is also the margin that JoinGroup and SyncGroup get beyond the rebalance
+ * timeout.
+ */
 const RESPONSE_TIMEOUT_MS = 5_000
-/** A join waits for the slowest member, whose rebalance timeout may be the default of Java clients, in ms. */
+/**
+ * The minimum time to wait for a rebalance, in ms. JoinGroup waits for the slowest member, which may be a Java client
+ * with this default rebalance timeout.
+ */
 const REBALANCE_WAIT_MS_MIN = 300_000
-/** The first version of LeaveGroup that takes several members, and only that form. */
+/** The first version of LeaveGroup that takes a list of members instead of a single member. */
 const MEMBERS_SINCE_VERSION = 3
 
 const REBALANCE_IN_PROGRESS = errorCode('REBALANCE_IN_PROGRESS')
 const MEMBER_ID_REQUIRED = errorCode('MEMBER_ID_REQUIRED')
 
 export class ClassicMember {
-  /** Empty until the coordinator has given one. */
+  /** The member ID. It is empty until the coordinator has assigned one. */
   memberId: string
-  /** Of the last join; 0 before the first. */
+  /** The group generation of the last successful JoinGroup; 0 before the first. */
   generation = 0
   readonly #coordinator: GroupCoordinator
   readonly #config: GroupConfig
   readonly #host: ClassicHost
   readonly #topics: ClassicTopics
-  /** A join blocks its connection until the rebalance ends. */
+  /** Gives the member its own connection, because JoinGroup blocks a connection until the rebalance ends. */
   readonly #purpose: Purpose
   readonly #closing = new AbortController()
   #mustJoin = true
-  /** The assignment, and the form in which the host last got it. */
+  /**
+   * The partitions that the last SyncGroup assigned. `#reportedTarget` is the serialized form last passed to the host,
+   * which is used to detect changes.
+   */
   #granted: readonly TopicPartition[] = []
   #reportedTarget: string | null = null
-  /** Partitions that the last assignment took away. Others get them only after this member has joined again. */
+  /**
+   * The partitions that the last assignment took from this member. Other members get them only after this member has
+   * revoked them and rejoined.
+   */
   #revoking: ReadonlySet<string> = new Set()
-  /** The topics of all members, if this one is the leader. */
+  /** The topics that any member subscribes to. It is empty unless this member is the group leader. */
   #groupTopics: readonly string[] = []
-  /** `#describeTopics` at the last join. */
+  /** The result of `#describeTopics` at the last join. A different result triggers a rebalance. */
   #joinedWith = ''
   #liveUntilMs = -Infinity
 
@@ -79,16 +96,16 @@ export class ClassicMember {
     this.#purpose = `fetches ${coordinator.cluster.ports.random.uuid()}`
   }
 
-  /** As `Membership.isCertain`. */
+  /** Whether the coordinator has recently confirmed the membership; see `Membership.hasLiveSession`. */
   get hasLiveSession(): boolean {
     return this.#nowMs() < this.#liveUntilMs
   }
 
   /**
-   * Joins or sends a heartbeat.
+   * Rejoins the group if a rebalance is due, and otherwise sends a heartbeat.
    *
-   * @returns The pause until the next step, in ms.
-   * @throws {ClientError} The coordinator's error, or that of a request.
+   * @returns The delay until the next step, in ms.
+   * @throws {ClientError} The coordinator's error, or that of a failed request.
    */
   async step(subscription: SubscriptionFields): Promise<number> {
     const assignors = offeredAssignors(this.#config.assignor)
@@ -105,12 +122,13 @@ export class ClassicMember {
     if (this.#mustJoin && (!isEager || this.#owned().length === 0)) {
       if (!(await this.#join(subscription, assignors))) return 0
     } else if (!(await this.#heartbeat()) && !wasDue) return 0
-    // Only a heartbeat tells of a rebalance, which waits for the member no longer than `handlerTimeoutMs`.
+    // Send several heartbeats within `handlerTimeoutMs` too. Only a heartbeat response announces a rebalance, and the
+    // rebalance waits for this member no longer than that.
     const { sessionTimeoutMs, handlerTimeoutMs } = this.#config
     return Math.min(HEARTBEAT_INTERVAL_MS, sessionTimeoutMs / 3, handlerTimeoutMs / 3)
   }
 
-  /** Ends the step in progress and closes the member's connection. `leave` still works. */
+  /** Aborts the running step and closes the member's connection. `leave` can still be called afterwards. */
   close(): void {
     this.#closing.abort()
     this.#coordinator.cluster.closeLinks(this.#purpose)
@@ -131,7 +149,8 @@ export class ClassicMember {
     try {
       await this.#lookUp(subscription)
     } catch (error) {
-      // A member must keep sending heartbeats. The next step repeats the lookup.
+      // A failed topic lookup must not stop the heartbeats of a member that has joined. The next step repeats the
+      // lookup.
       if (this.generation > 0 && error instanceof ClientError && error.retriable) return
       throw error
     }
@@ -150,12 +169,15 @@ export class ClassicMember {
     this.#checkOpen()
   }
 
-  /** A change of this text needs a rebalance. */
+  /**
+   * Serializes the subscribed topics and, on the group leader, the partition counts of all members' topics. A change of
+   * the result requires a rebalance.
+   */
   #describeTopics(): string {
     return JSON.stringify([[...this.#topics.subscribed], [...this.#topics.countsOf(this.#groupTopics)]])
   }
 
-  /** Returns false if the group is rebalancing. */
+  /** Sends a heartbeat. Returns false if the group is rebalancing. */
   async #heartbeat(): Promise<boolean> {
     const sentMs = this.#nowMs()
     const response = await this.#request('Heartbeat', this.#identity(), RESPONSE_TIMEOUT_MS)
@@ -164,7 +186,10 @@ export class ClassicMember {
     return isStable
   }
 
-  /** Returns false if the member must join again at once. */
+  /**
+   * Sends JoinGroup and SyncGroup, and passes the new assignment to the host. Returns false if the next step must
+   * follow at once, usually to join again.
+   */
   async #join(subscription: SubscriptionFields, assignors: readonly string[]): Promise<boolean> {
     const { sessionTimeoutMs, handlerTimeoutMs, rack, group, instanceId } = this.#config
     const owned = [...new Map([...this.#granted, ...this.#owned()].map((one) => [keyOf(one), one])).values()]
@@ -210,7 +235,8 @@ export class ClassicMember {
     this.#granted = granted
     this.#revoking = new Set(owned.map(keyOf).filter((key) => !kept.has(key)))
     this.#joinedWith = this.#describeTopics()
-    // The leader's lookup may have found new topics for its own pattern.
+    // Join again if the subscription changed during this join. As the group leader, this member has looked up topics,
+    // and may have found new ones that match its own pattern.
     this.#mustJoin = [...topics].join() !== [...this.#topics.subscribed].join()
     this.#confirmedAt(sentMs)
     this.#reportedTarget = null
@@ -238,7 +264,7 @@ export class ClassicMember {
     }))
   }
 
-  /** Gives the host the assignment with the current topic IDs, if either has changed. */
+  /** Passes the assignment, with the current topic IDs, to the host. It does nothing if neither has changed. */
   #reportTarget(isInterim: boolean): void {
     const target = [...groupBy(this.#granted, ({ topic }) => topic)].flatMap(([topic, items]) => {
       const topicId = this.#topics.find(topic)?.topicId
@@ -250,7 +276,11 @@ export class ClassicMember {
     this.#host.onTarget(target, isInterim)
   }
 
-  /** Returns false if the group is rebalancing. @throws {ClientError} Any other error of the coordinator. */
+  /**
+   * Checks a coordinator's error code. Returns true for success, and false if the group is rebalancing.
+   *
+   * @throws {ClientError} For any other error code.
+   */
   #isStable(code: number): boolean {
     if (code === 0) return true
     if (code === REBALANCE_IN_PROGRESS) {
@@ -297,7 +327,10 @@ export class ClassicMember {
     return new ClientError('CLIENT_PROTOCOL_VIOLATED', `Cannot join group '${this.#config.group}': ${cause}`)
   }
 
-  /** A response may arrive in the turn in which the member is closed. */
+  /**
+   * Throws if the member is closed. It is also called after each request, because a response can arrive in the same
+   * event loop turn as the close.
+   */
   #checkOpen(): void {
     if (this.#closing.signal.aborted)
       throw new ClientError('CLIENT_CLOSED', 'Cannot use the member: it is closed')

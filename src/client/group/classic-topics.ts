@@ -1,13 +1,19 @@
-/** The topics of a classic group as one member sees them. The coordinator of such a group does not watch metadata or patterns. */
+/**
+ * Polls topic metadata for a member of a classic group. The coordinator of such a group neither watches metadata nor
+ * evaluates patterns, so the member must notice new topics and partitions itself.
+ */
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { SubscriptionFields } from './group-options.ts'
 
-/** Time between lookups, in ms, unless `metadataMaxAgeMs` is shorter. With a pattern, each lists every topic. */
+/**
+ * The time between metadata lookups, in ms, unless `metadataMaxAgeMs` is shorter. It is longer with a pattern, because
+ * each lookup then lists every topic.
+ */
 const NAMES_INTERVAL_MS = 10_000
 const PATTERN_INTERVAL_MS = 30_000
-/** A lookup delays the next heartbeat by at most this many ms per broker. */
+/** The timeout of a metadata lookup at one broker, in ms. It is short because a lookup delays the next heartbeat. */
 const LOOKUP_TIMEOUT_MS = 5_000
 
 interface Topic {
@@ -27,7 +33,7 @@ export class ClassicTopics {
     this.#cluster = cluster
   }
 
-  /** The subscribed names and the matching topics, as of the last lookup. */
+  /** The topics subscribed by name, plus those that matched a pattern at the last lookup. */
   get subscribed(): ReadonlySet<string> {
     return this.#subscribed
   }
@@ -36,7 +42,7 @@ export class ClassicTopics {
     return this.#known.get(name)
   }
 
-  /** The partition counts of those of the topics that exist. */
+  /** The partition counts of the given topics. Topics that do not exist are left out. */
   countsOf(names: Iterable<string>): Map<string, number> {
     return new Map(
       [...names].flatMap((name) => {
@@ -50,7 +56,12 @@ export class ClassicTopics {
     return subscription !== this.#subscription || this.#cluster.ports.clock.monotonicMs() >= this.#dueAtMs
   }
 
-  /** @param others - Topics to look up besides the subscription. @throws {ClientError} As `askAnyBroker`; `CLIENT_BAD_ARGUMENT`. */
+  /**
+   * Requests the metadata of the subscribed topics, and evaluates the patterns.
+   *
+   * @param others - Further topics to look up.
+   * @throws {ClientError} As `askAnyBroker`; `CLIENT_BAD_ARGUMENT`.
+   */
   async lookUp(
     subscription: SubscriptionFields,
     others: Iterable<string>,
@@ -79,11 +90,14 @@ export class ClassicTopics {
   }
 }
 
-/** Compiles the syntax that RE2 and JavaScript share, and a leading `(?i)`. */
+/**
+ * Compiles an RE2 pattern to a `RegExp` that matches whole names. It supports the syntax that RE2 and JavaScript share,
+ * and a leading `(?i)`.
+ */
 function fromRe2(pattern: string): RegExp {
   const source = pattern.replace(/^\(\?i\)/, '')
   try {
-    // JavaScript would accept these, and match something else.
+    // Reject RE2-only syntax, which JavaScript would accept with a different meaning.
     if (/\[\[:|\\[AzQpP]/.test(source)) throw new Error('it has syntax that only RE2 supports')
     return new RegExp(`^(?:${new RegExp(source).source})$`, source === pattern ? '' : 'i')
   } catch (cause) {

@@ -1,13 +1,21 @@
 /**
- * A consumer that shares partitions with the other members of its group: it reads what the group assigns to it, and
- * commits what the application has handled.
+ * A member of a consumer group: it reads the partitions that the group assigns to it, and commits the offsets that the
+ * application has processed.
  *
- * At least once: a record counts as handled when the loop asks for the next one, or its handler has resolved; what was handled
- * and not committed is handled again, by whoever gets the partition after a crash.
+ *   Membership     sends heartbeats, and receives the target assignment
+ *   Rebalance      revokes and assigns partitions to reach that target
+ *   Progress       tracks the in-flight, processed and committed offsets
+ *   GroupOffsets   commits and fetches offsets
+ *   Consumer       the "engine": fetches and delivers the assigned partitions
+ *   Workers        call the handler of `run`; `RetryPolicy` decides what follows a failure
+ *
+ * Delivery is at least once. A record counts as processed when the loop requests the next one, or when its handler has
+ * resolved. After a crash, the partition's next owner processes the uncommitted records again.
  *
  * Invariants:
- * - Nothing of a partition is handed out before it is owned, or after it began to be given back.
- * - A member that was given up has lost everything before it joins again, and cannot commit what it read before (G3).
+ * - No record of a partition is delivered before the partition is assigned, or after its revocation has begun.
+ * - A member that was removed from the group loses all partitions before it rejoins, and cannot commit what it read
+ *   before (docs/development/faults.md G3).
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { abortable, settledBy } from '../backoff.ts'
@@ -82,20 +90,28 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #deadlines: HandlerDeadlines
   readonly #lateCommits: LateCommits
   readonly #hasDeserializePolicy: boolean
-  /** Calls of `run` that have not ended. */
+  /** The number of calls of `run` that have not ended. */
   #runCount = 0
   #failedRecord: ConsumerRecord<K, V> | null = null
-  /** No broker was ever reached. The next loop or `ready` tries again. */
+  /**
+   * Whether joining failed because the client has never reached a broker. The next loop or `ready` call tries again.
+   */
   #isUnreachable = false
-  /** After `pause()` without a list and until any `resume`: the partitions that were assigned since, and so began paused. */
+  /**
+   * The partitions that were paused automatically because they were assigned after a `pause()` without arguments. Null
+   * unless such a pause is in effect; any `resume` ends it.
+   */
   #pausedOnArrival: WeakSet<TopicPartitionState> | null = null
   #isSubscribed = false
-  /** What it has subscribed to by name. */
+  /** The topics that are subscribed by name instead of by pattern. */
   #topics: readonly string[] = []
   #isSettled = false
   #readyWaiters: { resolve: () => void; reject: (error: Error) => void }[] = []
   #failure: Error | null = null
-  /** The records and listeners that took too long, by number. The member is out of its group until all have ended. */
+  /**
+   * The records and rebalance listeners that have exceeded `handlerTimeoutMs`, by work ID. The member stays out of its
+   * group until all of them have ended.
+   */
   readonly #overdue = new Map<number, 'record' | 'listener'>()
   #hasLeft = false
   #isTransforming = false
@@ -113,7 +129,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#config = config
     this.#onClosed = () => onClosed(this)
     const { topics, ...engineOptions } = options
-    if (topics !== undefined) subscriptionFields(topics) // throws before anything has started
+    // Validate the subscription before anything is started.
+    if (topics !== undefined) subscriptionFields(topics)
     this.#slice = new TimeSlice(cluster.ports.clock)
     this.#handlers = new RunningHandlers(cluster, config.group)
     this.#deadlines = new HandlerDeadlines(cluster.ports.clock, config.handlerTimeoutMs)
@@ -124,14 +141,16 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       slice: this.#slice,
       onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
     })
-    this.#engine.assign([]) // the group will
+    // Start with an empty assignment, so that loops wait until the group assigns partitions.
+    this.#engine.assign([])
     const coordinator = new GroupCoordinator(cluster, config.group)
     this.#membership = new Membership(coordinator, config, {
       onTarget: (target, isInterim) => this.#rebalance.setTarget(target, isInterim),
       onFenced: () => this.#rebalance.lose(),
       onSessionTimeout: () => {
         this.#rebalance.suspendDelivery()
-        // An outage of the coordinator alone must not stop a loop, unless it would retry and copy records that others now own.
+        // Resume delivery at once, because an outage of the coordinator alone must not stop a loop. The exception is
+        // `run` with retries, which would retry and dead-letter records that other members may own by now.
         if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
       onConfirmed: () => this.#rebalance.resumeDelivery(),
@@ -391,7 +410,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    *   unassigned partition; `CLIENT_TIMED_OUT` if the result is unknown; or a Kafka error.
    */
   async commit(offsets?: readonly OffsetToCommit[], options: OffsetOptions = {}): Promise<void> {
-    if (this.#hasLeft) this.#checkOpen() // a listener may commit until the end
+    // Check `#hasLeft` instead of `isClosed`, because `onRevoked` may still commit while the consumer is closing.
+    if (this.#hasLeft) this.#checkOpen()
     const given =
       offsets === undefined
         ? this.#autoCommit.offsetsToCommit(this.#progress.all())
@@ -457,7 +477,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Resumes paused partitions (default: all). Partitions that this member does not own are ignored: they may have moved. */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
-    // The caller's list may predate these.
+    // Also resume the partitions that were paused on assignment, because the caller's list may be older than they are.
     const arrived = this.#progress.all().filter((owned) => this.#pausedOnArrival?.has(owned) === true)
     this.#pausedOnArrival = null
     for (const partition of [...partitions, ...arrived]) {
@@ -483,12 +503,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#handlers.isEmpty ? this.#closed : this.drain().then(() => this.#closed!)
   }
 
-  /** @internal Whether handlers are running or may start. */
+  /** @internal Whether handlers are running or may still start. */
   get hasHandlers(): boolean {
     return this.#runCount > 0 || this.#isTransforming || !this.#handlers.isEmpty
   }
 
-  /** @internal Begins to close, and resolves when `close` no longer waits for handlers. */
+  /** @internal Begins to close the consumer, and resolves when `close` no longer waits for handlers. */
   async drain(): Promise<void> {
     this.#closed ??= this.#close()
     if (this.#handlers.isEmpty) return
@@ -506,11 +526,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#closing.abort()
     if (!this.#handlers.isEmpty) await this.#handlers.drain()
     this.#deadlines.close()
-    this.#progress.releaseAll() // whoever holds something now has not finished it
+    this.#progress.releaseAll() // Records that are still in flight count as unprocessed.
     const { ports } = this.#cluster
     const endMs = ports.clock.monotonicMs() + this.#config.handlerTimeoutMs
     try {
-      // A listener that never ends must not keep the member in its group, nor one that waits for this very call.
+      // Limit the final revocation to `handlerTimeoutMs`. A listener that never returns, or that awaits this `close`
+      // call, must not keep the member in its group.
       await settledBy(
         ports.clock,
         endMs,
@@ -568,12 +589,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     )
   }
 
-  /** Whether it is read: from it being taken until it begins to be given back. */
+  /** Whether the engine still has the partition: its revocation has not begun, and the consumer is open. */
   #isReadable(owned: TopicPartitionState): boolean {
     return !owned.isRevoking && !this.isClosed
   }
 
-  /** Lets commits pass a record that failed to deserialize, provided that everything before it is processed. */
+  /**
+   * Advances the processed offset past a record that was skipped because it failed to deserialize. It does so only if
+   * all earlier records are processed.
+   */
   #skipped(partition: TopicPartition, from: number, to: number): void {
     const owned = this.#progress.get(partition)
     if (owned === null) return
@@ -587,13 +611,16 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return true
   }
 
-  /** Returns the function to call when the loop has ended. */
+  /** Registers a running loop, which stops the idle timer. Returns the function to call when the loop has ended. */
   #loopStarted(): () => void {
     this.#reconnect()
     return this.#idle.loopStarted()
   }
 
-  /** Fails the calls that are waiting. Until the next call, nothing is sent and no timer keeps the process alive. */
+  /**
+   * Handles a cluster that has never been reached: rejects the waiting loop and `ready` calls. Until the application's
+   * next call, the member sends nothing, and no timer keeps the process alive.
+   */
   #unreachable(error: ClientError): void {
     this.#isUnreachable = true
     this.#autoCommit.stop()
@@ -618,7 +645,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     throw new ClientError('CLIENT_BAD_ARGUMENT', message, locationOf(partition))
   }
 
-  /** Calls a listener. It has the time that a record has: what it holds up others shall have after that. */
+  /**
+   * Calls a rebalance listener and awaits it. Like a record, it must end within `handlerTimeoutMs`; otherwise the
+   * member leaves the group, so that other members get its partitions.
+   */
   async #callListener(what: keyof GroupListener, partitions: readonly TopicPartition[]): Promise<void> {
     const workId = this.#progress.beginListener()
     try {
@@ -629,6 +659,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
+  /** Leaves the group because a record or a listener (`owned` is null) has exceeded `handlerTimeoutMs`. */
   #handlerTimedOut(workId: number, owned: TopicPartitionState | null): void {
     const { handlerTimeoutMs, group } = this.#config
     const message =
@@ -647,7 +678,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     void this.#membership.suspend()
   }
 
-  /** Returns false if the member has already left because of an overdue record or listener, or `ready` is waiting for it to join. */
+  /**
+   * Leaves the group because no loop has run for `handlerTimeoutMs`. Returns false without leaving if the member has
+   * already left because of an overdue record or listener, or if `ready` is waiting for it to join.
+   */
   #leaveIdle(): boolean {
     if (this.#overdue.size > 0 || this.#readyWaiters.length > 0) return false
     const { handlerTimeoutMs, group } = this.#config
@@ -661,7 +695,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return true
   }
 
-  /** A record or listener has ended. If it was the last overdue one, the member rejoins. */
+  /**
+   * Called when a record or listener has ended. If it was the last one that had exceeded `handlerTimeoutMs`, the member
+   * rejoins the group.
+   */
   #workEnded(workId: number): void {
     if (this.#overdue.size > 0 && this.#overdue.delete(workId) && this.#overdue.size === 0)
       this.#membership.resume()
@@ -675,7 +712,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #settled(): void {
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
-      // Nobody waits for it: the next failure is told where it matters.
+      // The assignment is empty, so check in the background whether the topics exist. This only logs a warning, and
+      // other requests report a broker failure.
       warnOfMissingTopics(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(
         () => undefined,
       )
@@ -693,7 +731,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     void this.close()
   }
 
-  /** Between two transactions, another loop could take records whose offsets `transform` would then commit. */
+  /**
+   * Throws if `transform` is running. Between two of its transactions, another loop could consume records whose offsets
+   * `transform` would then commit.
+   */
   #checkNotTransforming(): void {
     if (this.#isTransforming)
       throw new ClientError(

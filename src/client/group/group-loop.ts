@@ -1,8 +1,9 @@
 /**
- * A loop of a group's member over what it reads: the thing before counts as handled when the next one is asked for.
+ * Wraps the consumer's iterator for a group member. A record or batch counts as processed when the application requests
+ * the next one.
  *
- * Invariant: what is in hand when the loop is left was not handled. It comes again: to this member in its next loop, or to whoever
- * has the partition then.
+ * Invariant: the item that is in flight when the application leaves the loop counts as unprocessed. It is delivered
+ * again, either in this member's next loop or to the partition's next owner.
  */
 import { FifoLock } from '../consumer/consumer-loops.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -10,31 +11,50 @@ import type { TimeSlice } from '../time-slice.ts'
 import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
-  /** The inner loop checks it before it returns an item. */
+  /**
+   * The event loop's time budget. The inner iterator checks it before it returns an item, so its last clock reading is
+   * current.
+   */
   readonly slice: TimeSlice
-  /** The first item is requested. Returns the function to call when the loop has ended. */
+  /** Called when the first item is requested. Returns the function to call when the loop has ended. */
   started(): () => void
-  /** A loop or a stream has taken the iterator. */
+  /** Called when a `for await` loop or a stream obtains the iterator. */
   iterated(): void
-  /** Something more is asked for. @throws {ClientError} There will be nothing. */
+  /**
+   * Called whenever the application requests an item.
+   *
+   * @throws {ClientError} If the consumer has no subscription.
+   */
   onNext(): void
-  /** There is nothing more. @throws Why, if that is a failure. */
+  /**
+   * Called when the inner iterator has ended.
+   *
+   * @throws The consumer's error, if a failure has closed it.
+   */
   ended(): void
-  /** Reads from this offset again, after the other partitions, if the member still reads the partition. */
+  /**
+   * Seeks back to the offset `to`, and lets other partitions go first. It does nothing if the member no longer reads
+   * the partition.
+   */
   seek(owned: TopicPartitionState, to: number): void
 }
 
-/** What a loop has given out last. */
+/** The record or batch that the loop delivered last. */
 interface Delivered {
   readonly inFlight: InFlightWork
-  /** Offsets `[offset, nextOffset)`. */
+  /** The item covers the offsets `[offset, nextOffset)`. */
   readonly offset: number
   readonly nextOffset: number
-  /** What was committed of the partition then. */
+  /** The partition's committed offset at the time of the delivery. */
   readonly committed: number | null
 }
 
-/** @param inner - What the member reads, of partitions that it owns or has owned. */
+/**
+ * Creates the iterator that the application uses.
+ *
+ * @param inner - The consumer's iterator. It may still return items of a partition that was just revoked; those are
+ *   skipped.
+ */
 export function groupLoop<T extends TopicPartition>(
   inner: AsyncIterableIterator<T>,
   progress: Progress,
@@ -46,7 +66,10 @@ export function groupLoop<T extends TopicPartition>(
   let isLeft = false
   let stopped: (() => void) | null = null
 
-  /** Not what the application has committed itself comes again, nor a place from which it has sought another. */
+  /**
+   * Seeks back to the last delivered item, so that it is delivered again. Offsets that the application has committed
+   * meanwhile are not repeated, and a seek by the application takes precedence.
+   */
   const rewindUnprocessed = (): void => {
     if (delivered === null) return
     const { inFlight, offset, nextOffset, committed: before } = delivered

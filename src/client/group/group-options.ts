@@ -17,7 +17,7 @@ import { offeredAssignors } from './classic-assignors.ts'
  */
 export type Subscription =
   | Topics
-  /** In the syntax of RE2, matched against whole names by the broker. Internal topics never match. */
+  /** A pattern in RE2 syntax, which the broker matches against whole topic names. Internal topics never match. */
   | { readonly pattern: string | RegExp }
 
 /**
@@ -75,11 +75,14 @@ export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | 
   readonly sessionTimeoutMs?: number | undefined
 }
 
-/** A subscription as a heartbeat carries it. */
+/** A subscription in the form of the ConsumerGroupHeartbeat fields. */
 export interface SubscriptionFields {
   readonly subscribedTopicNames: readonly string[]
   readonly subscribedTopicRegex: string
-  /** The patterns as given, for the classic protocol, where the client evaluates them. A string has RE2 syntax. */
+  /**
+   * The patterns as the application gave them, for the classic protocol, in which the client evaluates them. A string
+   * has RE2 syntax.
+   */
   readonly patterns: readonly (RegExp | string)[]
 }
 
@@ -112,7 +115,7 @@ const GROUP_OPTIONS = {
   onLost: true,
 } as const satisfies Record<keyof GroupConsumerOptions, true>
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a group consumer's options and applies the defaults. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupConfig {
   checkOptions('the options of a consumer in a group', options, GROUP_OPTIONS)
   if (typeof options.group !== 'string' || options.group === '')
@@ -139,7 +142,7 @@ export function groupConfig<K, V>(options: GroupConsumerOptions<K, V>): GroupCon
   }
 }
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a subscription and converts it to heartbeat fields. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function subscriptionFields(to: Subscription): SubscriptionFields {
   const given = hasPattern(to) ? to.pattern : to
   const isRe2 = hasPattern(to) && typeof given === 'string'

@@ -1,16 +1,20 @@
 /**
- * Finds the handlers of a member's `run` that still run `handlerGraceMs` after their timeout, so that it can go on without them. One timer
- * serves all workers: a record costs only an assignment.
+ * Detects the handlers of `run` that are still running `handlerGraceMs` after their timeout, and abandons them: the
+ * member continues without waiting for them. One timer serves all workers, so a record costs only a field assignment.
  *
- * Invariant: at most `ABANDONED_MAX` abandoned handlers are running. Further ones are awaited until one of those has ended.
+ * Invariant: at most `ABANDONED_MAX` abandoned handlers are running. Further overdue handlers are awaited until one of
+ * those has ended.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
-/** Each keeps its batch in memory. */
+/** The maximum number of abandoned handlers that may still be running. Each one keeps its batch in memory. */
 const ABANDONED_MAX = 100
 
 export interface Deadline {
-  /** On the monotonic clock in ms, at least `handlerTimeoutMs` after the handler began. Infinity while none runs. */
+  /**
+   * When the running handler is abandoned, on the monotonic clock; at least `handlerTimeoutMs` after it began. Infinity
+   * while no handler runs.
+   */
   dueMs: number
   readonly abandon: () => void
 }
@@ -32,7 +36,7 @@ export class HandlerDeadlines {
     this.#cancelTimer ??= this.#clock.after(this.#timeoutMs, this.#check)
   }
 
-  /** Its worker has ended. */
+  /** Stops tracking a deadline, because its worker has ended. */
   forget(deadline: Deadline): void {
     this.#watched.delete(deadline)
     this.#abandoned.delete(deadline)

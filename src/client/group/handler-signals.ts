@@ -1,8 +1,11 @@
-/** The signals that the handlers of one `run` or `transform` receive: one for each partition, so that a record costs none. */
+/**
+ * The abort signals that the handlers of one `run` or `transform` receive. There is one signal per partition, so that
+ * no signal is created per record.
+ */
 import { onAbort } from '../../base/on-abort.ts'
 import type { TopicPartitionState } from './progress.ts'
 
-/** Levels of causes that are followed; they may form a cycle. */
+/** How many levels of an error's causes are examined. The limit is needed because they may form a cycle. */
 const CAUSES_MAX = 8
 
 interface ThrownObject {
@@ -26,7 +29,10 @@ export class HandlerSignals {
     this.#stopSignal = stopSignal
   }
 
-  /** Aborted when the loop is stopping or the partition is lost, but not when it is revoked in an orderly rebalance. */
+  /**
+   * Returns the signal for a partition's handlers. It is aborted when the loop stops or the partition is lost, but not
+   * when an orderly rebalance revokes the partition.
+   */
   of(owned: TopicPartitionState): AbortSignal {
     const known = this.#entries.get(owned)
     if (known?.lost === owned.lost) return known.signal
@@ -58,8 +64,8 @@ export class HandlerSignals {
 }
 
 /**
- * Whether a handler threw because its signal was aborted. `fetch` throws the signal's reason, Node's functions make it the cause, and
- * other libraries only name their error, such as `CanceledError`.
+ * Whether a handler threw because its signal was aborted. `fetch` throws the signal's reason, and Node's functions make
+ * the reason the error's cause. Other libraries show it only in the error's name, such as `CanceledError`.
  */
 export function isCausedByAbort(signal: AbortSignal, thrown: unknown): boolean {
   if (!signal.aborted) return false

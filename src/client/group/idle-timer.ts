@@ -1,13 +1,16 @@
 /**
- * Takes a member out of its group when the application runs no loop over it, as `max.poll.interval.ms` does in the Java client.
- * Heartbeats alone would keep its partitions forever, for example after `run` has rejected.
+ * Makes a member leave its group when the application has run no loop for `handlerTimeoutMs`, as `max.poll.interval.ms`
+ * does in the Java client. Otherwise heartbeats would keep the member's partitions assigned forever, for example after
+ * `run` has rejected.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
 interface IdleHost {
-  /** Commits what was processed. Never rejects. */
+  /** Commits the processed offsets before the member leaves. Never rejects. */
   prepare(): Promise<void>
-  /** Returns false if it does not leave. The timeout then starts again with its next assignment. */
+  /**
+   * Leaves the group. Returns false if the member does not leave; the timeout then restarts with its next assignment.
+   */
   leave(): boolean
   rejoin(): void
 }
@@ -17,7 +20,9 @@ export class IdleTimer {
   readonly #timeoutMs: number
   readonly #host: IdleHost
   #loopCount = 0
-  /** Set from the start of the timeout until the member has left or the timeout is cancelled. */
+  /**
+   * Cancels the idle timeout. It is set from the start of the timeout until the member has left or a loop has started.
+   */
   #cancel: Cancel | null = null
   #hasLeft = false
   #isClosed = false
@@ -28,12 +33,15 @@ export class IdleTimer {
     this.#host = host
   }
 
-  /** The member has an assignment. */
+  /** Starts the idle timeout when the member has received an assignment, unless a loop is running. */
   joined(): void {
     this.#start()
   }
 
-  /** Returns the function to call when the loop has ended. Calling it again is harmless. */
+  /**
+   * Stops the idle timeout while a loop runs. Returns the function to call when the loop has ended; calling that twice
+   * is harmless.
+   */
   loopStarted(): () => void {
     let isRunning = true
     this.#loopCount++
@@ -47,7 +55,7 @@ export class IdleTimer {
     }
   }
 
-  /** Rejoins if the member has left. The timeout starts again with its next assignment. */
+  /** Rejoins the group if the member has left it for being idle. The timeout restarts with the next assignment. */
   reset(): void {
     if (!this.#hasLeft) return
     this.#hasLeft = false
@@ -63,7 +71,7 @@ export class IdleTimer {
     if (this.#cancel !== null || this.#loopCount > 0 || this.#hasLeft || this.#isClosed) return
     const cancel = this.#clock.after(this.#timeoutMs, () => {
       void this.#host.prepare().then(() => {
-        // A loop may have started during the commit.
+        // Stay in the group if a loop has started during the commit.
         if (this.#cancel !== cancel) return
         this.#cancel = null
         this.#hasLeft = this.#host.leave()

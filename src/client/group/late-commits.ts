@@ -1,23 +1,25 @@
 /**
- * Keeps a handler that has outlived its partition's assignment from moving the group back.
+ * Drops late commits: a handler that is still running after its partition was lost must not move the group's offset
+ * back.
  *
- * The handler of offset 0 hangs, and is abandoned. The member rejoins, is assigned the partition again, and commits 1,000. The handler
- * then commits 1, and the coordinator cannot reject that: it comes from the partition's current owner. The same happens to a member
- * that was stalled while another one processed its partition.
+ * For example, the handler of offset 0 hangs and is abandoned. The member rejoins, is assigned the partition again, and
+ * commits offset 1,000. The old handler then commits offset 1. The coordinator cannot reject that commit, because it
+ * comes from the partition's current owner. The same can happen to a member that was stalled while another member
+ * processed its partition.
  *
- * Other commits may rewind the group on purpose, so the caller must be recognized. A call context does that exactly, but slows every
- * promise of the process before Node 24. It is used only where handlers both commit and can be abandoned. Elsewhere the commit is
- * recognized by its offset.
+ * The application may also rewind the group on purpose, so a late commit must be recognized by its caller. An async
+ * call context identifies the caller exactly, but slows every promise of the process before Node 24. It is therefore
+ * used only if commits are manual and handlers can be abandoned. Otherwise a late commit is recognized by its offset.
  */
 import type { Logger } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
 import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
 
-/** One worker's time with a partition. */
+/** A turn: the period in which one worker processes the records of one partition. */
 export interface HandlerTurn {
   readonly owned: TopicPartitionState
-  /** Of the record that the handler got last; -1 before the first. */
+  /** The offset of the record that was last passed to the handler; -1 before the first. */
   offset: number
 }
 
@@ -25,7 +27,7 @@ export class LateCommits {
   readonly #logger: Logger
   readonly #group: string
   readonly #isManual: boolean
-  /** The turns that are running, abandoned or not, and whether each has a call context. */
+  /** The running turns, including abandoned ones. The value is whether the turn runs in an async call context. */
   readonly #turns = new Map<HandlerTurn, boolean>()
 
   constructor(logger: Logger, group: string, isManual: boolean) {
@@ -34,7 +36,7 @@ export class LateCommits {
     this.#isManual = isManual
   }
 
-  /** Runs the work of a turn. Call `forget` when it has ended. */
+  /** Registers a worker's turn and runs its work. Call `forget` when the work has ended. */
   watch(turn: HandlerTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
     const context = this.#isManual && mayBeAbandoned ? runtime.handlerTurn : null
     this.#turns.set(turn, context !== null)
@@ -45,7 +47,10 @@ export class LateCommits {
     this.#turns.delete(turn)
   }
 
-  /** Returns the offsets without the late ones, and logs those. Call it before the first `await` of a commit. */
+  /**
+   * Returns the offsets without the late ones, for which it logs a warning. Call it before the first `await` of a
+   * commit.
+   */
   withoutLate(offsets: readonly OwnedOffset[]): OwnedOffset[] {
     return offsets.filter((one) => {
       if (!this.#isLate(one)) return true
@@ -59,7 +64,8 @@ export class LateCommits {
   }
 
   #isLate({ topic, partition, offset, owned }: OwnedOffset): boolean {
-    // A seek moves `done` back, so a commit of the new position is never late.
+    // Only an offset below the processed offset can be late. A seek lowers the processed offset, so committing the new
+    // position is allowed.
     if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
     return [...this.#turns].some(

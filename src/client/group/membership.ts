@@ -1,18 +1,22 @@
 /**
- * One member of a group, as its coordinator knows it (KIP-848): joins, sends heartbeats, says what it owns, is told what it
- * shall own, and leaves. What owning means is its host's business. Where the broker lacks that protocol, a `ClassicMember`
- * takes the place of the heartbeats, and the generation that of the epoch.
+ * A consumer's membership in its group (KIP-848). It joins, sends heartbeats, reports the partitions that the member
+ * owns, receives the target assignment, and leaves. The host (`GroupConsumer`) does the actual revoking and assigning.
+ * If the broker lacks this protocol, a `ClassicMember` replaces the heartbeats, and its generation replaces the member
+ * epoch.
  *
  *   subscribe ─► joining (epoch 0) ─► member (epoch 1, 2, …) ─► left
- *                   ▲                     │ fenced, or suspended until resumed: nothing is owned any more
+ *                   ▲                     │ fenced, or suspended until resumed: all partitions are lost
  *                   └─────────────────────┘
  *
  * Invariants:
- * - One heartbeat at a time. After one without an answer, and after any failure, the next one tells everything again.
- * - Whoever may be known to the coordinator says good-bye, be it that the answer to its joining never came.
- * - Whoever has said good-bye by itself comes back under another id: that word may be repeated, and come after the next joining. It
- *   would take from this member what it has got since, and give it to another one (G1).
- * - `epoch` is what the coordinator said last; 0 while it may not know the member. Nothing can be committed then.
+ * - One heartbeat is in flight at a time. After a failed or timed-out heartbeat, the next one includes all fields
+ *   again.
+ * - A member that the coordinator may know sends a leave request, even if the response to its join never arrived.
+ * - A member that left on its own rejoins under a new member ID. The leave request may be retried and arrive after the
+ *   next join. Under the same ID, it would make the coordinator reassign partitions that this member is reading
+ *   (docs/development/faults.md G1).
+ * - `epoch` is the member epoch of the coordinator's last response. It is 0 while the coordinator may not know the
+ *   member, and no offset can be committed then.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { Cancel } from '../../env/index.ts'
@@ -27,38 +31,57 @@ import type { GroupConfig, SubscriptionFields } from './group-options.ts'
 
 export interface TopicIdPartitions {
   readonly topicId: string
-  /** Absent in assignments of the consumer protocol. */
+  /** The topic name. It is absent in assignments of the consumer protocol, which carry only topic IDs. */
   readonly topic?: string
   readonly partitions: readonly number[]
 }
 
 export interface MembershipHost {
   /**
-   * What the member shall own. The host gives back what it must, takes what it may, and says by `own` how far it is.
-   * @param isInterim - Another target follows once this one is reached.
+   * Called with a new target assignment. The host revokes and assigns partitions to reach it, and reports its progress
+   * with `setOwned`.
+   *
+   * @param isInterim - Whether another target will follow once this one is reached.
    */
   onTarget(target: readonly TopicIdPartitions[], isInterim: boolean): void
-  /** The coordinator has given the member up; it joins anew, owning nothing. */
+  /**
+   * Called when the coordinator has removed the member from the group. The member has lost all partitions, and rejoins.
+   */
   onFenced(reason: ClientError): void
-  /** No heartbeat has succeeded for `sessionTimeoutMs`. `onConfirmed` or `onFenced` follows when the coordinator responds. */
+  /**
+   * Called when no heartbeat has succeeded for `sessionTimeoutMs`. `onConfirmed` or `onFenced` follows when the
+   * coordinator responds again.
+   */
   onSessionTimeout(): void
-  /** A heartbeat has succeeded after others failed. */
+  /** Called when a heartbeat succeeds after failed ones, which confirms that the member is still in the group. */
   onConfirmed(): void
-  /** No broker was ever reached. Nothing is sent until `resume`. */
+  /** Called when joining fails and the client has never reached a broker. No heartbeat is sent until `resume`. */
   onUnreachable(error: ClientError): void
-  /** It cannot be a member. Nothing is sent any more. */
+  /** Called after an error that a retry cannot fix. The member sends no further heartbeats. */
   onFailed(error: ClientError): void
 }
 
 type Heartbeat = RequestInputOf<'ConsumerGroupHeartbeat'>
 
-/** Failures in a row that are no news yet: a coordinator that moves, or is made for the first group, is there within a second. */
+/**
+ * This many consecutive heartbeat failures are logged as info instead of as warnings. They are normal while a
+ * coordinator moves or is created for the first group, which takes less than a second.
+ */
 const QUIET_FAILURES = 3
-/** A heartbeat without an answer for so long, in ms, is tried elsewhere: several fit into any session time-out. */
+/**
+ * The timeout of one heartbeat, in ms. After it, the coordinator is looked up again. Several attempts fit into any
+ * session timeout.
+ */
 const HEARTBEAT_TIMEOUT_MS = 5_000
-/** For leaving, in ms: the others find out by the session time-out otherwise. */
+/**
+ * How long the member tries to leave the group, in ms. If that fails, the coordinator removes the member when its
+ * session expires.
+ */
 const LEAVE_TIMEOUT_MS = 3_000
-/** How long the name of a static member may be taken by its former self, which has crashed: longer than usual session time-outs. */
+/**
+ * How long a static member retries UNRELEASED_INSTANCE_ID, in ms. A crashed predecessor holds the instance ID until its
+ * session expires, so this exceeds the usual session timeouts.
+ */
 const UNRELEASED_WAIT_MS = 120_000
 
 /** The only version of ConsumerGroupHeartbeat in Kafka 3.x. It lacks patterns and client-generated member IDs. */
@@ -66,7 +89,9 @@ const PREVIEW_VERSION = 0
 
 const JOINING = 0
 const LEAVING = -1
-/** A static member that comes back. */
+/**
+ * The member epoch with which a static member leaves temporarily. The coordinator keeps its assignment for its return.
+ */
 const LEAVING_STATIC = -2
 
 const FENCED: ReadonlySet<string> = new Set([
@@ -83,7 +108,7 @@ export class Membership {
   readonly #host: MembershipHost
   readonly #closing = new AbortController()
   #memberId: string
-  /** Null under the consumer protocol. Replaced whenever `life` changes. */
+  /** The classic protocol's member; null under the consumer protocol. It is replaced whenever `incarnation` changes. */
   #classic: ClassicMember | null = null
   #epoch = JOINING
   #incarnation = 0
@@ -92,22 +117,28 @@ export class Membership {
   #owned: readonly TopicIdPartitions[] = []
   #sentOwned: readonly TopicIdPartitions[] | null = null
   #mustSendAllFields = true
-  /** A heartbeat was sent that may have made it a member. */
+  /** Whether a heartbeat was sent that may have registered the member. If so, leaving needs a request. */
   #mayBeKnown = false
   #failureCount = 0
-  /** When the next heartbeat has been answered or given up, if the process runs; on the monotonic clock. */
+  /**
+   * Until when the last successful heartbeat vouches for the session, on the monotonic clock. By then the next
+   * heartbeat has succeeded or timed out, unless the process was stalled.
+   */
   #liveUntilMs = -Infinity
-  /** The last successful heartbeat, on the monotonic clock. */
+  /** When the last heartbeat succeeded, on the monotonic clock. */
   #confirmedAtMs = -Infinity
-  /** Set while the heartbeats of a member that owns partitions fail. */
+  /**
+   * Cancels the timer that calls `onSessionTimeout`. It is set while the member owns partitions and its heartbeats
+   * fail.
+   */
   #cancelSessionTimer: Cancel | null = null
   #unreleasedSinceMs: number | null = null
   #running: Promise<void> | null = null
-  /** Ends the pause between two heartbeats. */
+  /** Wakes the heartbeat loop while it waits for the next heartbeat or for `resume`. */
   #wake: (() => void) | null = null
   #isUrgent = false
   #isSuspended = false
-  /** Those who wait for an answer to a heartbeat that is sent from now on. */
+  /** The callers of `awaitHeartbeat`. They are resolved when the running or next heartbeat has ended. */
   #waiters: (() => void)[] = []
 
   constructor(coordinator: GroupCoordinator, config: GroupConfig, host: MembershipHost) {
@@ -127,40 +158,51 @@ export class Membership {
     return this.#classic !== null
   }
 
-  /** Of the member at its coordinator; 0 while it is none. */
+  /** The member epoch, or the generation under the classic protocol; 0 while the member is not in the group. */
   get epoch(): number {
     return this.#classic?.generation ?? this.#epoch
   }
 
-  /** Changes when the group has given the member up: what it read before cannot be committed after. */
+  /**
+   * A counter that increases whenever the member loses its membership. Records that were read in an earlier incarnation
+   * must not be committed.
+   */
   get incarnation(): number {
     return this.#incarnation
   }
 
   /**
-   * Whether the last heartbeat was answered. One that was not may have told the coordinator, late, of partitions given back
-   * that this member has meant to take since: it takes nothing until the next answer. Nor where the process stood still, and others
-   * may have what was given to it before.
+   * Whether the last heartbeat succeeded and is recent. While this is false, the member must not start to read new
+   * partitions, for two reasons:
+   *
+   * - A heartbeat without a response may still reach the coordinator late. It omits the new partitions, so the
+   *   coordinator would treat them as revoked.
+   * - After a stall of the process, the session may have expired, and other members may own the partitions.
    */
   get hasLiveSession(): boolean {
     if (this.#classic !== null) return this.#classic.hasLiveSession
     return !this.#mustSendAllFields && this.#coordinator.cluster.ports.clock.monotonicMs() < this.#liveUntilMs
   }
 
-  /** Joins with the first subscription, changes it with a later one. */
+  /**
+   * Sets the subscription. The first call joins the group, and a later call sends the change in a heartbeat at once.
+   */
   subscribe(subscription: SubscriptionFields): void {
     this.#subscription = subscription
     if (this.#running === null) this.#running = this.#run()
     else this.#heartbeatSoon()
   }
 
-  /** Tells what the member owns now. */
+  /** Sets the partitions that the member owns now, and reports them to the coordinator in a heartbeat at once. */
   setOwned(owned: readonly TopicIdPartitions[]): void {
     this.#owned = owned
     this.#heartbeatSoon()
   }
 
-  /** Resolves when the coordinator has been heard again, or will not be. */
+  /**
+   * Requests a heartbeat, and resolves when one has succeeded or failed. It resolves at once if the member is closed or
+   * suspended.
+   */
   async awaitHeartbeat(): Promise<void> {
     if (this.#closing.signal.aborted || this.#isSuspended) return
     await new Promise<void>((resolve) => {
@@ -169,7 +211,10 @@ export class Membership {
     })
   }
 
-  /** Leaves the group until `resume`: the application is too slow, and others shall have its partitions. Never rejects. */
+  /**
+   * Leaves the group until `resume`, so that other members get the partitions of a slow or idle application. Never
+   * rejects.
+   */
   async suspend(): Promise<void> {
     const leaving = this.#leave()
     this.#isSuspended = true
@@ -179,13 +224,13 @@ export class Membership {
     await leaving
   }
 
-  /** Joins again. */
+  /** Rejoins the group after a suspension. */
   resume(): void {
     this.#isSuspended = false
     this.#wake?.()
   }
 
-  /** Leaves for good. What is owned must have been given back. Never rejects. */
+  /** Leaves the group permanently. The caller must have revoked all partitions first. Never rejects. */
   async close(): Promise<void> {
     if (this.#closing.signal.aborted) return
     this.#closing.abort()
@@ -232,7 +277,10 @@ export class Membership {
     })
   }
 
-  /** Ends early when there is something to tell. */
+  /**
+   * Waits for `pauseMs`. The wait ends early on close, or when there is a change to report, unless it is a backoff
+   * after a failure.
+   */
   #waitForNextHeartbeat(pauseMs: number): Promise<void> {
     const isOver = (): boolean => (this.#isUrgent && this.#failureCount === 0) || this.#closing.signal.aborted
     if (isOver()) return Promise.resolve()
@@ -249,7 +297,9 @@ export class Membership {
     })
   }
 
-  /** Sends a heartbeat; ms until the next, or null when there will be none. */
+  /**
+   * Sends one heartbeat and applies the response. Returns the delay until the next heartbeat in ms, or null to stop.
+   */
   async #sendHeartbeat(): Promise<number | null> {
     const { signal } = this.#closing
     const [owned, subscription] = [this.#owned, this.#subscription]
@@ -271,7 +321,7 @@ export class Membership {
       if (!(error instanceof ClientError)) throw error
       return error.code === 'CLIENT_UNSUPPORTED_BY_BROKER' ? this.#fallBack(error) : this.#retryOrFail(error)
     }
-    // While the answer came, the member may have given up its membership by itself.
+    // Ignore the response if the member left the group while the request was in flight.
     if (incarnation !== this.#incarnation) return 0
     if (response.errorCode !== 0) return this.#handleErrorResponse(response)
     this.#sentOwned = owned
@@ -286,7 +336,7 @@ export class Membership {
     return response.heartbeatIntervalMs
   }
 
-  /** As `#beat`. */
+  /** Runs one step of the classic protocol. Returns the delay until the next step in ms, or null to stop. */
   async #stepClassic(classic: ClassicMember): Promise<number | null> {
     try {
       const pauseMs = await classic.step(this.#subscription!)
@@ -297,7 +347,8 @@ export class Membership {
       if (classic !== this.#classic) return 0
       if (!(error instanceof ClientError)) throw error
       if (!CLASSIC_FENCED.has(error.code)) return this.#retryOrFail(error)
-      // After ILLEGAL_GENERATION the ID is still valid, and the next rebalance would wait for it.
+      // Keep the member ID after ILLEGAL_GENERATION. It is still registered, and the next rebalance would wait for it
+      // to rejoin.
       this.#resetMembership(error.code === 'ILLEGAL_GENERATION' ? classic.memberId : '')
       this.#host.onFenced(error)
       return this.#backOff(error, 'warn')
@@ -333,7 +384,7 @@ export class Membership {
 
   #retryOrFail(error: ClientError): number | null {
     if (!error.retriable) return this.#failed(error)
-    // A cluster that was reached before is waited for; one that never was is reported at once.
+    // Retry only if the client has reached the cluster before. Otherwise report the error at once.
     if (this.#coordinator.cluster.nodes.size > 0) return this.#backOff(error)
     this.#isSuspended = true
     this.#resetMembership()
@@ -341,7 +392,10 @@ export class Membership {
     return 0
   }
 
-  /** The broker or the group does not accept the consumer protocol. */
+  /**
+   * Switches to the classic protocol, because the broker or the group does not accept the consumer protocol. It fails
+   * instead unless `protocol` is 'auto'.
+   */
   #fallBack(error: ClientError): number | null {
     if (this.#config.protocol !== 'auto') return this.#failed(error)
     this.#coordinator.cluster.ports.logger.info('Joining the group with the classic protocol', {
@@ -401,6 +455,7 @@ export class Membership {
     return this.#failed(error)
   }
 
+  /** Counts and logs a failed heartbeat, and returns the backoff before the retry, in ms. */
   #backOff(error: ClientError, level: 'info' | 'warn' = 'info'): number {
     const { ports, config, outageLog } = this.#coordinator.cluster
     this.#mustSendAllFields = true
@@ -421,7 +476,7 @@ export class Membership {
     return null
   }
 
-  /** What the coordinator knew of this member counts no more. */
+  /** Resets the member to the state before a join, and starts a new incarnation. */
   #resetMembership(classicMemberId = ''): void {
     if (this.#classic !== null) {
       this.#classic.close()
@@ -436,7 +491,10 @@ export class Membership {
     this.#mayBeKnown = false
   }
 
-  /** Reads the member's identity before its first `await`. */
+  /**
+   * Sends the leave request, if the coordinator may know the member. It reads the member's identity before its first
+   * `await`, so the caller may reset the membership right after the call.
+   */
   async #leave(): Promise<void> {
     const { group, instanceId } = this.#config
     const classic = this.#classic

@@ -1,13 +1,15 @@
 /**
- * Committed offsets of a group, as a member asks for them and writes them.
+ * Commits and fetches a group's offsets on behalf of one member.
  *
- * Invariants:
- * - One commit at a time, in the order in which they were asked for, each repeated until its outcome is known: an older one never
- *   comes after a newer one (docs/development/faults.md CG-8).
- * - Every commit carries the member's epoch: one that the group has given up cannot commit (G3), and what it read before it was
- *   given up is not committed in a later life either.
- * - A partition that was given back meanwhile is left out: its next owner may have committed more (CG-8).
- * - Topics go by the ids that they were assigned with: an offset of a topic that was deleted since is not one of its successor (CG-9).
+ * Invariants (the IDs refer to docs/development/faults.md):
+ * - Commits are sent one at a time, in call order, and each is retried until its outcome is known. An older commit
+ *   therefore never overwrites a newer one (CG-8).
+ * - Every commit carries the member epoch, so a member that was removed from the group cannot commit (G3). Offsets that
+ *   it read before the removal are not committed after it has rejoined either.
+ * - A partition that was revoked meanwhile is left out of the commit, because its next owner may have committed a
+ *   higher offset (CG-8).
+ * - Topics are identified by the IDs with which they were assigned. An offset of a deleted topic thus never applies to
+ *   a recreated topic of the same name (CG-9).
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -23,12 +25,15 @@ import type { TopicPartitionState } from './progress.ts'
 import type { ErrorLocation } from '../client-error.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
 
-/** A partition of the topic that had this id when it was assigned. */
+/** An assigned partition, with the ID that its topic had at the time of the assignment. */
 export interface OwnedPartition extends TopicPartition {
   readonly topicId: string
 }
 
-/** One of a partition as the member has it: of no other time that it had it, or will have it. */
+/**
+ * An offset to commit, tied to one assignment of its partition. It is not valid once the partition was revoked, even if
+ * the partition is assigned again.
+ */
 export interface OwnedOffset extends OffsetToCommit {
   readonly owned: TopicPartitionState
 }
@@ -42,12 +47,12 @@ export interface CommittedOffset extends TopicPartition {
 /** Options of `commit` and `committed`. */
 export interface OffsetOptions {
   readonly signal?: AbortSignal | undefined
-  /** Default: the client's `requestTimeoutMs`. */
+  /** The timeout in ms. Default: the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined
 }
 
 interface Limits {
-  /** On the monotonic clock. */
+  /** When retries end, on the monotonic clock. */
   readonly deadlineMs: number
   readonly signal?: AbortSignal | undefined
 }
@@ -59,13 +64,16 @@ const NOT_A_MEMBER: ReadonlySet<string> = new Set([
   'ILLEGAL_GENERATION',
   'GROUP_ID_NOT_FOUND',
 ])
-/** A classic group rejects commits with these while it forms a generation, of which the member may well be a part. */
+/**
+ * The errors with which a classic group rejects commits during a rebalance. They are retried, because the member will
+ * probably belong to the next generation.
+ */
 const NEXT_GENERATION: ReadonlySet<string> = new Set(['REBALANCE_IN_PROGRESS', 'ILLEGAL_GENERATION'])
-/** The first version of OffsetFetch that takes several groups, and only that form. */
+/** The first version of OffsetFetch that takes a list of groups instead of a single group. */
 const GROUPS_SINCE_VERSION = 8
 /** The first version of OffsetFetch that can wait for open transactions. */
 const STABLE_SINCE_VERSION = 7
-/** Commits that may wait for others. */
+/** The maximum number of commits that may be queued behind each other. */
 const COMMITS_WAITING_MAX = 1000
 
 export class GroupOffsets {
@@ -73,12 +81,15 @@ export class GroupOffsets {
   readonly #membership: Membership
   readonly #instanceId: string | null
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
-  /** One for each commit that a caller is waiting for. */
+  /** An abort controller for each pending commit, through which the close timeout fails it. */
   readonly #pending = new Set<AbortController>()
-  /** Calls of `whileStopping` in progress. */
+  /** The number of `whileStopping` calls in progress. */
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
-  /** Until this monotonic time, a shutdown has already waited in vain for this coordinator. A successful commit resets it. */
+  /**
+   * Until this time on the monotonic clock, commits during a shutdown get only a short grace period, because an earlier
+   * one has already timed out at this coordinator. A successful commit resets it.
+   */
   #shortCloseUntilMs = -Infinity
 
   constructor(coordinator: GroupCoordinator, membership: Membership, instanceId: string | null) {
@@ -88,11 +99,11 @@ export class GroupOffsets {
   }
 
   /**
-   * Commits, after all commits that were asked for before.
+   * Commits offsets, after all earlier commits have ended.
    *
-   * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the group has given the member up; `CLIENT_TIMED_OUT`: it may or may not be
-   *   committed; the protocol's, such as `OFFSET_METADATA_TOO_LARGE`; `UNKNOWN_TOPIC_ID` for topics that are no more, when the
-   *   others are committed.
+   * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the member was removed from the group; `CLIENT_TIMED_OUT` if the
+   *   outcome is unknown; `UNKNOWN_TOPIC_ID` if some topics were deleted, in which case the other offsets are
+   *   committed; or another Kafka error, such as `OFFSET_METADATA_TOO_LARGE`.
    */
   async commit(offsets: readonly OwnedOffset[], options: OffsetOptions = {}): Promise<void> {
     const pending = new AbortController()
@@ -112,7 +123,10 @@ export class GroupOffsets {
     }
   }
 
-  /** Runs a step of a shutdown. Meanwhile, all commits fail with `CLIENT_TIMED_OUT` when the client's close timeout is over. */
+  /**
+   * Runs one step of a shutdown. While it runs, pending commits fail with `CLIENT_TIMED_OUT` when the client's close
+   * timeout expires.
+   */
   async whileStopping(step: () => Promise<void>): Promise<void> {
     this.#stoppingCount++
     this.#updateCloseTimer()
@@ -156,7 +170,7 @@ export class GroupOffsets {
       queued.hasStarted = true
       return this.#commit(attempted, offsets, incarnation, limits)
     })
-    // The time counts in line, too: those before may have been given more of it.
+    // The timeout also covers the time in the queue, because earlier commits may have longer timeouts.
     const { clock } = this.#coordinator.cluster.ports
     await settledBy(clock, limits.deadlineMs, abortable(committing, attempted, limits.signal))
     if (queued.hasStarted) return committing
@@ -164,15 +178,15 @@ export class GroupOffsets {
     throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
   }
 
-  /** Resolves when all that was asked for before has its outcome. */
+  /** Resolves when all commits requested so far have succeeded or failed. */
   settled(): Promise<void> {
     return this.#commits.depth === 0 ? Promise.resolve() : this.#commits.idle()
   }
 
   /**
-   * What the group has committed, with the metadata as it is stored.
+   * Fetches the group's committed offsets, with their metadata exactly as it is stored.
    *
-   * @param waitsForTransactions - Whether to wait for offsets that open transactions hold.
+   * @param waitsForTransactions - Whether to wait for offsets that are pending in open transactions.
    * @throws {ClientError} As `commit`.
    */
   async committed(
@@ -271,7 +285,8 @@ export class GroupOffsets {
             ({ topic, partition, owned }) =>
               partition === partitionIndex && (name === '' ? owned.topicId === topicId : topic === name),
           )
-          // Its coordinator has known every topic that it assigned: one that it does not know is no more, and will not be again.
+          // UNKNOWN_TOPIC_ID is not retried. The coordinator knew the topic when it assigned it, so the topic has been
+          // deleted, and its ID will never return.
           if (errorCode === UNKNOWN_TOPIC_ID) hasDeletedTopic = true
           else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }
@@ -282,7 +297,12 @@ export class GroupOffsets {
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
   }
 
-  /** False: the same may be asked again. @throws {ClientError} If that is of no use. */
+  /**
+   * Checks an error code in a coordinator's response. Returns true for success, and false if the request should be
+   * retried.
+   *
+   * @throws {ClientError} If a retry cannot fix the error.
+   */
   async #checkErrorCode(
     attempted: string,
     code: number,
@@ -293,7 +313,7 @@ export class GroupOffsets {
     const { name } = errorByCode(code)
     if (this.#coordinator.handleTransientError(code)) return false
     if (name === 'STALE_MEMBER_EPOCH' || (this.#membership.isClassic && NEXT_GENERATION.has(name))) {
-      // The coordinator has moved on to an epoch that the answer to a heartbeat will tell.
+      // The member epoch is outdated. Wait for a heartbeat, which returns the new epoch, and then retry.
       const heartbeat = abortable(this.#membership.awaitHeartbeat(), attempted, limits.signal)
       await settledBy(this.#coordinator.cluster.ports.clock, limits.deadlineMs, heartbeat)
       return false
@@ -326,7 +346,7 @@ function byTopic<T extends TopicPartition, U>(
   for (const item of items) {
     const { topic: name } = item
     const topicId = idOf(item)
-    // Brokers without topic IDs give all topics the same one.
+    // The key includes the name, because brokers without topic IDs report the same ID for all topics.
     const key = `${topicId} ${name}`
     const known = topics.get(key)
     if (known === undefined) topics.set(key, { name, topicId, items: [map(item)] })

@@ -1,10 +1,11 @@
 /**
- * Decides where a group starts in a partition without a committed offset. `from` applies to the partitions that existed when the
- * group began to read; later ones are read from their beginning, or records sent before the first assignment would be skipped.
+ * Decides where a group starts in a partition without a committed offset. The `from` option applies only to the
+ * partitions that existed when the group began to read. Later partitions are read from their beginning, because
+ * otherwise the records sent before their first assignment would be skipped.
  *
- * A topic's baseline is the number of partitions that it had then: 0 for a topic that was created later. The Kafka protocol reports
- * no creation times, so a member notes the counts when it first joins, and passes them on to later members in the metadata of its
- * commits, as the text `millrace.partitions=<count>`. The lowest count wins.
+ * A topic's baseline is its partition count when the group began to read; it is 0 for a topic that was created later.
+ * The Kafka protocol reports no creation times, so a member records the counts when it first joins. It shares them with
+ * later members in the metadata of its commits, as the text `millrace.partitions=<count>`. The lowest count wins.
  */
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -19,9 +20,12 @@ export class PartitionBaseline {
   readonly #cluster: Cluster
   readonly #offsets: GroupOffsets
   readonly #from: StartPosition
-  /** By `keyOf`. Absent: the topic did not exist when the member subscribed. */
+  /**
+   * The baseline partition count of each topic, by `keyOf`. A topic is absent if it did not exist when the member
+   * subscribed.
+   */
   readonly #counts = new Map<string, number>()
-  /** The subscription whose topics have not been counted yet. */
+  /** The subscription whose partitions have not been counted yet, or null. */
   #uncounted: SubscriptionFields | null = null
 
   constructor(cluster: Cluster, offsets: GroupOffsets, from: StartPosition) {
@@ -37,7 +41,8 @@ export class PartitionBaseline {
   /**
    * Counts the partitions of the subscribed topics, once per subscription.
    *
-   * @param assigned - These exist, even if the broker that responds lags behind the coordinator.
+   * @param assigned - The assigned partitions. They count as existing even if the responding broker lags behind the
+   *   coordinator.
    * @throws {ClientError} As `askAnyBroker`.
    */
   async learnFromCluster(assigned: readonly OwnedPartition[], signal: AbortSignal): Promise<void> {
@@ -60,7 +65,8 @@ export class PartitionBaseline {
   }
 
   /**
-   * Adopts the baselines of earlier members. For a partition without an offset, it reads the commits of the whole topic.
+   * Reads the baselines that earlier members stored in their commit metadata. If an assigned partition has no committed
+   * offset, it also fetches the commits of the topic's other partitions.
    *
    * @throws {ClientError} As `GroupOffsets.committed`.
    */
@@ -89,7 +95,7 @@ export class PartitionBaseline {
     return partition.partition >= this.#countOf(partition) ? 'beginning' : this.#from
   }
 
-  /** The metadata of a commit for which the application gives none. */
+  /** The commit metadata that stores the topic's baseline. It is used when the application gives no metadata. */
   metadataFor(topic: Topic): string {
     return this.#from === 'beginning' ? '' : baselineMetadata(this.#countOf(topic))
   }
@@ -99,7 +105,9 @@ export class PartitionBaseline {
   }
 }
 
-/** Includes the name, because brokers without topic IDs give all topics the same one. */
+/**
+ * The map key of a topic. It includes the name, because brokers without topic IDs report the same ID for all topics.
+ */
 function keyOf({ topic, topicId }: Topic): string {
   return `${topicId} ${topic}`
 }

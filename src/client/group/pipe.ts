@@ -1,6 +1,6 @@
 /**
- * Writes a group consumer's records to a Node or Web stream. A readable stream never learns when its destination has finished with a
- * chunk, so the adapter holds the destination itself.
+ * Writes a group consumer's records to a Node or Web stream. It writes to the destination directly instead of offering
+ * a readable stream, because a readable stream never learns when its destination has finished with a chunk.
  *
  * Invariant: a record counts as processed only after its write has completed.
  */
@@ -59,7 +59,8 @@ export async function pipeRecords<K, V>(
     if (state.isClosed) await writer.closed
     else if (end) await writer.close()
   } catch (error) {
-    if (end) await writer.abort(error).catch(() => undefined) // The first failure is the one to report.
+    // Ignore a failure of the abort, because the original error is the one to report.
+    if (end) await writer.abort(error).catch(() => undefined)
     throw error
   } finally {
     forget()

@@ -1,14 +1,15 @@
 /**
- * How far a member is with the partitions it owns: what is in the hands of the application, what it is done with, and what of
- * that is committed.
+ * Tracks a member's progress in each assigned partition: the record or batch that the application is processing (in
+ * flight), the processed offset, and the committed offset. It also detects work that exceeds `handlerTimeoutMs`.
  *
  * Invariants:
- * - `done` never passes a record that is in hand: what is committed has been handled (at least once).
- * - A partition that was sought is not moved by what was in hand before.
- * - What the application has counts until it is done with it, be the partition lost since, or another place sought: a member that
- *   does not get on must not keep what it has got anew.
+ * - `processedOffset` never passes a record that is in flight. Every committed record has therefore been processed (at
+ *   least once).
+ * - After a seek, work that was in flight before the seek does not change `processedOffset`.
+ * - In-flight work counts against `handlerTimeoutMs` until it ends, even if its partition was lost or moved by a seek.
+ *   A stuck member must not keep partitions that were assigned to it again.
  *
- * Data plane: two assignments and a clock reading for each thing handed out.
+ * Data plane: each delivered record or batch costs two field assignments and one clock reading.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { ClientError } from '../client-error.ts'
@@ -17,40 +18,55 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { OwnedOffset, OwnedPartition } from './offsets.ts'
 
-/** A partition as its member has it. */
+/** The member's state for one assigned partition. Each new assignment of the partition creates a new object. */
 export interface TopicPartitionState extends OwnedPartition {
-  /** Offset after the last record that the application is done with; null while that is not known. */
+  /**
+   * The offset after the last record that the application has processed; null while it is unknown. Automatic commits
+   * use it.
+   */
   processedOffset: number | null
   committed: number | null
-  /** Stored with a commit for which the application gives no metadata; see partition-baseline.ts. */
+  /** The commit metadata to store when the application gives none; see partition-baseline.ts. */
   readonly defaultMetadata: string
-  /** What the application has committed itself: `done` does not go back behind it, unless reading does. */
+  /**
+   * The highest offset that the application has committed explicitly. `processedOffset` does not fall below it, except
+   * after a seek or an offset reset.
+   */
   manualCommitOffset: number
-  /** Where its reading began last, as far as that was noted. */
+  /** The last start position or seek target that `noteOrigin` has applied; null before the first. */
   origin: Origin | null
-  /** Number of what is in hand; 0 for nothing. */
+  /** The ID of the work that the application is processing in this partition; 0 if there is none. */
   inFlightId: number
-  /** What was in hand when the log began anew: being done with it says nothing of this one. */
+  /**
+   * The ID of the work that was in flight at the last offset reset. Finishing it does not advance `processedOffset`,
+   * because its offsets predate the reset.
+   */
   staleInFlightId: number
-  /** Since when something is in hand, on the monotonic clock in ms. */
+  /** When the in-flight work was delivered, on the monotonic clock. */
   inFlightSinceMs: number
-  /** It is being given back, or gone: nothing more is to be handled. */
+  /** Whether the partition is being revoked, or has been revoked or lost. No further record may be delivered. */
   isRevoking: boolean
-  /** It was given back, or lost: nothing more is to be committed. */
+  /** Whether the partition has been revoked or lost. No further offset may be committed. */
   isUnassigned: boolean
-  /** `onAssigned` is running: nothing is handed out until it returns. */
+  /** Whether the `onAssigned` listener is still running. No record is delivered until it returns. */
   isAwaitingOnAssigned: boolean
-  /** The application wants nothing of it now. */
+  /** Whether the application has paused the partition. */
   isPaused: boolean
-  /** Aborted when others may own it although it was not given back. Replaced if the member turns out to have kept it. */
+  /**
+   * Aborted when the partition is lost or may be lost: another member may own it without an orderly revocation. It is
+   * replaced if the member turns out to have kept the partition.
+   */
   lost: AbortController
-  /** It was lost because one of its records exceeded `handlerTimeoutMs`. */
+  /** Whether the partition was lost because one of its records exceeded `handlerTimeoutMs`. */
   isOverdue: boolean
-  /** Of its next record, if `run` is retrying that. A seek by the application clears it. */
+  /**
+   * The failed attempts of the partition's next record while `run` is retrying it; otherwise null. A seek by the
+   * application clears it.
+   */
   failure: RecordFailure | null
 }
 
-/** Whether its records may be handed out now. */
+/** Whether the partition's records may be delivered to the application now. */
 export function isDeliverable({
   isPaused,
   isAwaitingOnAssigned,
@@ -67,24 +83,27 @@ export interface RecordFailure {
   readonly count: number
   /** The last error, as text for the dead letter. */
   readonly reason: string
-  /** It gets no more attempts. */
+  /** Whether the record has used up its attempts. */
   readonly isFinal: boolean
-  /** The state of its dead letter; null before a write. */
+  /** The state of the record's copy in the dead-letter topic, or the error of that write; null before a write. */
   copy: 'pending' | 'written' | ClientError | null
   copyFailureCount: number
 }
 
-/** What `begin` gave out. */
+/** A record or batch that the application is processing. `begin` returns it, and `finish` or `release` ends it. */
 export interface InFlightWork {
   readonly owned: TopicPartitionState
   readonly workId: number
 }
 
-/** What the application has, though it is in no partition's hand. */
+/**
+ * Running work that no partition tracks as in flight: a rebalance listener, or a handler that is still running after
+ * its partition was lost or moved by a seek. It still counts against `handlerTimeoutMs`.
+ */
 interface DetachedWork {
-  /** Null for a listener. */
+  /** The partition of the handler's record; null for a rebalance listener. */
   readonly owned: TopicPartitionState | null
-  /** On the monotonic clock in ms. */
+  /** When the work began, on the monotonic clock. */
   readonly sinceMs: number
 }
 
@@ -93,16 +112,22 @@ export class Progress {
   readonly #limitMs: number
   readonly #onTimeout: (workId: number, owned: TopicPartitionState | null) => void
   readonly #partitions = new Map<string, Map<number, TopicPartitionState>>()
-  /** By number. */
+  /** The running listeners, and the handlers whose partition was lost or moved by a seek, by work ID. */
   readonly #detached = new Map<number, DetachedWork>()
-  /** By topic and partition, until it is assigned again: the attempts of a record that always times out must add up. */
+  /**
+   * The old state of each partition that was lost through a handler timeout, until the partition is assigned again. The
+   * new state inherits its `failure`, so that the attempts of a record that always times out add up.
+   */
   readonly #overdue = new Map<string, TopicPartitionState>()
   #lastWorkId = 0
   #waiters: { readonly partitions: readonly TopicPartitionState[]; readonly resolve: () => void }[] = []
   #cancelTimer: Cancel | null = null
   #isEnded = false
 
-  /** @param onTimeout - What has this number has been in hand for `limitMs`: of a partition, or a listener. */
+  /**
+   * @param onTimeout - Called when work has been running for `limitMs`. `owned` is its partition, or null for a
+   *   rebalance listener.
+   */
   constructor(
     clock: Clock,
     limitMs: number,
@@ -162,9 +187,10 @@ export class Progress {
   }
 
   /**
-   * Something that begins at `offset` goes to the application. Null: it must not, the partition is not owned any more.
+   * Records that the record or batch at `offset` is being delivered to the application. Returns null if it must not be
+   * delivered, because the partition is being revoked or the consumer is closing.
    *
-   * @param slice - One that the caller has just checked, which saves a clock reading.
+   * @param slice - A time slice that the caller has just checked. Reusing its time saves a clock reading.
    */
   begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
     if (owned.isRevoking || this.#isEnded) return null
@@ -175,7 +201,10 @@ export class Progress {
     return { owned, workId: owned.inFlightId }
   }
 
-  /** A listener is called; until `listened` it has the time that a record has. */
+  /**
+   * Starts timing a rebalance listener, which has the same time limit as a record. Returns the work ID to pass to
+   * `endListener`.
+   */
   beginListener(): number {
     const workId = ++this.#lastWorkId
     if (this.#isEnded) return workId
@@ -188,14 +217,14 @@ export class Progress {
     this.#detached.delete(workId)
   }
 
-  /** The application is done with it: it goes on at `nextOffset`. */
+  /** Marks the work as processed, and advances the partition's processed offset to `nextOffset`. */
   finish({ owned, workId }: InFlightWork, nextOffset: number): void {
     if (owned.inFlightId === workId && owned.staleInFlightId !== workId)
       owned.processedOffset = Math.max(nextOffset, owned.manualCommitOffset)
     this.release({ owned, workId })
   }
 
-  /** The application has let go of it, done or not. */
+  /** Ends the work without advancing the processed offset. */
   release({ owned, workId }: InFlightWork): void {
     if (this.#detached.size > 0) this.#detached.delete(workId)
     if (owned.inFlightId !== workId) return
@@ -203,7 +232,9 @@ export class Progress {
     if (this.#waiters.length > 0) this.#wakeWaiters()
   }
 
-  /** The end: the application holds nothing any more, was done with none of it, and gets nothing. */
+  /**
+   * Ends all work when the consumer closes, without marking any of it as processed. Later calls of `begin` return null.
+   */
   releaseAll(): void {
     this.#isEnded = true
     this.#detached.clear()
@@ -211,7 +242,12 @@ export class Progress {
     this.#wakeWaiters()
   }
 
-  /** The application goes on elsewhere. @param offset - Null if it is not known yet. */
+  /**
+   * Applies a seek by the application: the processed offset moves to the target, and in-flight work no longer affects
+   * it.
+   *
+   * @param offset - The target; null if it has not been resolved to an offset yet.
+   */
   seek(owned: TopicPartitionState, offset: number | null): void {
     owned.failure = null
     this.#detach(owned)
@@ -220,13 +256,13 @@ export class Progress {
     this.#wakeWaiters()
   }
 
-  /** Resolves when nothing of these is in hand. */
+  /** Resolves when none of these partitions has work in flight. */
   async whenNoneInFlight(partitions: readonly TopicPartitionState[]): Promise<void> {
     if (partitions.every(({ inFlightId }) => inFlightId === 0)) return
     await new Promise<void>((resolve) => this.#waiters.push({ partitions, resolve }))
   }
 
-  /** What is done and not committed. */
+  /** Returns the processed offsets of these partitions that differ from their committed offsets. */
   toCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     return partitions.flatMap((owned) => {
       const { topic, partition, processedOffset, committed } = owned
@@ -237,10 +273,11 @@ export class Progress {
   }
 
   /**
-   * Where reading began, or went on: nothing below that is to be done any more. If the log did not have the place before, what was done
-   * there says nothing of this one; at worst a little is done again.
+   * Updates the processed offset when reading has started or jumped to a new origin, because no record below the origin
+   * remains to be processed. After an offset reset, the processed offset may also move back, since the old offset was
+   * not valid in this log. At worst, a few records are processed again.
    *
-   * @param origin - Null while it is not known.
+   * @param origin - The start position or seek target; null while it is unknown.
    */
   noteOrigin(owned: TopicPartitionState, origin: Origin | null): void {
     if (origin === null || origin === owned.origin) return
@@ -252,7 +289,7 @@ export class Progress {
     } else owned.processedOffset = Math.max(owned.processedOffset ?? origin.offset, origin.offset)
   }
 
-  /** The application says how far it is: what is committed after that by itself does not go back behind it. */
+  /** Records offsets that the application commits explicitly, so that later automatic commits do not go below them. */
   noteManualCommit(offsets: readonly OwnedOffset[]): void {
     for (const { owned, offset } of offsets) {
       owned.manualCommitOffset = Math.max(owned.manualCommitOffset, offset)
@@ -264,7 +301,7 @@ export class Progress {
     for (const { owned, offset } of offsets) owned.committed = offset
   }
 
-  /** Reports an overdue record now, if its timer has not fired yet. */
+  /** Checks for work that has exceeded its time limit now, without waiting for the timer. */
   checkNow(): void {
     if (this.#cancelTimer === null) return
     this.#cancelTimer()
@@ -277,7 +314,10 @@ export class Progress {
     this.remove(this.all())
   }
 
-  /** One timer for all: it looks who has been in hand for longest, and comes again when that one's time would be over. */
+  /**
+   * Reports work that has exceeded its time limit, or else sets the timer for the earliest deadline. One timer serves
+   * all work.
+   */
   readonly #check = (): void => {
     this.#cancelTimer = null
     const nowMs = this.#clock.monotonicMs()
@@ -286,7 +326,8 @@ export class Progress {
       if (owned.inFlightId !== 0) inFlight.push([owned.inFlightId, { owned, sinceMs: owned.inFlightSinceMs }])
     let leastMs = Infinity
     for (const [workId, { owned, sinceMs }] of inFlight) {
-      // The very number that the timer gets: by another formula, rounded elsewhere, there could be no time left and none over.
+      // Use the same value for the expiry test and for the timer. Two formulas could round differently, so that the
+      // work has not expired although the timer has no time left.
       const leftMs = sinceMs + this.#limitMs - nowMs
       if (leftMs <= 0) {
         if (owned !== null) {
@@ -294,7 +335,8 @@ export class Progress {
           this.#overdue.set(`${owned.topic}-${owned.partition}`, owned)
         }
         this.#onTimeout(workId, owned)
-        // The member is out of its group until that one is done. `onLost`, which has just begun, must still be timed.
+        // The member now stays out of its group until this work ends, so stop timing it and the other handlers. Keep
+        // timing other listeners, such as the `onLost` that has just begun.
         for (const [other, detached] of this.#detached)
           if (other === workId || detached.owned !== null) this.#detached.delete(other)
         return

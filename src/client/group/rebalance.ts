@@ -1,17 +1,24 @@
 /**
- * Brings what a member owns to what it shall own, one step after the other, and tells the application.
+ * Reconciles the partitions that a member owns with its target assignment, one step at a time, and calls the
+ * application's rebalance listeners. Partitions are revoked before new ones are assigned.
  *
- *   give back: no more records ─► what is in hand is finished ─► commit ─► onRevoked ─► the coordinator is told
- *   take:      committed offsets ─► assigned, but paused ─► onAssigned ─► records ─► the coordinator is told
- *   lost:      no more records, at once ─► handlers' signals abort ─► onLost
- *   cut off:   no more records ─► handlers' signals abort ─► records again (with retries: once the coordinator responds), or lost
+ *   revoke:   stop delivery ─► wait for in-flight records ─► commit ─► onRevoked ─► report to the coordinator
+ *   assign:   fetch committed offsets ─► assign, paused ─► report to the coordinator ─► onAssigned ─► deliver
+ *   lose:     stop delivery at once ─► abort the handlers' signals ─► onLost
+ *   timeout:  stop delivery ─► abort the handlers' signals ─► deliver again, or lose
+ *
+ * "Timeout" means that no heartbeat has succeeded for `sessionTimeoutMs`. Delivery then resumes at once, except in a
+ * `run` with retries, which waits until the coordinator responds.
  *
  * Invariants:
- * - The coordinator is told of a partition given back only when nothing of it is in hand (G1).
- * - The coordinator is never told less than what is owned: what a member does not name counts as given back.
- * - Nothing is taken while a heartbeat has gone unanswered since: what it told may have given it to others (`isCertain`).
- * - Listeners are called one at a time. What was lost meanwhile is not told of as given back.
- * - Each step looks, after every wait, whether the member is still the one it was (`Membership.life`).
+ * - A revocation is reported to the coordinator only when no record of the partition is in flight
+ *   (docs/development/faults.md G1).
+ * - Heartbeats never omit an owned partition, because the coordinator treats an omitted partition as revoked.
+ * - No partition is assigned while the last heartbeat has failed, because that heartbeat may have released the
+ *   partition to another member (`Membership.hasLiveSession`).
+ * - Listeners are called one at a time. A partition that is lost during its revocation goes to `onLost` instead of
+ *   `onRevoked`.
+ * - After every wait, a step checks that the member has not been removed from the group (`Membership.incarnation`).
  */
 import { groupBy } from '../../base/group-by.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
@@ -30,13 +37,13 @@ import type { TopicPartitionState, Progress } from './progress.ts'
 import { TopicNames } from './topic-names.ts'
 import type { RebalanceEvent } from '../monitor-types.ts'
 
-/** The part of a consumer that reads what it is told to. */
+/** The operations of the inner `Consumer` (the engine), which fetches and delivers the assigned partitions. */
 export interface AssignmentEngine {
   assignMore(assignments: readonly TopicIdAssignment[]): void
   unassign(partitions: readonly TopicPartition[]): void
   pause(partitions: readonly TopicPartition[]): void
   resume(partitions: readonly TopicPartition[]): void
-  /** Where it began to read the partition, or was sent to; null while that is not known. */
+  /** The partition's start position or last seek target; null while it is unknown. */
   originOf(partition: TopicPartition): Origin | null
 }
 
@@ -48,14 +55,16 @@ export interface RebalancePorts {
   readonly membership: Membership
   readonly offsets: GroupOffsets
   readonly progress: Progress
-  /** Commits what the application is done with of these partitions, unless it sees to that itself, after all that was to be
-   * committed before. Never rejects. */
+  /**
+   * Commits the processed offsets of these partitions, after all earlier commits. In manual mode, it only waits for the
+   * earlier commits. Never rejects.
+   */
   readonly commitProcessed: (partitions: readonly TopicPartitionState[]) => Promise<void>
-  /** Calls a listener, if there is one, and awaits it. */
+  /** Calls the application's rebalance listener of this name, if there is one, and awaits it. */
   readonly callListener: (what: keyof GroupListener, partitions: readonly TopicPartition[]) => Promise<void>
-  /** These were assigned, and nothing of them has been handed out yet. */
+  /** Called with newly assigned partitions, before any of their records is delivered. */
   readonly onPartitionsAdded: (partitions: readonly TopicPartitionState[]) => void
-  /** What it owns is what it shall own. */
+  /** Called when the owned partitions equal the target assignment. */
   readonly onSettled: () => void
   readonly onFailed: (error: unknown) => void
   readonly signal: AbortSignal
@@ -65,12 +74,17 @@ export class Rebalance {
   readonly #ports: RebalancePorts
   readonly #names: TopicNames
   #target: readonly TopicIdPartitions[] | null = null
-  /** Lost, and the application has not been told yet. */
+  /** The lost partitions for which `onLost` has not been called yet. */
   #lost: TopicPartition[] = []
-  /** The target is a step on the way: an eager classic member revokes everything before it rejoins. */
+  /**
+   * Whether another target will follow this one. For example, an eager classic member gets an empty target before it
+   * rejoins.
+   */
   #isInterim = false
   #running: Promise<void> | null = null
-  /** Something came that the step under way has not looked at. */
+  /**
+   * Whether the target changed or partitions were lost after the current step began, so that another step must follow.
+   */
   #needsAnotherStep = false
 
   constructor(ports: RebalancePorts) {
@@ -78,19 +92,23 @@ export class Rebalance {
     this.#names = new TopicNames(ports.cluster)
   }
 
-  /** What the member shall own. */
+  /** Sets the target assignment, and starts reconciling in the background. */
   setTarget(target: readonly TopicIdPartitions[], isInterim: boolean): void {
     const { membership, progress } = this.#ports
     const granted = this.#target ?? []
     this.#target = target
     this.#isInterim = isInterim
-    // A partition that is revoked before it was taken changes nothing here, but the coordinator waits for its release.
+    // Acknowledge partitions that the old target granted and the new one withdraws before they were assigned locally.
+    // There is nothing to revoke, but the coordinator waits for a heartbeat that omits them.
     const owned = byTopicId(progress.all())
     if (hasPartitionOutside(granted, [...target, ...owned])) membership.setOwned(owned)
     this.#start()
   }
 
-  /** Takes everything away at once: others may have it already. */
+  /**
+   * Drops all partitions at once, without a commit, because other members may already own them. `onLost` is called
+   * afterwards.
+   */
   lose(): void {
     const { progress, engine } = this.#ports
     this.#target = null
@@ -100,10 +118,14 @@ export class Rebalance {
     engine.unassign(lost)
     progress.remove(lost)
     this.#start()
-    abortHandlers(lost) // Last, because it runs the application's abort listeners.
+    abortHandlers(lost) // This comes last, because it runs the application's abort listeners synchronously.
   }
 
-  /** The member's session has probably expired. It keeps its positions, because a restarted coordinator renews all sessions. */
+  /**
+   * Pauses all partitions and aborts their handlers' signals, because the member's session has probably expired. The
+   * positions are kept, because a restarted coordinator renews all sessions, and so the member may still own the
+   * partitions.
+   */
   suspendDelivery(): void {
     const { progress, engine, signal } = this.#ports
     const all = progress.all()
@@ -111,7 +133,7 @@ export class Rebalance {
     abortHandlers(all)
   }
 
-  /** Delivers again what `cutOff` has stopped. */
+  /** Resumes the partitions that `suspendDelivery` has paused. */
   resumeDelivery(): void {
     const { progress, engine, signal } = this.#ports
     const suspended = progress.all().filter(({ lost }) => lost.signal.aborted)
@@ -119,12 +141,12 @@ export class Rebalance {
     if (!signal.aborted) engine.resume(suspended.filter(isDeliverable))
   }
 
-  /** Resolves when nothing is under way. */
+  /** Resolves when no rebalance step is running. */
   async idle(): Promise<void> {
     while (this.#running !== null) await this.#running
   }
 
-  /** Gives everything back: the end. */
+  /** Revokes all partitions, when the consumer closes. */
   async revokeAll(): Promise<void> {
     await this.idle()
     const { progress } = this.#ports
@@ -148,7 +170,10 @@ export class Rebalance {
     }
   }
 
-  /** False when there is nothing left to do. */
+  /**
+   * Performs the next step: calls `onLost`, revokes partitions, or assigns partitions. Returns false when nothing is
+   * left to do.
+   */
   async #step(): Promise<boolean> {
     const { membership, progress, onSettled, callListener } = this.#ports
     this.#needsAnotherStep = false
@@ -175,11 +200,16 @@ export class Rebalance {
     return true
   }
 
+  /**
+   * Revokes partitions in order: stops delivery, waits for in-flight records, commits, calls `onRevoked`, and reports
+   * to the coordinator.
+   */
   async #revoke(revoking: readonly TopicPartitionState[]): Promise<void> {
     const { engine, progress, callListener, membership, commitProcessed } = this.#ports
     const { incarnation } = membership
     for (const owned of revoking) {
-      // Where the group began is committed as well: its next member must not begin at another end of the log.
+      // Commit the start offset too, even if no record was processed. Otherwise the partition's next owner would
+      // resolve `from` again, to a different offset.
       progress.noteOrigin(owned, engine.originOf(owned))
       owned.isRevoking = true
     }
@@ -197,19 +227,24 @@ export class Rebalance {
     if (incarnation === membership.incarnation) membership.setOwned(byTopicId(progress.all()))
   }
 
+  /**
+   * Starts reading new partitions at their committed offsets, and calls `onAssigned` before it delivers their records.
+   */
   async #assign(added: readonly OwnedPartition[]): Promise<void> {
     const { engine, progress, config, membership, baseline, signal, callListener } = this.#ports
     const { incarnation } = membership
     const target = this.#target
     const committed = await this.#fetchCommitted(added, signal).catch(async (error: unknown) => {
-      // It is no member any more, or nobody answers: heartbeats will tell. What is wrong for good ends it.
+      // If the member was removed or the coordinator does not respond, wait for a heartbeat to clarify the membership,
+      // and then retry the step. Any other error closes the consumer.
       const isTransient =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
       if (!isTransient) throw error
       await membership.awaitHeartbeat()
       return null
     })
-    // What it shall own now may be something else, and what is not owned yet others may have had since, and committed more of.
+    // Start over if the target or the membership changed during the fetch. Another member may have owned these
+    // partitions meanwhile and committed higher offsets.
     if (committed === null || this.#isStale(incarnation) || target !== this.#target) return
     if (!membership.hasLiveSession) {
       await membership.awaitHeartbeat()
@@ -225,7 +260,8 @@ export class Rebalance {
     engine.assignMore(assignments)
     const assigned = assignments.flatMap((one) => progress.get(one) ?? [])
     this.#ports.onPartitionsAdded(assigned)
-    // At once, not when the listener is done: a heartbeat may be due, and one that does not name them would give them back.
+    // Report the new partitions before `onAssigned` runs. A heartbeat may be due meanwhile, and the coordinator would
+    // treat omitted partitions as revoked.
     membership.setOwned(byTopicId(progress.all()))
     this.#report('assigned', added)
     if (config.listener.onAssigned === undefined) return
@@ -263,7 +299,10 @@ export class Rebalance {
     return committed
   }
 
-  /** The coordinator may know of a topic before the brokers that are asked do: those are asked again. */
+  /**
+   * Resolves the target's topic IDs to names, and loads the topics' metadata. It retries, because the coordinator may
+   * know a new topic before the other brokers do.
+   */
   async #learnNames(target: readonly TopicIdPartitions[]): Promise<void> {
     const { cluster, signal, membership } = this.#ports
     const { incarnation } = membership
@@ -280,7 +319,7 @@ export class Rebalance {
           return
         }
       } catch (error) {
-        // A topic that was deleted meanwhile is in no later target.
+        // Retry for a deleted topic too. The coordinator's next target omits that topic, which ends the retries.
         const isDeleted = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
         if (!isDeleted && !(error instanceof ClientError && error.retriable)) throw error
       }
@@ -320,7 +359,7 @@ function hasPartitionOutside(
 }
 
 function byTopicId(partitions: readonly OwnedPartition[]): TopicIdPartitions[] {
-  // Brokers without topic IDs give all topics the same one.
+  // Group by name as well, because brokers without topic IDs report the same ID for all topics.
   const topics = groupBy(partitions, ({ topic, topicId }) => `${topicId} ${topic}`)
   return Array.from(topics.values(), (items) => ({
     topicId: items[0]!.topicId,

@@ -1,7 +1,12 @@
 /**
- * Decides what follows when a handler of `run` fails: a retry, a dead letter, or the end of the run. Control plane.
+ * Decides what happens after a handler of `run` has failed. Control plane. The next step is one of:
  *
- * Invariant: a failed record may be passed only after its dead letter is acknowledged.
+ * - `wait`: seek back to the record, and deliver it again after a backoff. Other partitions continue meanwhile.
+ * - `copy`: write the record to the dead-letter topic.
+ * - `pass`: advance past the record.
+ * - `reject`: end the run with the handler's error.
+ *
+ * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
 import { settledBy } from '../backoff.ts'
 import { toError } from '../client-error.ts'
@@ -19,14 +24,18 @@ export type NextStep =
   | { readonly kind: 'copy' }
   | { readonly kind: 'reject' }
 
-/** With a dead-letter topic, as for `createQueue`: nine retries, after 1, 2, 4 ... 256 s, outlast an outage of eight minutes. */
+/**
+ * The default number of attempts with a dead-letter topic, as in `createQueue`. Nine retries, after 1, 2, 4 ... 256 s,
+ * outlast an outage of eight minutes.
+ */
 const DELIVERY_LIMIT = 10
 /**
- * How long a worker waits for a dead letter, in ms. A slower one continues in the background and is checked at this interval, so that
- * it holds up no other partition, rebalance or shutdown. It is also the least delay before a failed copy is repeated.
+ * How long a worker waits for a dead-letter write, in ms. A slower write continues in the background and is checked at
+ * this interval, so that it delays no other partition, rebalance or shutdown. This is also the minimum delay before a
+ * failed write is retried.
  */
 const COPY_WAIT_MS = 1_000
-/** Beyond this, every delay has reached its bound. */
+/** The cap on the exponent of the backoff. After this many doublings, every delay has reached its maximum. */
 const DOUBLINGS_MAX = 32
 
 export class RetryPolicy<K, V> {
@@ -40,17 +49,22 @@ export class RetryPolicy<K, V> {
     this.#config = config
   }
 
-  /** Whether the record has used up its attempts and is to be copied instead of handled. */
+  /**
+   * Whether the record has used up its attempts, and must be copied to the dead-letter topic instead of being handled.
+   */
   needsCopy(owned: TopicPartitionState, record: ConsumerRecord<K, V>): boolean {
     return failureOf(owned, record)?.isFinal === true && this.#topicFor(record) !== null
   }
 
-  /** Reports a failure that uses no attempt, because the record was no longer wanted. */
+  /**
+   * Reports a handler's error without counting an attempt. It is used when the run had stopped, or the partition was
+   * lost or moved by a seek, before the handler failed.
+   */
   reportOnly(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): void {
     this.#report(errorOf(thrown), record, (failureOf(owned, record)?.count ?? 0) + 1)
   }
 
-  /** Counts and reports a failed attempt. */
+  /** Counts and reports a failed attempt, and returns the next step. */
   failed(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const { offset, timestamp } = record
     const count = (failureOf(owned, record)?.count ?? 0) + 1
@@ -62,11 +76,14 @@ export class RetryPolicy<K, V> {
     this.#report(errorOf(thrown), record, count)
     if (!isFinal) return { kind: 'wait', delayMs: this.#delayMs(count) }
     if (hasTopic) return { kind: 'copy' }
-    owned.failure = null // The next run has all attempts again.
+    owned.failure = null // Reset the count, so that the next `run` gives the record all attempts again.
     return { kind: 'reject' }
   }
 
-  /** Starts or checks the dead letter of a record for which `needsCopy` holds. */
+  /**
+   * Starts the dead-letter write of a record that has used up its attempts, or checks the pending write. Returns `pass`
+   * once it is acknowledged, and otherwise `wait`.
+   */
   async copy(
     failure: RecordFailure,
     record: ConsumerRecord<K, V>,
@@ -80,7 +97,7 @@ export class RetryPolicy<K, V> {
       const { clock } = this.#ports
       await settledBy(clock, clock.monotonicMs() + COPY_WAIT_MS, writing)
     }
-    // The copy may have settled meanwhile.
+    // Read the state again, because the write may have ended during the wait.
     const copy = failure.copy as NonNullable<RecordFailure['copy']>
     if (copy === 'written') return { kind: 'pass' }
     if (copy === 'pending') return { kind: 'wait', delayMs: COPY_WAIT_MS }
@@ -89,13 +106,16 @@ export class RetryPolicy<K, V> {
     return { kind: 'wait', delayMs: Math.max(COPY_WAIT_MS, this.#delayMs(++failure.copyFailureCount)) }
   }
 
-  /** A copy to the record's own topic would be read and copied again without end. */
+  /**
+   * The dead-letter topic for a record, or null. A record from the dead-letter topic itself gets none, because its copy
+   * would be read and copied again endlessly.
+   */
   #topicFor({ topic }: ConsumerRecord<K, V>): string | null {
     const { deadLetterTopic } = this.#config
     return deadLetterTopic === topic ? null : deadLetterTopic
   }
 
-  /** Without jitter, as for a queue. */
+  /** The exponential backoff after this many failures, in ms. It has no jitter, like that of a queue. */
   #delayMs(failureCount: number): number {
     const { initialMs, maxMs } = this.#config.backoff
     return Math.min(maxMs, initialMs * 2 ** Math.min(DOUBLINGS_MAX, failureCount - 1))
@@ -111,7 +131,7 @@ export class RetryPolicy<K, V> {
       logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
       return
     }
-    // In a microtask, so that it cannot interrupt a state transition.
+    // Call `onError` in a microtask, so that the application's code cannot interrupt a state transition.
     Promise.resolve({ ...record, deliveryCount })
       .then((failed) => onError(error, failed))
       .catch((thrown: unknown) =>
@@ -124,7 +144,10 @@ export class RetryPolicy<K, V> {
   }
 }
 
-/** The timestamp tells the record from one that took its offset when the log was truncated. */
+/**
+ * Returns the partition's recorded failure if it belongs to this record. The timestamp is compared too, because another
+ * record can have the same offset after a log truncation.
+ */
 function failureOf(
   { failure }: TopicPartitionState,
   record: ConsumerRecord<unknown, unknown>,

@@ -11,7 +11,7 @@ import type { Unchecked } from '../unchecked.ts'
 
 /** A record whose handler has failed. */
 export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {
-  /** The number of the failed attempt, from 1. The count starts again when the partition is assigned anew. */
+  /** The number of the failed attempt, from 1. The count restarts when the partition is reassigned. */
   readonly deliveryCount: number
 }
 
@@ -59,7 +59,7 @@ export interface GroupRunConfig<K, V> {
   readonly concurrency: number
   readonly drainTimeoutMs: number | null
   readonly handlerGraceMs: number
-  /** Null: the first failure ends the run. */
+  /** The retry settings; null if the first failure ends the run. */
   readonly retry: RetryConfig<K, V> | null
 }
 
@@ -75,7 +75,12 @@ const OPTIONS = {
   handlerGraceMs: true,
 } as const satisfies Record<keyof RunOptions, true>
 
-/** Warns of unknown options instead of refusing them, because released programs may pass some. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/**
+ * Validates the options of `run` and applies the defaults. Unknown options cause only a warning, because existing
+ * programs may pass some.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
 export function groupRunConfig<K, V>(options: RunOptions<K, V>, logger: Logger): GroupRunConfig<K, V> {
   for (const [option, value] of Object.entries(options)) {
     if (value === undefined || Object.hasOwn(OPTIONS, option)) continue
@@ -120,7 +125,7 @@ function retryConfig<K, V>(options: RunOptions<K, V>): RetryConfig<K, V> | null 
       initialMs: wholeNumber('retryBackoffMs', retryBackoffMs ?? 1_000, 0),
       maxMs: wholeNumber('retryBackoffMaxMs', retryBackoffMaxMs ?? 300_000, 0),
     },
-    // As in a queue's settings, '' means none.
+    // An empty string means no dead-letter topic, as in a queue's settings.
     deadLetterTopic: deadLetterTopic === '' ? null : (deadLetterTopic ?? null),
     onError,
   }

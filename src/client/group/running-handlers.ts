@@ -1,18 +1,28 @@
 /**
- * Counts a member's running handlers, so that a stop can wait for them.
+ * Tracks a member's running handlers, so that a shutdown can wait for them.
  *
- * Invariant: a stop does not wait for a handler that is known to await `close()`, which would wait for it in turn.
+ * Invariant: a shutdown does not wait for a handler that is known to be awaiting `close()`, because that would be a
+ * deadlock.
  */
 import type { Cluster } from '../cluster/cluster.ts'
 import { settledBy } from '../backoff.ts'
 import { runtime } from '../runtime.ts'
 
-/** In ms. It leaves time for the last commit and for leaving the group within the 10 s that Docker gives a container to stop. */
+/**
+ * How long a shutdown waits for running handlers by default, in ms. It leaves time to commit and to leave the group
+ * within the 10 s that Docker gives a container to stop.
+ */
 const DRAIN_TIMEOUT_MS = 5_000
-/** The default in a runtime that cannot tell whether a handler is the caller of `close()`, in ms. */
+/**
+ * The shorter default wait for handlers, in ms, in a runtime that cannot detect whether a handler is the caller of
+ * `close()`.
+ */
 const UNKNOWN_CALLER_TIMEOUT_MS = 1_000
 
-/** Awaits work under a name of its own, by which a stack trace tells whose work is calling. */
+/**
+ * Runs a handler inside a uniquely named function, so that `close()` can detect from the stack trace that this handler
+ * called it.
+ */
 type Runner = <T>(work: () => T | Promise<T>) => Promise<T>
 
 let runnerCount = 0
@@ -27,10 +37,12 @@ export class RunningHandlers {
   readonly #group: string
   readonly #busy = new Set<Runner>()
   readonly #idle: Runner[] = []
-  /** The busy runners whose handlers await `close()`. */
+  /** The busy runners whose handlers are awaiting `close()`. A shutdown does not wait for them. */
   readonly #excluded = new Set<Runner>()
   #timeoutMs: number | null = null
-  /** Shared by all who stop the current loop, so that their waits do not add up. */
+  /**
+   * The wait for the current loop's handlers. All callers of `drain` share it, so that their timeouts do not add up.
+   */
   #draining: Promise<void> | null = null
   #onDrained: (() => void) | null = null
 
@@ -43,13 +55,20 @@ export class RunningHandlers {
     return this.#busy.size === 0
   }
 
-  /** A loop starts. @param timeoutMs - Its `drainTimeoutMs`. */
+  /**
+   * Prepares for a new `run` or `transform`.
+   *
+   * @param timeoutMs - Its `drainTimeoutMs`; null for the default.
+   */
   reset(timeoutMs: number | null): void {
     this.#timeoutMs = timeoutMs
     if (this.#onDrained === null) this.#draining = null
   }
 
-  /** Runs work that calls handlers, one at a time. After a call of `abandon`, no stop waits for it. */
+  /**
+   * Runs and tracks `work`, which calls handlers one at a time. Once `work` has called `abandon`, a shutdown no longer
+   * waits for it.
+   */
   async run<T>(work: (abandon: () => void) => T | Promise<T>): Promise<T> {
     const runner = this.#idle.pop() ?? createRunner()
     const forget = (): void => {
@@ -66,7 +85,10 @@ export class RunningHandlers {
     }
   }
 
-  /** Await it directly: see `CallContext.isAwaited`. */
+  /**
+   * If a handler is the caller of `close()`, excludes that handler from the shutdown's wait. Await this method
+   * directly, because it inspects the async stack trace (`CallContext.isAwaited`).
+   */
   async excludeCaller(): Promise<void> {
     for (const runner of [...this.#busy])
       if ((await runtime.heldLocks?.isAwaited(runner.name)) === true && this.#busy.has(runner))
@@ -74,7 +96,10 @@ export class RunningHandlers {
     this.#check()
   }
 
-  /** Resolves when the handlers have ended, or after the drain timeout. No handler may start any more. */
+  /**
+   * Resolves when the running handlers have ended, or after the drain timeout. The caller must ensure that no further
+   * handler starts.
+   */
   drain(): Promise<void> {
     return (this.#draining ??= this.#drain())
   }

@@ -1,6 +1,6 @@
 /**
- * Names of topics by their ids: assignments of groups name topics by id only. An id is never given twice, so what is known
- * stays true. And which of the names that a member has subscribed to are nobody's.
+ * Resolves topic IDs to names, because group assignments contain only IDs. An ID is never reused, so a cached name
+ * stays valid. This file also has the warning about subscribed topics that do not exist.
  */
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -18,7 +18,7 @@ export class TopicNames {
   }
 
   /**
-   * Asks for those that are not known yet. Ids that no broker knows (any more, or yet) stay unknown.
+   * Requests the names of the topic IDs that are not cached yet. An ID that the broker does not know stays unresolved.
    *
    * @throws {ClientError} As `askAnyBroker`.
    */
@@ -38,8 +38,8 @@ export class TopicNames {
 }
 
 /**
- * Tells of topics that a group is to read and nobody has. They are read once they are made, so that is no error; but a name with a
- * mistake in it would never be noticed.
+ * Logs a warning about subscribed topics that do not exist. That is not an error, because the group reads them once
+ * they are created. Without the warning, however, a misspelled name would go unnoticed.
  *
  * @throws {ClientError} As `askAnyBroker`.
  */

@@ -1,14 +1,16 @@
 /**
- * The exactly-once consume-transform-produce loop of a group member (KIP-447). Each round reads for `commitIntervalMs`, then commits
- * the output and the input offsets in one transaction.
+ * The exactly-once consume-transform-produce loop of a group member (KIP-447). Each round reads records for
+ * `commitIntervalMs`, and then commits the output and the input offsets in one transaction.
  *
  * Invariants:
- * - A partition is not revoked while a transaction holds its records. If it is lost instead, the transaction aborts.
+ * - A partition is not revoked while a transaction includes its records. If the partition is lost instead, the
+ *   transaction aborts.
  * - After an abort, each partition is read again from its first record in that transaction.
  * - After a commit with an unknown outcome, nothing is read until the outcome is known.
  *
- * A broker's transaction timeout runs from the first write. Output is normally written at once, so a slow record can outlast the
- * transaction that the records before it have opened. After such a round, output is held back until each round ends.
+ * The broker's transaction timeout starts at the first write. Output is normally written at once, so one slow record
+ * can make the transaction of the records before it time out. After a slow round, output is therefore held back in
+ * memory until the end of each round.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -61,35 +63,38 @@ interface TransformPorts<K, V> {
   readonly engine: Consumer<K, V>
   readonly progress: Progress
   readonly handlers: RunningHandlers
-  /** The record whose handler ended the previous loop. */
+  /** The record whose handler ended the previous loop with an error, or null. */
   readonly failedBefore: ConsumerRecord<K, V> | null
   /** Aborted when the consumer begins to close. */
   readonly closeSignal: AbortSignal
   groupMetadata(): GroupMetadata
-  /** Joins again if the member gave up before any broker was reached. */
+  /** Retries joining the group, if the member stopped because the client had never reached a broker. */
   reconnect(): void
   onReleased(inFlight: InFlightWork): void
-  /** This record's failure ends the loop. */
+  /** Called with the record whose handler's error ends the loop. */
   onRejected(record: ConsumerRecord<K, V>): void
-  /** Closes the consumer, whose positions can no longer be trusted. */
+  /** Closes the consumer after a commit with an unknown outcome, because its positions can no longer be trusted. */
   onFailed(error: unknown): void
 }
 
-/** The offsets `[firstOffset, nextOffset)` of one partition in the current transaction. */
+/** The input offsets `[firstOffset, nextOffset)` of one partition in the current transaction. */
 interface InputRange {
   readonly inFlight: InFlightWork
-  /** The partition's `lost` signal when the range began. */
+  /** The partition's `lost` signal when the range began. If it is aborted, the transaction must not commit. */
   readonly lost: AbortSignal
   readonly firstOffset: number
   nextOffset: number
 }
 
 const ATTEMPTED = 'Cannot transform records'
-/** How long output is held back after a slow round, in ms. Another slow round extends it. */
+/**
+ * For how long after a slow round the output is held back until the end of each round, in ms. Another slow round
+ * extends the period.
+ */
 const HOLD_BACK_MS = 600_000
-/** Output that is held back ends its round at this estimated size. */
+/** A round ends early when its held-back output reaches this estimated size, in bytes. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024
-/** The estimates for a record apart from its value, and for a value that is not serialized yet. */
+/** Size estimates for held-back output: a record without its value, and a value that is not serialized yet. */
 const RECORD_BYTES = 1024
 const OBJECT_BYTES = 16 * 1024
 
@@ -101,11 +106,14 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #signal: AbortSignal | undefined
   readonly #stopping = new AbortController()
   readonly #signals = new HandlerSignals(this.#stopping.signal)
-  /** A record that may fail again. The round before it ends early, so that its abort does not undo the other records each time. */
+  /**
+   * The record that failed in the previous loop and may fail again. The round ends just before it, so that another
+   * failure does not abort the work on the earlier records too.
+   */
   #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
   readonly #inputs = new Map<TopicPartitionState, InputRange>()
-  /** On the monotonic clock. */
+  /** Until when output is held back to the end of each round, on the monotonic clock. */
   #holdBackUntilMs = -Infinity
   #isInHandler = false
   #cancelCloseTimer: Cancel | null = null
@@ -164,7 +172,9 @@ export class TransformLoop<K, V, OutK, OutV> {
     }
   }
 
-  /** Starts the close timeout once the loop is stopping and waits for brokers alone. */
+  /**
+   * Starts the close timeout, once the loop is stopping and no handler is running, so that only brokers are awaited.
+   */
   #limitShutdown(): void {
     if (this.#isInHandler || !this.#stopping.signal.aborted) return
     const { closeTimer, ports } = this.#ports.cluster
@@ -182,7 +192,8 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   async #round(): Promise<void> {
     const { progress } = this.#ports
-    // Before reading: this aborts a crashed predecessor's transaction, whose pending offsets block the assignment.
+    // Initialize before reading. This aborts the open transaction of a crashed predecessor, whose pending offsets would
+    // block the fetch of the committed offsets.
     await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#stopping.signal)
     this.#ports.reconnect()
     const transaction = await this.#producer.beginTransaction()
@@ -197,7 +208,8 @@ export class TransformLoop<K, V, OutK, OutV> {
       if (transaction.state === 'committing') this.#ports.onFailed(error)
       else {
         this.#rewind()
-        await transaction.abort().catch(() => undefined) // The next round repeats it, or reports a fatal error.
+        // Ignore a failed abort: the next round retries it, or reports a fatal error.
+        await transaction.abort().catch(() => undefined)
       }
       throw error
     } finally {
@@ -254,7 +266,8 @@ export class TransformLoop<K, V, OutK, OutV> {
             this.#ports.onRejected(record)
             throw thrown
           }
-          // The round commits the records before this one, unless it has lost a partition.
+          // The handler was aborted, so seek back to its record. The round still commits the earlier records, unless it
+          // has lost a partition.
           if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
           break
         } finally {
@@ -263,7 +276,8 @@ export class TransformLoop<K, V, OutK, OutV> {
         }
         range.nextOffset = record.offset + 1
         if (heldBytes >= HELD_BYTES_MAX) break
-        // The commit reports a failed send.
+        // Wait while the producer's buffer is full. A failed send only ends the round here; the commit reports the
+        // error.
         if (held === null && this.#producer.isBackedUp) await lastSend.catch(() => interval.abort())
       }
     } catch (error) {
@@ -289,7 +303,10 @@ export class TransformLoop<K, V, OutK, OutV> {
     )
   }
 
-  /** Delays the partition's revocation until the transaction ends. Null if the revocation has already begun. */
+  /**
+   * Returns the partition's input range in this transaction, and starts one if necessary. A range delays the
+   * partition's revocation until the transaction ends. Returns null if the revocation has already begun.
+   */
   #hold(owned: TopicPartitionState, offset: number): InputRange | null {
     const known = this.#inputs.get(owned)
     if (known !== undefined) return known
@@ -302,12 +319,14 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   #offsets(): OwnedOffset[] {
     const { engine, progress, closeSignal } = this.#ports
-    // The broker cannot detect this once the member has rejoined with a valid epoch.
+    // Abort if an input partition was lost. The broker cannot detect that once the member has rejoined with a valid
+    // epoch.
     const hasLostInput = [...this.#inputs].some(
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
-    // Positions also cover markers, skipped records and the start of a partition without records.
+    // Commit the consumer's positions, which also cover transaction markers, skipped records, and the start offset of a
+    // partition without records.
     for (const owned of progress.all()) {
       const position =
         owned.isRevoking || owned.isAwaitingOnAssigned || owned.lost.signal.aborted
@@ -371,14 +390,19 @@ function isRetriable(error: unknown, kind: TransactionError['kind']): error is T
   return error instanceof TransactionError && error.kind === kind && error.retriable
 }
 
-/** Whether this signal caused the error. A handler's unrelated `CLIENT_ABORTED` must not pass for the end of a round. */
+/**
+ * Whether this signal caused the error. An unrelated `CLIENT_ABORTED` from a handler must not be mistaken for the end
+ * of a round.
+ */
 function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   return (
     signal.aborted && error instanceof Error && (error === signal.reason || error.cause === signal.reason)
   )
 }
 
-/** The producer validates the record later, so it may be anything here. */
+/**
+ * Estimates the size of an output record. It tolerates any input, because the producer validates the record only later.
+ */
 function estimateBytes(record: { readonly value?: unknown } | null): number {
   const value = record?.value
   if (typeof value === 'string') return RECORD_BYTES + value.length

@@ -1,15 +1,20 @@
 /**
- * Handles records of several partitions at a time, each partition's in order. A worker has one turn of one partition. Data plane: a
- * record costs one clock reading, and no promise, timer or signal.
+ * Runs the handler of `run` on several partitions concurrently, and in order within each partition. A worker processes
+ * the decoded records of one partition; that period is called a turn. Data plane: a record costs one clock reading, and
+ * no promise, timer or signal.
+ *
+ * To retry a failed record, the worker seeks back to it, puts the partition into a backoff, and ends its turn.
+ * `RetryPolicy` chooses between a retry, a dead letter and ending the run.
  *
  * Invariants:
- * - Of one partition one record at a time is with the handler, by ascending offset. That holds as well when the partition was
- *   lost and came back: the earlier handler ends first, or is abandoned.
- * - The outcome of an abandoned handler changes nothing: its record is delivered again.
+ * - The handler has at most one record of a partition at a time, in ascending offset order. This also holds if the
+ *   partition was lost and assigned again: the earlier handler must first end or be abandoned.
+ * - The result of an abandoned handler is ignored, and its record is delivered again.
  * - No handler starts for a paused partition, or after the run has begun to stop.
- * - While all workers are busy, a turn ends after `TURN_MS`, so that other partitions get theirs.
- * - A partition that waits for a retry has no worker and holds no record, so nothing else waits for it.
- * - What was fetched and not handled is handed out again by a later turn or loop, unless the application has sought another place.
+ * - While all workers are busy, a turn ends after `TURN_MS`, so that other partitions get a worker.
+ * - A partition in a retry backoff has no worker and no record in flight, so it delays neither other partitions nor a
+ *   rebalance.
+ * - Fetched but unprocessed records are delivered by a later turn or loop, unless the application seeks elsewhere.
  */
 import { onAbort } from '../../base/on-abort.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -36,7 +41,7 @@ export type RecordHandler<K, V> = (
   context: { readonly signal: AbortSignal },
 ) => Unchecked
 
-/** @internal What the workers need of the consumer. */
+/** @internal What the workers need from the group consumer. */
 export interface WorkerPorts<K, V> {
   readonly slice: TimeSlice
   readonly source: WorkerSource<K, V>
@@ -46,25 +51,28 @@ export interface WorkerPorts<K, V> {
   readonly lateCommits: LateCommits
   readonly handlerTimeoutMs: number
   readonly retries: RetryPolicy<K, V> | null
-  /** Each of them stops the run. */
+  /** Aborting any of these signals stops the run. */
   readonly signals: readonly (AbortSignal | undefined)[]
   onReleased(inFlight: InFlightWork): void
-  /** Reads the record again. Returns false if the member no longer reads its partition. */
+  /**
+   * Seeks back to `offset`, so that its record is read again. Returns false if the member no longer reads the
+   * partition.
+   */
   rewind(owned: TopicPartitionState, offset: number): boolean
-  /** This record's failure ends the run. */
+  /** Called with the record whose failure ends the run. */
   onRejected(record: ConsumerRecord<K, V>): void
   onAbandoned(record: ConsumerRecord<K, V>): void
 }
 
-/** One worker's time with a partition. */
+/** A turn: the period in which one worker processes the records of one partition. */
 interface Turn<K, V> extends Deadline, HandlerTurn {
   readonly current: DecodedRecords<K, V>
-  /** Of the last call of the handler. */
+  /** The in-flight work of the latest handler call; null before the first. */
   inFlight: InFlightWork | null
   isAbandoned: boolean
 }
 
-/** @internal */
+/** The workers of one call of `run`. @internal */
 export class Workers<K, V> {
   readonly #ports: WorkerPorts<K, V>
   readonly #handler: RecordHandler<K, V>
@@ -72,7 +80,9 @@ export class Workers<K, V> {
   readonly #stop = new AbortController()
   readonly #signals = new HandlerSignals(this.#stop.signal)
   readonly #active = new Set<Promise<void>>()
-  /** The last worker of a partition, by topic and partition, while it runs. */
+  /**
+   * The latest running worker of each partition, by topic and partition. A new worker for the partition waits for it.
+   */
   readonly #lastWorkers = new Map<string, Promise<void>>()
   #isStopping = false
   #onChange: (() => void) | null = null
@@ -85,7 +95,8 @@ export class Workers<K, V> {
   }
 
   /**
-   * Runs until a signal fires or the consumer ends, and then waits for the running handlers. The caller has claimed the source.
+   * Starts workers until a signal is aborted or the consumer closes, and then waits for the running handlers. The
+   * caller must have called `source.claim()`.
    *
    * @throws The error that ended the run.
    */
@@ -181,14 +192,15 @@ export class Workers<K, V> {
     const signal = this.#signals.of(owned)
     const lost = owned.lost.signal
     if (previousWorker !== undefined) {
-      // The partition was lost and is back, and a handler of that time is not done yet. What waits for it counts as in hand: a
-      // member that never gets on with a partition must not keep it.
+      // The partition was lost and assigned again, and a handler from the earlier assignment is still running. Wait for
+      // it. The waiting record counts as in flight, so that a member that stays stuck times out and releases the
+      // partition.
       const waiting = progress.begin(owned, records[current.index]!.offset)
       if (waiting === null) return
       await previousWorker
       this.#release(waiting)
     }
-    // It begins with the first record, so that a turn always has one.
+    // The turn's time starts with its first record, so that every turn processes at least one.
     let turnEndMs = Infinity
     while (current.index < records.length) {
       if (slice.isOver()) await slice.pause()
@@ -197,7 +209,7 @@ export class Workers<K, V> {
       else if (slice.checkedAtMs >= turnEndMs && this.#isFull) return
       const record = records[current.index]!
       const inFlight = progress.begin(owned, record.offset, slice)
-      if (inFlight === null) return // it is another member's now
+      if (inFlight === null) return // The partition is being revoked, or was lost.
       const followingOffset = records[++current.index]?.offset ?? nextOffset
       partition.position = followingOffset
       let step: NextStep | null = null
@@ -211,7 +223,8 @@ export class Workers<K, V> {
           if (handled !== undefined) {
             await (handled as Promise<unknown>)
             if (turn.isAbandoned) return
-            // It may have returned early because of its signal.
+            // If the partition was lost, the handler may have returned early because of its signal, so the record does
+            // not count as processed.
             if (lost.aborted) step = this.#afterAbort(owned, record)
           }
         } catch (thrown) {
@@ -227,12 +240,13 @@ export class Workers<K, V> {
     }
   }
 
-  /** Treats a hung handler as if it had ended because of its signal. */
+  /** Stops waiting for a hung handler, and treats it as if its signal had ended it. */
   #abandon(turn: Turn<K, V>): void {
     const { current, owned, inFlight } = turn
     const record = current.batch.records[current.index - 1]!
     turn.isAbandoned = true
-    // The member must have lost the partition first, or it would go on behind the record.
+    // Trigger the handler timeout first, so that the member loses the partition. Otherwise the partition would continue
+    // after the unprocessed record.
     this.#ports.progress.checkNow()
     this.#ports.onAbandoned(record)
     this.#afterAbort(owned, record)
@@ -254,7 +268,11 @@ export class Workers<K, V> {
     return this.#afterAbort(owned, record)
   }
 
-  /** An abort uses no attempt, unless the record itself has exceeded `handlerTimeoutMs`. The partition's next owner makes the dead letter. */
+  /**
+   * Returns the next step after a handler was aborted: deliver the record again. An abort does not count as an attempt,
+   * unless the record exceeded `handlerTimeoutMs`. If that was its last attempt, the dead letter is written once the
+   * partition is assigned again.
+   */
   #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
     if (owned.isOverdue && this.#ports.retries !== null) {
       const { topic, partition, offset } = record
@@ -277,7 +295,10 @@ export class Workers<K, V> {
     return step
   }
 
-  /** Returns true if the record may be passed. Otherwise it is released, and read again later. */
+  /**
+   * Carries out the step that follows a failure. Returns true if the partition may advance past the record. Otherwise
+   * the record is released, and read again later.
+   */
   async #applyStep(
     first: NextStep,
     current: DecodedRecords<K, V>,
@@ -295,7 +316,7 @@ export class Workers<K, V> {
     if (step.kind === 'pass') return true
     this.#release(inFlight)
     const { partition, generation } = current
-    // A seek during the handler or the copy takes precedence.
+    // Seek back to the record, unless the application has called `seek` during the handler or the dead-letter write.
     const isRewound = partition.generation === generation && this.#ports.rewind(owned, record.offset)
     if (isRewound && step.kind === 'reject') partition.deferral.begin(record.offset)
     if (isRewound && step.kind === 'wait' && step.delayMs > 0) source.backOff(partition, step.delayMs)

@@ -7,7 +7,7 @@ export type CoordinationErrorCode =
   | 'OUTCOME_UNKNOWN'
   /** A key, a value or the whole request exceeds its limit. Nothing changed. */
   | 'TOO_LARGE'
-  /** The store, the user's share of it, or the lease has no room. Nothing changed. */
+  /** The store, the user's share of it, or the lease is full. Nothing changed. */
   | 'STORE_FULL'
   /** The lease has expired or was revoked. Nothing changed. */
   | 'LEASE_EXPIRED'

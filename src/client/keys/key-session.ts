@@ -57,7 +57,9 @@ export class KeySession {
   readonly poller: WatchPoller
   /** Shared by all watches and observers. @internal */
   readonly slice: TimeSlice
-  /** Leased keys on their way, until they are kept or given up. */
+  /**
+   * The creations of leased keys that are in progress. Each ends when its lease is being renewed or has been abandoned.
+   */
   readonly #creations = new Set<Promise<unknown>>()
   /** A closing client keeps each lock until its work has settled. @internal */
   readonly works = new LockedWorks()
@@ -135,7 +137,7 @@ export class KeySession {
     }
   }
 
-  /** The response to a retry tells only that the claim exists. */
+  /** Checks whether a claim holds its lock. The response to a retried request shows only that the claim exists. */
   async #isHeld(key: string, call: KeyCall): Promise<boolean> {
     const pollId = this.link.cluster.ports.random.uuid()
     const request = { pollId, sequence: 0, maxWaitMs: 0, watches: [], claims: [key] }

@@ -59,7 +59,7 @@ export interface KeyWriteOptions extends KeyCallOptions {
 export interface PutOptions extends KeyWriteOptions {
   /** The key is deleted when this lease ends. */
   readonly lease?: Lease | undefined
-  /** The key is deleted this many ms after the put, whether or not the client lives; from 1,000. */
+  /** The key is deleted this many ms after the put, whether or not the client is still running; from 1,000. */
   readonly ttlMs?: number | undefined
 }
 
@@ -108,8 +108,8 @@ export interface KeyUpdate<V> {
 /** A watch, from `keys.watch()`. */
 export interface KeyWatch<V> extends AsyncIterableIterator<KeyUpdate<V>> {
   /**
-   * Resolves when the watch has its first revision, so that it sees whatever others write from then on. This client's own
-   * writes wait for that by themselves.
+   * Resolves when the watch has its first revision, so that it sees every later write by other clients. This client's
+   * own writes wait for that by themselves.
    */
   ready(options?: { readonly signal?: AbortSignal | undefined }): Promise<void>
 }
@@ -143,7 +143,10 @@ export interface Lease extends AsyncDisposable {
   readonly ttlMs: number
   /** Aborts when the lease has ended, or before the broker could let it expire. */
   readonly signal: AbortSignal
-  /** Deletes the lease and its keys. During an outage it stops waiting, and the client goes on trying. Never rejects. */
+  /**
+   * Deletes the lease and its keys. During an outage it stops waiting, and the client keeps retrying in the background.
+   * Never rejects.
+   */
   revoke(): Promise<void>
 }
 
@@ -167,7 +170,7 @@ export interface LockOptions extends LeaseOptions {
   readonly waitMs?: number | undefined
   /** Ends the wait. Once the lock is held, it aborts the work's signal; the lock is kept until the work settles. */
   readonly signal?: AbortSignal | undefined
-  /** Text that others see in this holder's claim, such as its address. Default: empty. */
+  /** Text that other clients see in this holder's claim, such as its address. Default: empty. */
   readonly value?: string | undefined
 }
 
@@ -175,7 +178,7 @@ export interface LockOptions extends LeaseOptions {
 export interface HeldLock {
   /** Aborts before the broker can grant the lock to another, unless the process is suspended or an operator revokes the lease. */
   readonly signal: AbortSignal
-  /** Higher than that of every earlier holder. Pass it to whatever must refuse a former holder. */
+  /** Higher than that of every earlier holder. Pass it to any system that must reject a former holder. */
   readonly token: number
 }
 

@@ -198,7 +198,8 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   }
 
   /**
-   * Ends any lease at once and deletes its keys. A lock that it holds goes to the next waiter before the holder hears of it.
+   * Ends any lease at once and deletes its keys. A lock that it holds goes to the next waiter before the holder is
+   * notified.
    *
    * @returns Whether the lease was live.
    */

@@ -1,9 +1,9 @@
 /**
  * Keeps a client's leases alive, with one renewal request for all that are due.
  *
- * Invariant (docs/development/faults.md K3): a lease's signal aborts before the broker can let it expire. The broker counts the TTL
- * from the arrival of a renewal; the client counts from when it sent it, and gives up a tenth earlier, for clocks that run at
- * different rates and for late timers.
+ * Invariant (docs/development/faults.md K3): a lease's signal aborts before the broker can let it expire. The broker
+ * counts the TTL from the arrival of a renewal. The client counts from when it sent the renewal, and ends the lease a
+ * tenth earlier, to allow for clock drift and late timers.
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Cancel } from '../../env/index.ts'

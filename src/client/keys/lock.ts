@@ -81,7 +81,8 @@ async function acquire(session: KeySession, name: string, options: LockOptions):
   const waitMs = options.waitMs === undefined ? Infinity : wholeNumber('waitMs', options.waitMs, 0)
   const deadlineMs = clock.monotonicMs() + waitMs
   const value = valueBytes(name, options.value ?? '')
-  // Otherwise it could give up because of this client's own former claim.
+  // With a limited wait, let this client's pending releases finish first. Otherwise the call could fail because of its
+  // own former claim.
   const followsReleases = waitMs < Infinity
   const request = {
     attempted,

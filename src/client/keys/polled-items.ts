@@ -35,7 +35,7 @@ export interface PollSession {
   revision: number
   /** The newest poll that the coordinator has confirmed; 0 for none. */
   baseSequence: number
-  /** Prefixes and keys that the session must forget, with the first poll that says so. */
+  /** Prefixes and keys that the session must forget, each with the first poll that requests its removal. */
   readonly removed: Map<string, number>
 }
 

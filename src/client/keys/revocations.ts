@@ -1,6 +1,6 @@
 /**
- * Revokes leases that the client has given up, and retries for as long as the client lives: a new coordinator gives every lease a
- * full TTL, so an abandoned one does not expire during an outage. Callers wait for a limited time only.
+ * Revokes leases that the client has abandoned, and retries until the client closes. A new coordinator gives every
+ * lease a full TTL, so an abandoned lease does not expire during an outage. Callers wait for a limited time only.
  */
 import { pause } from '../backoff.ts'
 import { toError } from '../client-error.ts'

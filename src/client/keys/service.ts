@@ -27,7 +27,7 @@ export class Service {
   /**
    * Becomes a member, until the registration or the client is closed. A process that dies leaves after `ttlMs`.
    *
-   * @param value - What others see, such as this process's address.
+   * @param value - The text that other clients see, such as this process's address.
    */
   async register(value: string, options: LeaseOptions = {}): Promise<Registration> {
     checkOptions('the options of a registration', options, { ttlMs: true, signal: true })
@@ -108,7 +108,10 @@ class KeptRegistration implements Registration {
     else onAbort(signal, again)
   }
 
-  /** Never rejects. It also retries a refusal, such as a full store, because the caller cannot. */
+  /**
+   * Registers again after the lease was lost. It also retries error responses, such as a full store, because the caller
+   * cannot. Never rejects.
+   */
   async #registerAgain(): Promise<void> {
     if (this.#isOver()) return
     const { ports, outageLog } = this.#session.link.cluster

@@ -29,11 +29,11 @@ type Response = ResponseOf<'WatchKeys'>
 
 interface Poll {
   readonly sequence: number
-  /** The named watches, each with the revision that it asked for. */
+  /** The watches that the poll names, each with its requested revision. */
   readonly watches: ReadonlyMap<PolledWatch, number>
   readonly claims: readonly PolledClaim[]
   readonly session: PollSession
-  /** The revision that it asked for on behalf of the kept watches. */
+  /** The revision that the poll requested on behalf of the kept watches. */
   readonly afterRevision: number
 }
 
@@ -125,7 +125,10 @@ export class WatchPoller {
     this.#schedule()
   }
 
-  /** A revision of one cluster says nothing about another, so such a watch would miss changes. */
+  /**
+   * Fails the watches that began in a previous cluster. Revisions of different clusters are unrelated, so such a watch
+   * would miss changes.
+   */
   #failWatchesOfPreviousCluster(): void {
     const { generation } = this.#link.cluster
     if (generation === this.#generation) return

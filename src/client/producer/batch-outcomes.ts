@@ -100,7 +100,7 @@ export class BatchOutcomes {
     return this.#decide(queue, batch, one) && !hasNews
   }
 
-  /** Does with a batch what its answer says; returns whether the client should look for the leader again. */
+  /** Applies a partition's response to its batch. Returns whether the client should look up the leader again. */
   #decide(queue: PartitionQueue, batch: ProducerBatch, one: PartitionAnswer): boolean {
     const outcome = produceOutcome(one.errorCode)
     const error = (): ClientError =>
@@ -150,7 +150,8 @@ export class BatchOutcomes {
       return false
     let duplicates = batch
     if (named.size < batch.recordCount) {
-      // The leader would have recognized an earlier attempt that it has, and refuses one that is still on its way.
+      // The batch is not in the log: the leader would have recognized an earlier attempt that it has, and rejects one
+      // that is still in transit.
       batch.mayBeInLog = false
       const parts = splitBatch(batch, this.#ports.pool, this.#ports.codecs, (index) => !named.has(index))
       queue.replace(batch, ...parts)
@@ -188,7 +189,7 @@ export class BatchOutcomes {
     this.fail(queue, refused, conditionError(refused, one.errorMessage, this.#config.idempotent)!)
   }
 
-  /** No answer came; the request may have arrived all the same. */
+  /** Handles a batch that got no response. The request may still have reached the broker. */
   #unanswered(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
     const wasSent = !(error.cause instanceof ChannelError) || error.cause.wasSent
     batch.mayBeInLog ||= wasSent
@@ -206,7 +207,8 @@ export class BatchOutcomes {
       counters.bytes += batch.sizeBytes
     }
     batch.settle(baseOffset, appendTimeMs)
-    // An answer to the only attempt says that the broker has read all of it, so no socket still holds the memory.
+    // A response to the only attempt proves that the broker has read the whole batch, so no socket still holds the
+    // memory.
     this.#ports.onSettled(batch, this.#config.acks !== 0 && batch.attemptCount === 1)
   }
 

@@ -1,5 +1,6 @@
 /**
- * Splits a refused batch in two: into halves if it is too large, or into the records with a key conflict or a duplicate ID and the others.
+ * Splits a rejected batch in two: into halves if it is too large, or else into the records with a key conflict or a
+ * duplicate ID and the rest.
  */
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { decodeRecords } from '../../records/record-reader.ts'

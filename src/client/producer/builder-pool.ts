@@ -1,7 +1,8 @@
 /**
- * Batch builders with memory to reuse: pages new to a process are what sending costs most on some machines. Hot path.
+ * A pool of batch builders whose memory is reused. On some machines, touching new memory pages is the largest cost of
+ * sending. Hot path.
  *
- * Invariant: memory comes back only when no one can read it any more; who gives it back answers for that.
+ * Invariant: memory returns to the pool only when nothing can read it any more. The caller of `give` must ensure that.
  */
 import { BatchBuilder } from '../../records/batch-builder.ts'
 
@@ -15,7 +16,7 @@ export class BuilderPool {
   #spareBytes = 0
   readonly #initialBytes: number
 
-  /** @param initialBytes - Room that a new builder makes for its first record. */
+  /** @param initialBytes - The capacity that a new builder allocates for its first record. */
   constructor(initialBytes: number) {
     this.#initialBytes = initialBytes
   }

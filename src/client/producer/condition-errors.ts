@@ -39,7 +39,10 @@ export class KeyConflictError extends ClientError {
 
   /** Read the records below this offset, which are committed, decide again, and send with a `keyUnchangedSince` of at least this. */
   readonly retryOffset: number
-  /** True if the leader cannot tell, so the key may be unchanged or new. False if the key has such a record. */
+  /**
+   * True if the leader cannot determine the key's state, so the key may be unchanged or new. False if the key has such
+   * a record.
+   */
   readonly isUncertain?: boolean
 
   /** @hidden */
@@ -60,7 +63,7 @@ export class FencedError extends ClientError {
     brandErrorClass(this, 'FencedError')
   }
 
-  /** The refused token. */
+  /** The rejected token. */
   readonly token: number
 
   /** @hidden */
@@ -71,7 +74,7 @@ export class FencedError extends ClientError {
   }
 }
 
-/** @returns Null unless the broker's message refuses a condition. */
+/** @returns Null unless the broker's message reports a failed condition. */
 export function conditionError(
   batch: ProducerBatch,
   message: string | null,
@@ -91,7 +94,7 @@ export function conditionError(
     // An attempt that is still on its way meets a certain conflict too, but may reach a leader that knows more keys.
     return isIdempotent && keyConflict.isCertain ? error : unlessInDoubt(batch, error)
   }
-  // This is how earlier releases refuse any check that they do not know.
+  // Earlier releases reject any check that they do not know with this message.
   if (
     (batch.keys !== null || batch.hasIds) &&
     batch.token === NO_CONDITION &&
@@ -102,7 +105,10 @@ export function conditionError(
   return token === null ? null : unlessInDoubt(batch, new FencedError(batch, token))
 }
 
-/** The records that a key conflict names. A response has room for only so many; the others are named when they are sent again. */
+/**
+ * The records that a key conflict names. A response lists only a limited number; the rest are named when they are sent
+ * again.
+ */
 export function findKeyConflicts(
   { errorMessage, recordErrors }: PartitionAnswer,
   recordCount: number,

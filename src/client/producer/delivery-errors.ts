@@ -1,4 +1,6 @@
-/** Why a record or a batch was not delivered, in words that say whether it may be in the log. */
+/**
+ * The errors for a record or batch that was not delivered. Each message states whether the record may be in the log.
+ */
 import { ClientError, errorAt, locationOf } from '../client-error.ts'
 import type { OutageLog } from '../outage-log.ts'
 import type { PartitionQueue } from './partition-queue.ts'
@@ -20,7 +22,7 @@ export function deliveryTimedOut(
   )
 }
 
-/** How long a partition may take no records before that is told, in ms: a leader is replaced in less. */
+/** How long a partition may accept no records before that is reported, in ms. A leader is replaced in less time. */
 const TROUBLE_TOLD_AFTER_MS = 5_000
 
 /** Notes why a partition takes no records, and logs it if that lasts: a send reports nothing until its delivery timeout. */
@@ -41,7 +43,7 @@ export function noLeader({ topic, partition }: PartitionQueue): ClientError {
   return new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
 }
 
-/** An answer was lost, and with it what the broker knew. */
+/** The error for a batch whose response was lost, and whose outcome the broker can no longer confirm. */
 export function deliveryUnknown(batch: ProducerBatch, cause: ClientError | null): ClientError {
   const told = cause === null ? '' : `: ${cause.code}`
   return new ClientError(
@@ -56,7 +58,11 @@ export function describeBatch(batch: Pick<ProducerBatch, 'topic' | 'partition' |
   return `${what} to ${batch.topic}-${batch.partition}`
 }
 
-/** A record's time in line is over. @param isKnown - Its topic's partitions are known: it waited for room. */
+/**
+ * The error for a record that timed out before it entered a batch.
+ *
+ * @param isKnown - Whether its topic's partitions are known. If so, the record was waiting for buffer space.
+ */
 export function lineTimedOut(
   topic: string,
   isKnown: boolean,

@@ -11,11 +11,12 @@ import type { PartitionQueue } from './partition-queue.ts'
 const LOOKS_MAX = 64
 
 /**
- * Draws a partition, and takes the next one that is free from there on. The one just used comes last of these; when none is
- * free, the one drawn it is.
+ * Picks a random partition, and returns the first free partition from there on. The partition just used is chosen only
+ * if no other is free. If none is free, the random partition is returned.
  *
- * @param queues - Of all partitions.
- * @param count - Partitions that the topic has now, at least one; queues behind them are of one that had its name.
+ * @param queues - The queues of all partitions.
+ * @param count - The topic's current partition count, at least one. Further queues belong to a deleted topic of the
+ *   same name.
  * @param last - The partition just used, or -1.
  */
 export function drawPartition(

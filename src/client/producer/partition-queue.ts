@@ -1,23 +1,24 @@
 /**
- * The batches of one partition between `send` and acknowledgement: what may be sent next, and what an outcome means for
- * the order and the sequence numbers. A pure state machine: it knows no clock and no network.
+ * The batches of one partition between `send` and acknowledgement: which may be sent next, and what an outcome means
+ * for the order and the sequence numbers. A pure state machine: it uses no clock and no network.
  *
  *   open/closed ──take──> in flight ──acknowledged──> gone
  *                 ▲            │ retriable
  *                 └─ retries <─┘         (lowest order first, one at a time)
  *
  * Invariants, for an idempotent producer:
- * - Batches are numbered when they are first sent, without gaps; a batch keeps its numbers in every retry.
- * - While a batch is to be retried, nothing else of the partition is sent: retries leave one by one, in order, each after
- *   everything before it has an outcome. So a retry can neither overtake nor be overtaken.
- * - A batch follows one in flight only while the leader is sure to know the producer. A leader that does not know it takes any
- *   sequence (KIP-360), and so would take batch 2 after it has refused batch 1 for want of replicas. So the first batch under
- *   an identity is sent alone until it is acknowledged, and so is one after a long silence.
- * - A batch that failed for good leaves a gap that the broker would refuse for ever. Then the partition starts over at
- *   sequence 0 under a new epoch, once nothing is in flight. The new epoch also shuts out what of the old one may still
- *   lie in some socket.
- * - A batch that may be in the log is never renumbered, since the broker could not know it again: it gets its answer under
- *   its own numbers, or fails as unknown. So nothing is ever written twice.
+ * - Batches get sequence numbers when they are first sent, without gaps. A batch keeps its numbers in every retry.
+ * - While a batch awaits a retry, no other batch of the partition is sent. Retries are sent one by one, in order, each
+ *   after all earlier batches have an outcome. So a retry can neither overtake nor be overtaken.
+ * - A batch is pipelined behind another only while the leader is sure to know the producer. A leader that does not know
+ *   the producer accepts any sequence (KIP-360), and so would accept batch 2 after rejecting batch 1 for lack of
+ *   replicas. The first batch under an identity is therefore sent alone until it is acknowledged, and so is the first
+ *   after a long idle period.
+ * - A batch that has failed permanently leaves a sequence gap, which the broker would reject forever. The partition
+ *   then restarts at sequence 0 under a new epoch, once nothing is in flight. The new epoch also fences any requests of
+ *   the old epoch that are still in transit.
+ * - A batch that may be in the log is never renumbered, because the broker could not recognize it as a duplicate. It
+ *   gets a response under its own numbers, or fails with an unknown outcome. So nothing is ever written twice.
  *
  * @see KIP-98 for sequences, KIP-360 for starting over.
  */
@@ -31,15 +32,16 @@ import type { ProducerBatch, ProducerIdentity } from './producer-batch.ts'
 const SEQUENCE_COUNT = 0x8000_0000
 
 /**
- * How long after an acknowledgement the leader is taken to know the producer, in ms. Brokers remember a silent one for a day
- * unless there are too many, and whoever takes over learns of it from the log; to ask anew costs one round trip.
+ * How long after an acknowledgement the leader is assumed to know the producer, in ms. Brokers remember an idle
+ * producer for a day unless there are too many, and a new leader learns of it from the log. Confirming it again costs
+ * one round trip.
  */
 const KNOWN_MS = 60_000
 
 export interface TakeOptions {
   readonly nowMs: number
   readonly lingerMs: number
-  /** Somebody waits for everything to leave: a batch that could still grow is sent, too. */
+  /** Whether a flush is in progress. A batch that could still grow is then sent too. */
   readonly isFlushing: boolean
 }
 
@@ -57,7 +59,10 @@ export class PartitionQueue {
   #nextOrder = 0
   #identity: ProducerIdentity | null = null
   #nextSequence = 0
-  /** A number was lost for good, or the broker lost track: no new numbers under this identity. */
+  /**
+   * Whether a sequence number was lost permanently, or the broker has lost the producer's state. No new numbers are
+   * then assigned under this identity.
+   */
   #isBroken = false
   /** The leader knows the identity until then, on the monotonic clock; -Infinity before the first acknowledgement under it. */
   #knownUntilMs = -Infinity
@@ -79,9 +84,9 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether one more batch in flight would break what is promised of the order: from the oldest to the last that was sent, those
-   * included that have their outcome, a leader has to remember them all to know the oldest again. One connection never
-   * takes so many, but the leader may have moved while the last one is silent.
+   * Whether one more batch in flight would break the ordering guarantee. To recognize a retry of the oldest in-flight
+   * batch, a leader must remember every batch sent since, including those that already have an outcome. One connection
+   * never carries that many, but the leader may have moved while the previous one is unresponsive.
    */
   isFull({
     idempotent,
@@ -113,7 +118,7 @@ export class PartitionQueue {
   get needsIdentity(): boolean {
     if (this.#inFlight.length > 0 || this.isIdle) return false
     if (this.#identity === null) return true
-    // A head that may be in the log asks for its answer under the old numbers first.
+    // If the first retry may be in the log, it is resent under its old numbers first, to learn its outcome.
     return this.#isBroken && this.#retries[0]?.mayBeInLog !== true
   }
 
@@ -137,7 +142,7 @@ export class PartitionQueue {
     return this.#retries[0]?.createdAtMs ?? this.#fresh.peek()?.createdAtMs ?? Infinity
   }
 
-  /** Which topic has the name now: the leader of one that was made anew knows no producer. */
+  /** Records the topic's current ID. The leader of a recreated topic knows no producer. */
   belongsTo(topicId: string): void {
     if (topicId !== this.#topicId) this.#knownUntilMs = -Infinity
     this.#topicId = topicId
@@ -156,7 +161,7 @@ export class PartitionQueue {
       if (this.#isBroken) return null // `needsIdentity`, once nothing is in flight
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null
     } else if (this.#inFlight.length > 0 && batch.expectedOffset !== NO_CONDITION) {
-      return null // Without sequence numbers, the broker would append it after refusing its predecessor.
+      return null // Without sequence numbers, the broker would append it after rejecting its predecessor.
     }
     if (batch !== this.open || options.isFlushing) return batch
     if (options.lingerMs === 0) return this.#inFlight.length === 0 ? batch : null
@@ -212,9 +217,9 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether a batch that came before this one has no outcome, or failed: then its sequence could not fit, and the refusal
-   * says nothing about it. Not so for a batch that may be in the log once the numbers are broken: it was asked about by
-   * itself, and the broker does not know it.
+   * Whether an earlier batch has no outcome yet or has failed. This batch's sequence then could not fit, so its
+   * rejection is expected. The exception is a batch that may be in the log after the numbering broke: it was resent
+   * alone, and its rejection means that the broker does not know it.
    */
   hasGapBefore(batch: ProducerBatch): boolean {
     const isBefore = (other: ProducerBatch): boolean => other.order < batch.order
@@ -240,10 +245,10 @@ export class PartitionQueue {
   }
 
   /**
-   * Numbers everything that is to be retried anew, from 0 under `identity`.
+   * Renumbers all batches that await a retry, from 0 under `identity`.
    *
-   * @returns Batches that may be in the log behind one that is not: they cannot be numbered anew nor wait for an answer
-   *   that would come. They are dropped here; the caller fails them as unknown.
+   * @returns The batches that may be in the log and follow one that is not. They can neither be renumbered nor get a
+   *   conclusive response. They are dropped here, and the caller fails them with an unknown outcome.
    */
   startOver(identity: ProducerIdentity): readonly ProducerBatch[] {
     assert(

@@ -1,9 +1,9 @@
 /**
- * Which partition a record goes to: by its key, as Java's client chooses it, so that producers in all languages put a
- * key into the same partition.
+ * Chooses a record's partition by its key, as the Java client does, so that producers in all languages put a key into
+ * the same partition.
  *
- * Records without a key stick to one partition per batch: the producer does that, since it knows batches and which brokers
- * answer (keyless-partition.ts).
+ * Records without a key stick to one partition per batch. The producer chooses that partition, because it knows the
+ * batches and which brokers are responsive (keyless-partition.ts).
  */
 import { keyHash, partitionOfHash } from '../../bytes/key-hash.ts'
 

@@ -1,8 +1,8 @@
 /**
- * Records in line for one topic: for its partitions to be known, or for room. First come, first served; who has waited too
- * long, or was called off, fails.
+ * The records of one topic that are waiting for metadata or for buffer space, in call order. A send fails if it waits
+ * too long or is aborted.
  *
- * Invariant: everybody waits for the same time at most, so deadlines ascend along the line.
+ * Invariant: all sends have the same timeout, so deadlines ascend along the line.
  */
 import { Deque } from '../../base/deque.ts'
 import type { SendGroup } from './producer-batch.ts'
@@ -24,7 +24,10 @@ export interface Waiting<K, V> {
 }
 
 export class WaitingLine<K, V> {
-  /** Those who were called off stay until it is their turn: taking them out would cost a walk along the line. */
+  /**
+   * The waiting sends. An aborted send stays until it reaches the front, because removing it would require a linear
+   * search.
+   */
   readonly #line = new Deque<Waiting<K, V>>()
 
   get count(): number {
@@ -42,7 +45,7 @@ export class WaitingLine<K, V> {
     return count
   }
 
-  /** When the first in line gives up; Infinity without one. */
+  /** When the first waiting send times out; Infinity if there is none. */
   get deadlineMs(): number {
     return this.#line.peek()?.deadlineMs ?? Infinity
   }
@@ -59,7 +62,7 @@ export class WaitingLine<K, V> {
     this.#line.shift()
   }
 
-  /** Fails everybody. */
+  /** Fails all waiting sends. */
   failAll(error: Error): void {
     for (let waiting = this.#line.shift(); waiting !== undefined; waiting = this.#line.shift())
       failWaiting(waiting, error)
@@ -74,7 +77,7 @@ export class WaitingLine<K, V> {
     }
   }
 
-  /** What everybody in line waits for, failures made silent: they are told to the senders. */
+  /** The outcomes of all waiting sends. Their rejections are suppressed here, because the senders receive them. */
   outcomes(): readonly Promise<unknown>[] {
     const outcomes: Promise<unknown>[] = []
     for (let left = this.#line.count; left > 0; left--) {
@@ -100,7 +103,7 @@ export function recordsByTopic<K, V>({
   return byTopic
 }
 
-/** Gives up waiting for what has not entered a batch; harmless when that is nothing. */
+/** Fails the records of a send that have not entered a batch. It does nothing if there are none. */
 export function failWaiting<K, V>(waiting: Waiting<K, V>, error: Error): void {
   const { records, nextIndex, group, reject } = waiting
   if (nextIndex === records.length) return

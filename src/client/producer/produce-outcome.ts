@@ -1,6 +1,6 @@
 /**
- * What an answer to a batch means for it: a table from the protocol's errors, as pure functions, since the promise "once
- * and in order" rests on reading these right.
+ * Maps the error code of a Produce response to the outcome of a batch. These are pure functions, because the guarantee
+ * "once and in order" depends on interpreting the codes correctly.
  */
 import type { ErrorName } from '../../protocol/errors.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -18,9 +18,9 @@ export type ProduceOutcome =
   | { readonly kind: 'final'; readonly mayBeInLog: boolean }
 
 /**
- * Errors after which the batch of this very attempt is certainly not in the log. All others may come after the append: a
- * leader that lost its role, its disk or its patience while it waited for replicas answers NOT_LEADER_OR_FOLLOWER,
- * KAFKA_STORAGE_ERROR or REQUEST_TIMED_OUT for records that may well survive.
+ * The errors after which this attempt of the batch is certainly not in the log. Any other error may follow the append.
+ * A leader that loses its role or its disk, or times out, while it waits for replicas responds with
+ * NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR or REQUEST_TIMED_OUT for records that may well survive.
  */
 const NOT_IN_LOG: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'CORRUPT_MESSAGE',
@@ -52,8 +52,8 @@ const ABOUT_LEADER: ReadonlySet<ErrorName> = new Set<ErrorName>([
 ])
 
 /**
- * What a leader answers that is cut off from its followers. It may be one no more, and would be the last to know: it goes on
- * answering so for as long as it is asked.
+ * The errors of a leader that is cut off from its followers. It may have been replaced without knowing it, and would
+ * keep returning these errors to every retry.
  */
 const MAY_BE_CUT_OFF: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'NOT_ENOUGH_REPLICAS',
@@ -65,7 +65,7 @@ export function produceOutcome(errorCode: number): ProduceOutcome {
   const { name, retriable } = errorByCode(errorCode)
   switch (name) {
     case 'NONE':
-    case 'DUPLICATE_SEQUENCE_NUMBER': // written before, too long ago for the broker to tell where
+    case 'DUPLICATE_SEQUENCE_NUMBER': // Written before, too long ago for the broker to report the offset.
       return { kind: 'written' }
     case 'MESSAGE_TOO_LARGE':
     case 'RECORD_LIST_TOO_LARGE':
@@ -89,7 +89,7 @@ export function produceOutcome(errorCode: number): ProduceOutcome {
   }
 }
 
-/** Whether an answer to a produce or fetch request says that the client asked the wrong broker. */
+/** Whether the error of a Produce or Fetch response means that the request went to the wrong broker. */
 export function isAboutLeader(errorCode: number): boolean {
   return ABOUT_LEADER.has(errorByCode(errorCode).name)
 }

@@ -1,9 +1,9 @@
 /**
- * One produce request: batches by topic on their way out, and the parts of the answer for each of them on the way back.
- * Hot path per request: brokers answer in the order of the request, so what belongs together is found by place, and
- * searched for only where that fails.
+ * One Produce request: groups the outgoing batches by topic, and matches each part of the response to its batch. Hot
+ * path per request: brokers respond in the order of the request, so parts are matched by index, and searched for only
+ * if that fails.
  *
- * Invariant: at most one batch of a partition.
+ * Invariant: a request has at most one batch per partition.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
@@ -73,7 +73,7 @@ export class ProduceRequest {
     this.oldestAtMs = Math.min(this.oldestAtMs, batch.createdAtMs)
     if (topicId === ZERO_UUID) this.versionMax = LAST_VERSION_WITH_NAMES
     const one = { queue, batch, topicId }
-    // Most requests have one batch, and to push to an empty array makes room for 17.
+    // Most requests have one batch, and a push to an empty array allocates space for 17.
     if (this.#topics.length === 0) this.#topics = [{ name: queue.topic, topicId, sent: [one] }]
     else this.#topicOf(queue.topic, topicId).sent.push(one)
   }
@@ -97,7 +97,7 @@ export class ProduceRequest {
     return { transactionalId, acks, timeoutMs, topicData: this.#topics.map(topicDataOf) }
   }
 
-  /** Calls `visit` for every batch with what the answer says of it; null where it leaves the batch out. */
+  /** Calls `visit` for every batch with its part of the response, or with null if the response omits the batch. */
   match(answer: ProduceAnswer, visit: (sent: SentBatch, one: PartitionAnswer | null) => void): void {
     const { responses } = answer
     for (let place = 0; place < this.#topics.length; place++) {
@@ -128,7 +128,7 @@ function framingBytesOf({ topic }: ProducerBatch): number {
   return BATCH_FRAMING_BYTES + topic.length
 }
 
-/** The element that is wanted: the one in that place, or wherever it is. */
+/** Finds the element that matches `key`. It tries the index `place` first, and then searches. */
 function pick<T, K>(
   items: readonly T[],
   place: number,

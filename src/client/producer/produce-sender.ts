@@ -1,14 +1,16 @@
 /**
- * Sends the batches of a producer: gathers once a turn what may leave, one request per broker, keeps the number of
- * requests in flight, and hands each response to `BatchOutcomes`. Order and numbers are `PartitionQueue`'s.
+ * Sends a producer's batches. Once per event loop turn, it gathers the sendable batches into one request per broker. It
+ * limits the requests in flight, and passes each response to `BatchOutcomes`. `PartitionQueue` decides the order and
+ * the sequence numbers.
  *
  * Hot path per request, not per record.
  *
  * Invariants:
- * - What is sent on one connection is sent without an await between choosing a batch and handing it to the connection, so
- *   that batches of a partition reach the broker in the order chosen.
- * - Who waits for a batch hears of it when its delivery time is over at the latest. A batch that is in flight then stays so until
- *   its request ends, and what that says of it still counts: its numbers leave no gap if it was written.
+ * - There is no await between choosing a batch and passing it to the connection, so a partition's batches reach the
+ *   broker in the chosen order.
+ * - A batch's senders get its outcome no later than its delivery timeout. A batch that is in flight then stays in
+ *   flight until its request ends, and the response still counts: if the batch was written, its sequence numbers leave
+ *   no gap.
  */
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import type { Codec } from '../../records/compression/codec.ts'
@@ -27,7 +29,10 @@ import { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
 import { BatchOutcomes, NO_OFFSET } from './batch-outcomes.ts'
 
-/** Share of the request's time-out that the broker may wait for replicas: its answer must arrive before we give up. */
+/**
+ * The fraction of the request timeout for which the broker may wait for replicas. Its response must arrive before the
+ * request times out.
+ */
 const ACK_WAIT_SHARE = 0.8
 const WIRE_ACKS = { all: -1, 1: 1, 0: 0 } as const
 
@@ -62,7 +67,7 @@ export class ProduceSender {
   readonly #identities: IdentitySource
   /** Compresses; set before the first batch is added, and loaded in the set of codecs. */
   codec: Codec | null = null
-  /** Somebody waits for everything to leave. */
+  /** Whether a flush is in progress. */
   isFlushing = false
   /** Set before a transactional producer adds a batch. */
   transaction: SenderTransaction | null = null
@@ -83,8 +88,9 @@ export class ProduceSender {
   readonly #alarm: Alarm
 
   /**
-   * @param onSettled - Gives back the room of a batch, and its memory if nobody reads it any more.
-   * @param onHeldUp - Something waits for the partition's leader longer than it should: what may go elsewhere had better.
+   * @param onSettled - Releases a batch's buffer space, and its memory if nothing reads it any more.
+   * @param onHeldUp - Called when the partition's leader is slower than expected, so that records without a key can go
+   *   to another partition.
    */
   constructor(
     cluster: Cluster,
@@ -128,7 +134,10 @@ export class ProduceSender {
     })
   }
 
-  /** Whether what is added to the queue now will soon leave: its leader is known, has room for requests and answers them. */
+  /**
+   * Whether a record that is added to the queue now will be sent soon: its leader is known, can take another request,
+   * and is responsive.
+   */
   readonly isFree = (queue: PartitionQueue): boolean => {
     const target = this.#routeOf(queue)?.target
     if (target === undefined || queue.isRetrying || queue.isFull(this.#config)) return false
@@ -139,7 +148,12 @@ export class ProduceSender {
     return false
   }
 
-  /** What the cluster knows has changed. @param hasForgotten - Queues were given up: their partitions know the numbers in use. */
+  /**
+   * Called after a metadata change.
+   *
+   * @param hasForgotten - Whether queues were discarded. A new epoch is then needed, because their brokers may still
+   *   know the old sequence numbers.
+   */
   learned(hasForgotten: boolean): void {
     if (hasForgotten) this.#identities.after(this.#identities.current)
     this.#routes.clear()
@@ -147,7 +161,7 @@ export class ProduceSender {
     this.schedule()
   }
 
-  /** Whether it is asking for a producer ID, which only `close` stops. */
+  /** Whether a request for a producer ID is in progress. Only `close` stops it. */
   get isAcquiring(): boolean {
     return this.#isAcquiring
   }
@@ -324,7 +338,8 @@ export class ProduceSender {
       const version = ready.version('Produce', versionMax)
       if (acks === 0) {
         ready.channel.send('Produce', version, body)
-        // What the connection took counts as delivered, at an offset that nobody will tell.
+        // Batches that the connection has accepted count as delivered. Their offsets stay unknown, because no response
+        // follows.
         request.forEach(({ queue, batch }) => this.#outcomes.written(queue, batch, NO_OFFSET, NO_OFFSET))
       } else {
         const sentAtMs = this.#cluster.ports.clock.monotonicMs()
@@ -338,7 +353,7 @@ export class ProduceSender {
     }
   }
 
-  /** A request has its answer, or will have none. */
+  /** Called when a request has received its response or has failed. */
   readonly #finished = (
     unanswered: UnansweredRequest,
     answer: ProduceAnswer | null,
@@ -402,10 +417,12 @@ export class ProduceSender {
     this.#outcomes.fail(queue, batch, error)
   }
 
-  /** Fails everything that waits to be sent; what is in flight gets its answer. */
+  /** Fails all batches that are waiting to be sent. Batches in flight still get their responses. */
   failAll(error: Error): void {
     const queues = [...this.#active]
-    this.#active.clear() // before: what fails makes room, and who waited for that has a queue with something to send again
+    // Clear first: failing a batch frees buffer space, and the records that waited for it make their queues active
+    // again.
+    this.#active.clear()
     for (const queue of queues) for (const batch of queue.unsent()) this.#outcomes.fail(queue, batch, error)
   }
 }

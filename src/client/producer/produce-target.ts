@@ -1,8 +1,7 @@
 /**
- * A broker as one producer uses it: what was sent to it and is not answered, and whether it keeps its producer waiting.
- * Hot path per request.
+ * A producer's state for one broker: its requests in flight, and whether it is slow to respond. Hot path per request.
  *
- * Invariant: every request that was handed to the connection is in `unanswered` until its outcome was told.
+ * Invariant: every request that was passed to the connection is in `unanswered` until its outcome has been reported.
  */
 import type { ResponseHandler } from '../../rpc/client-channel.ts'
 import type { BrokerLink, ReadyLink } from '../cluster/broker-link.ts'
@@ -16,9 +15,11 @@ export class ProduceTarget {
   readonly unanswered: UnansweredRequest[] = []
   /** None of the batches in flight without an outcome was begun before, on the monotonic clock. */
   oldestAtMs = Infinity
-  /** When the attempt to connect began that is under way, on the monotonic clock; Infinity: there is none. */
+  /** When the current connection attempt began, on the monotonic clock; Infinity if there is none. */
   connectingSinceMs = Infinity
-  /** It has let something wait for `HEDGE_PATIENCE_MS`, and has said nothing since. */
+  /**
+   * Whether a request or connection attempt has waited for `HEDGE_PATIENCE_MS`, and the broker has not responded since.
+   */
   isLate = false
   unwatch: () => void = () => undefined
 
@@ -26,7 +27,7 @@ export class ProduceTarget {
     this.link = link
   }
 
-  /** When it is late unless it says something before, on the monotonic clock; Infinity: it owes nothing. */
+  /** When the broker becomes late unless it responds first, on the monotonic clock; Infinity if nothing is pending. */
   get lateAtMs(): number {
     const sinceMs = this.unanswered[0]?.sentAtMs ?? this.connectingSinceMs
     return sinceMs + HEDGE_PATIENCE_MS
@@ -43,10 +44,10 @@ export class ProduceTarget {
   }
 
   /**
-   * Tells those who wait for a batch in flight when its delivery time is over. The batch stays where it is: what its request
-   * comes to decides about the numbers behind it.
+   * Fails the sends of in-flight batches whose delivery timeout has passed. Such a batch stays in flight, because its
+   * response decides whether the sequence numbers after it are valid.
    *
-   * @returns When to look again at the latest, on the monotonic clock.
+   * @returns The latest time for the next check, on the monotonic clock.
    */
   expire(nowMs: number, deliveryTimeoutMs: number): number {
     if (nowMs < this.oldestAtMs + deliveryTimeoutMs) return this.oldestAtMs + deliveryTimeoutMs

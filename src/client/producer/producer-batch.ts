@@ -1,10 +1,10 @@
 /**
- * Records of one partition on their way: built, sent as one record batch, perhaps sent again, settled together.
+ * A batch of records for one partition. They are sent as one record batch, perhaps retried, and settled together.
  *
- * Hot path: a record costs what `BatchBuilder.append` costs, plus a small object when somebody waits for it alone.
+ * Hot path: a record costs one `BatchBuilder.append`, plus a small object if a caller awaits that single record.
  *
- * Invariants: records are appended until the batch is sealed and never after; who waits is told once, by the first `settle` or
- * `fail`, and the batch may still be in flight then.
+ * Invariants: records are appended only until the batch is sealed. Each waiting caller is notified once, by the first
+ * `settle` or `fail`, and the batch may still be in flight then.
  */
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
@@ -18,7 +18,7 @@ import {
 } from '../../records/append-conditions.ts'
 import type { Original } from '../../records/record-ids.ts'
 
-/** Who a batch is numbered by; the sequence counts per partition. */
+/** The producer ID and epoch under which a batch is numbered. Sequence numbers count per partition. */
 export interface ProducerIdentity {
   readonly producerId: number
   readonly producerEpoch: number
@@ -71,7 +71,10 @@ export class SendGroup {
   }
 }
 
-/** Who waits for one record alone. A list of these takes less memory than arrays of their parts: most batches have one. */
+/**
+ * A caller that awaits a single record. A linked list of these takes less memory than parallel arrays, because most
+ * batches have only one.
+ */
 interface Waiter {
   readonly index: number
   readonly timestamp: number
@@ -107,7 +110,7 @@ export class ProducerBatch {
   mayBeInLog = false
   /** Why the last attempt came to nothing. */
   lastFailure: ClientError | null = null
-  /** Who waited was told. */
+  /** Whether the waiting callers have been notified. */
   hasOutcome = false
   hasFailed = false
   /** The offset that its first record must get, and the fencing token of all its records. */
@@ -150,7 +153,7 @@ export class ProducerBatch {
     )
   }
 
-  /** Notes who waits for the record with this index alone. */
+  /** Registers a caller that awaits only the record with this index. */
   awaitOne(
     index: number,
     timestamp: number,
@@ -182,10 +185,10 @@ export class ProducerBatch {
   }
 
   /**
-   * Tells everybody that the records are in the log.
+   * Notifies all waiting callers that the records are in the log.
    *
-   * @param baseOffset - Offset of the first record, -1 if unknown.
-   * @param appendTimeMs - The topic's append time, -1 if it keeps the records' own.
+   * @param baseOffset - The offset of the first record; -1 if it is unknown.
+   * @param appendTimeMs - The log append time; -1 if the topic keeps the records' own timestamps.
    */
   settle(baseOffset: number, appendTimeMs: number): void {
     if (this.hasOutcome) return

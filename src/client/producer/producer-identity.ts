@@ -1,10 +1,12 @@
 /**
- * The identity of an idempotent producer: an id that the cluster hands out and an epoch that the producer raises itself
- * when a partition has to start over (KIP-360; without transactions no broker needs to be asked for that).
+ * The identity of an idempotent producer: an ID that the cluster issues, and an epoch that the producer raises itself
+ * when a partition has to restart its sequence numbers (KIP-360). Without transactions, raising the epoch needs no
+ * request.
  *
  * Invariants:
- * - An (id, epoch) pair that `current` has left is never current again.
- * - An id is used only in the cluster that issued it. Another cluster would take its batches for another producer's duplicates.
+ * - An (ID, epoch) pair that `current` has left is never current again.
+ * - An ID is used only in the cluster that issued it. Another cluster would mistake its batches for another producer's
+ *   duplicates.
  */
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -15,7 +17,7 @@ import type { ProducerIdentity } from './producer-batch.ts'
 
 /** Epochs are int16; past the last one a new id is needed. */
 const EPOCH_MAX = 0x7fff
-/** Only transactions have a time-out; the field is there all the same. */
+/** The transaction timeout of a producer without transactions. The request requires the field anyway. */
 const NO_TRANSACTION_TIMEOUT_MS = 0x7fff_ffff
 
 export class IdentitySource {
@@ -47,23 +49,23 @@ export class IdentitySource {
     return this.#current
   }
 
-  /** Gives the id up if it is still in use: a broker has seen a later epoch of it. */
+  /** Discards the producer ID if it is still in use, because a broker has seen a later epoch of it. */
   abandon(identity: ProducerIdentity | null): void {
     if (identity !== null && this.#current?.producerId === identity.producerId) this.#current = null
   }
 
   /**
-   * Asks the cluster for an id, as often as it takes.
+   * Requests a producer ID, and retries until it gets one.
    *
-   * @throws {ClientError} What is final: `CLIENT_UNSUPPORTED_BY_BROKER`, `CLIENT_CLOSED`, authorization, a cluster that
-   *   was never reached.
+   * @throws {ClientError} A non-retriable error: `CLIENT_UNSUPPORTED_BY_BROKER`, `CLIENT_CLOSED`, an authorization
+   *   error, or a cluster that was never reached.
    */
   acquire(): Promise<void> {
     this.#acquiring ??= this.#acquire().finally(() => (this.#acquiring = null))
     return this.#acquiring
   }
 
-  /** Stops asking; `acquire` fails with `CLIENT_ABORTED`. */
+  /** Stops requesting a producer ID. `acquire` then fails with `CLIENT_ABORTED`. */
   close(): void {
     this.#closing.abort()
   }

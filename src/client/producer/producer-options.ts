@@ -1,4 +1,4 @@
-/** What a producer is given and gives back, and its options with their defaults. */
+/** A producer's records, results and options, with their defaults. */
 import type { Unchecked } from '../unchecked.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 import type { CodecName } from '../../records/compression/codec.ts'

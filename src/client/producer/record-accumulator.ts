@@ -1,13 +1,14 @@
 /**
  * Puts a producer's records into batches by partition, and queues those that must wait for metadata or buffer space.
  *
- * Hot path: `sendAll` costs a record the look-up of its topic, the choice of a partition and its encoding into the open
- * batch; `send` one promise more. Batches leave at the end of the turn, so what a loop sends goes together.
+ * Hot path: with `sendAll`, a record costs the lookup of its topic, the choice of a partition, and its encoding into
+ * the open batch. `send` adds one promise. Batches are sent at the end of the event loop turn, so the records of one
+ * loop are sent together.
  *
  * Invariants:
- * - Records of one topic enter their partitions in the order of the calls; those that must wait (for metadata, for room)
- *   wait in line, and later ones behind them.
- * - Bytes in batches stay within `bufferBytesMax`, but for the one record that is larger than that alone.
+ * - Records of one topic enter their partitions in the order of the calls. Records that must wait for metadata or
+ *   buffer space wait in line, and later records wait behind them.
+ * - Bytes in batches stay within `bufferBytesMax`, except for a single record that is larger than that by itself.
  */
 import { logGetterWarnings } from '../../base/stored-getters.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -35,7 +36,7 @@ import type { SendConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 import { keyPartitioner } from './partitioner.ts'
 
-/** Room that a batch begins with, in bytes; it doubles from there, and its memory is used again. */
+/** The initial capacity of a batch, in bytes. It doubles from there, and its memory is reused. */
 const INITIAL_BATCH_BYTES = 16 * 1024
 
 export class RecordAccumulator<K, V> {
@@ -47,7 +48,7 @@ export class RecordAccumulator<K, V> {
   /** Null while it encodes a record, whose serializers and partitioner may send others meanwhile. */
   #encoder: RecordEncoder<K, V> | null
   readonly #slots = new Map<string, TopicSlot<K, V>>()
-  /** Topics in whose line somebody waits for room, in turn. */
+  /** The topics with records that are waiting for buffer space, in the order in which they are served. */
   readonly #crowded = new Set<TopicSlot<K, V>>()
   #bufferedBytes = 0
   /** What no record can be sent without: a codec that loads. */
@@ -257,7 +258,7 @@ export class RecordAccumulator<K, V> {
   #queueUpByTopic(waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
     for (const [topic, records] of recordsByTopic(waiting))
       this.#queueUp(this.#slot(topic), { ...waiting, records, nextIndex: 0 }, signal)
-    this.#admit() // those whose topic has nobody to wait for
+    this.#admit() // Admit the records whose topics need not wait.
   }
 
   #queueUp(slot: TopicSlot<K, V>, waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
@@ -287,7 +288,7 @@ export class RecordAccumulator<K, V> {
     if (nextMs < Infinity) this.#watchLines(nextMs)
   }
 
-  /** One timer for all lines: all who wait have the same time, so the first to come is the first to go. */
+  /** Sets the one timer for all lines. All sends have the same timeout, so the earliest send expires first. */
   #watchLines(atMs: number): void {
     if (this.#cancelLineTimer !== null) return
     const { clock } = this.#cluster.ports
@@ -304,7 +305,8 @@ export class RecordAccumulator<K, V> {
     const deadlineMs = this.#lineDeadlineMs()
     this.#cluster
       .topic(slot.name, { mayCreate: mayCreateTopics, deadlineMs })
-      .finally(() => (slot.isLookingUp = false)) // first: who hears that it failed may send again at once
+      // Clear the flag first, because a caller that is notified of the failure may send again at once.
+      .finally(() => (slot.isLookingUp = false))
       .then(
         () => {
           this.#updateQueues(slot)
@@ -353,7 +355,8 @@ export class RecordAccumulator<K, V> {
       else if (mayForget && slot.partitionCount === 0) hasForgotten = this.#slots.delete(slot.name)
     }
     this.#sender.learned(hasForgotten)
-    this.#admit() // those who waited for room when their topic was gone for a while
+    // Admit the records that were waiting for buffer space while their topic was temporarily missing.
+    this.#admit()
   }
 
   /** Keeps the topic in use, and finds batches that wait for a topic or a partition that will not come back by itself. */
@@ -382,13 +385,15 @@ export class RecordAccumulator<K, V> {
         this.#sender.fail(queue, batch, partitionGone(batch, slot.partitionCount))
   }
 
-  /** Lets in those in line, a topic after the other, while there is room. */
+  /** Moves waiting records into batches, one topic after another, while there is buffer space. */
   #admit(): void {
-    // Within a serializer, whoever waits is let in later: perhaps it is the very record that is first in line.
+    // During a serializer call, waiting records are admitted later: the record being serialized may be the first in
+    // line.
     if (this.#preparing !== null || this.#isClosed || this.#encoder === null) return
     for (const slot of this.#crowded) {
       if (slot.partitionCount === 0) {
-        this.#crowded.delete(slot) // until the topic is there: not for those who came before it was gone is it created anew
+        // Skip the topic until it exists. It is not recreated for records that were sent before its deletion.
+        this.#crowded.delete(slot)
         continue
       }
       for (let waiting = slot.line.peek(); waiting !== undefined; waiting = slot.line.peek()) {
@@ -398,7 +403,7 @@ export class RecordAccumulator<K, V> {
       }
       this.#crowded.delete(slot)
       if (slot.line.count === 0 || this.#awaitsPartition(slot)) continue
-      this.#crowded.add(slot) // behind the others
+      this.#crowded.add(slot) // Move the topic behind the other waiting topics.
       return
     }
   }

@@ -11,7 +11,7 @@ import { isConsumedCondition } from '../consumed-conditions.ts'
 import type { ForwardedRecord, HeadersInput, ProducerConfig, SendableRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
 
-/** Room for text that an encoder begins with, in bytes; it grows with the largest text seen. */
+/** The initial size of an encoder's text buffer, in bytes. It grows with the largest text seen. */
 const SCRATCH_BYTES = 1024
 
 /** Framing of a record without headers: length 5, attributes 1, timestamp 10, offset 5, two lengths 5 each, count 1. */

@@ -1,7 +1,7 @@
 /**
- * Puts the conditions of a send into batches. The broker refuses a batch as a whole, so records share one only if they have the same
- * token, and either no other condition, consecutive expected offsets, or conditions on different keys. A key conflict names its records,
- * and the others are sent again. Records with IDs share batches in the same way.
+ * Puts the conditions of a send into batches. The broker rejects a batch as a whole, so records share one only if they
+ * have the same token, and either no other condition, consecutive expected offsets, or conditions on different keys. A
+ * key conflict names its records, and the other records are sent again. Records with IDs share batches in the same way.
  */
 import {
   EXPECTED_OFFSET_HEADER,

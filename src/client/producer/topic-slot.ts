@@ -1,7 +1,8 @@
 /**
- * A topic as a producer uses it: the queues of its partitions, and who waits for it.
+ * A producer's state for one topic: the queues of its partitions, and the records that are waiting to enter them.
  *
- * Invariant: a partition's queue stays, with its batches and numbers, while the topic is there or anything waits for it.
+ * Invariant: a partition's queue is kept, with its batches and sequence numbers, while the topic exists or any record
+ * waits for it.
  */
 import { PartitionQueue } from './partition-queue.ts'
 import { WaitingLine } from './pending-records.ts'
@@ -10,11 +11,14 @@ export class TopicSlot<K, V> {
   readonly name: string
   /** By partition; empty until the topic is known. */
   readonly queues: PartitionQueue[] = []
-  /** Partitions that the topic has: fewer than queues once it was deleted and created anew with fewer, 0 while it is gone. */
+  /**
+   * The topic's partition count; 0 while the topic is missing. It is less than the number of queues if the topic was
+   * recreated with fewer partitions.
+   */
   partitionCount = 0
   /** Where records without a key go, for one batch at a time; -1: to be drawn. */
   stickyPartition = -1
-  /** Who waits for metadata or room. */
+  /** The sends that are waiting for metadata or buffer space. */
   readonly line = new WaitingLine<K, V>()
   isLookingUp = false
   /** A lookup is finding out whether the batches beyond `partitionCount` can ever be sent. @internal */

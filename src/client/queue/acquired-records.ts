@@ -1,9 +1,9 @@
 /**
- * Turns one partition of a ShareFetch response into leases. The response holds whole batches, of which only the offsets in
- * `acquiredRecords` belong to this worker. Data plane.
+ * Converts one partition of a ShareFetch response into leases. The response contains whole batches, but only the
+ * offsets in `acquiredRecords` are locked for this worker. Data plane.
  *
- * Invariant: every acquired offset is in exactly one lease. An offset counts as a gap, which the broker never delivers again,
- * only if all batches were readable.
+ * Invariant: every acquired offset is in exactly one lease. An offset without a record is acknowledged as a gap, which
+ * the broker never delivers again, only if all batches were readable. Otherwise it is released.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
@@ -17,9 +17,9 @@ import type { SharePartition, Verdict } from './lease.ts'
 export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
 
 export interface Acquired {
-  /** In offset order. Those without a record have their verdict already. */
+  /** The leases, in offset order. A lease without a record already has its verdict: gap or release. */
   readonly leases: readonly Lease[]
-  /** Why some records are unreadable: `CLIENT_CORRUPT_BATCH` or `CLIENT_CODEC_UNAVAILABLE`. */
+  /** The error that made some records unreadable (`CLIENT_CORRUPT_BATCH` or `CLIENT_CODEC_UNAVAILABLE`), or null. */
   readonly error: ClientError | null
 }
 
@@ -78,7 +78,8 @@ async function decode(
     while (!chunk.isRead && chunk.nextOffset <= lastOffset) {
       const codec = chunk.findMissingCodec(codecs)
       if (codec !== null) await codecs.load(codec)
-      // A batch can hold thousands of records, of which a fetch acquires a few.
+      // Decode only up to the last acquired offset. A batch can hold thousands of records, of which a fetch acquires a
+      // few.
       for (const record of chunk.read(RAW, codecs, lastOffset + 1 - chunk.nextOffset)) records.push(record)
     }
     return { records, error: null }

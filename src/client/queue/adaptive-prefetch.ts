@@ -1,13 +1,17 @@
 /**
- * How many records a worker acquires ahead in a queue with `adaptivePrefetch`. A fetch costs a synced write, which dwarfs a handler of a
+ * Decides how many records a worker acquires beyond its `concurrency`, in a queue with `adaptivePrefetch`. Prefetching
+ * helps short handlers, because each fetch costs the broker a synced write, which takes far longer than a handler of a
  * millisecond. Data plane.
  *
- * Invariant: while the event loop runs, such a record is kept from other workers for at most `HOLD_MS`.
+ * Invariant: unless the event loop is blocked, a prefetched record that has not started is withheld from other workers
+ * for at most `HOLD_MS`.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
 const RECORDS_MAX = 128
-/** The count doubles if the handlers finish a fetch within this time, in ms, and halves otherwise. */
+/**
+ * The prefetch count doubles if the handlers finish the records of a fetch within this many ms, and halves otherwise.
+ */
 const QUICK_MS = 10
 const HOLD_MS = 100
 
@@ -15,9 +19,12 @@ export class AdaptivePrefetch {
   readonly #clock: Clock
   readonly #returnWaiting: () => void
   #count = 0
-  /** Null while the handlers are idle, or after they proved slow. */
+  /**
+   * The running measurement, from acquiring records until the handlers are idle. Null while they are idle, and after
+   * `HOLD_MS` has expired.
+   */
   #round: { readonly startMs: number; readonly cancel: Cancel } | null = null
-  /** The queue's setting, from the last fetch. */
+  /** The queue's `adaptivePrefetch` setting, as the last ShareFetch response reported it. */
   isEnabled = false
 
   constructor(clock: Clock, returnWaiting: () => void) {

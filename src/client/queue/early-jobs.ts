@@ -1,11 +1,14 @@
-/** Warns of jobs whose not-before header had no effect. Data plane. */
+/**
+ * Logs a warning when a job's not-before header failed to delay it: the header is malformed, or the job arrived early.
+ * Data plane.
+ */
 import { NOT_BEFORE_HEADER, notBeforeOf, TIME_MS_MIN } from '../../records/not-before.ts'
 import type { ClientPorts } from '../client-options.ts'
 import type { QueueRecord } from './queue-options.ts'
 
-/** Allows for a worker's clock that is behind the broker's, in ms. */
+/** How early a job may arrive without a warning, in ms. It allows for a worker's clock that is behind the broker's. */
 const CLOCK_MARGIN_MS = 1000
-/** The pause between warnings of one cause, in ms. */
+/** The minimum time between two warnings with the same cause, in ms. */
 const REPEAT_MS = 60_000
 
 const MALFORMED = `its ${NOT_BEFORE_HEADER} header is not a whole number of ms since 1970. Send it with the notBefore option`
@@ -16,7 +19,7 @@ const EARLY =
 export class EarlyJobs {
   readonly #ports: ClientPorts
   readonly #group: string
-  /** By cause, on the monotonic clock. */
+  /** The earliest time of the next warning for each cause, on the monotonic clock. */
   readonly #quietUntilMs = new Map<string, number>()
 
   constructor(ports: ClientPorts, group: string) {

@@ -1,56 +1,71 @@
 /**
- * Decides which of a worker's sessions may acquire how many records. It does no I/O. Data plane.
+ * Divides a worker's free capacity among its share sessions (one per broker). It does no I/O. Data plane.
+ *
+ * - A slot is capacity for one record.
+ * - A grant allows one fetch to acquire a number of records.
+ * - A suspect is a record that the broker has flagged because it may have crashed other workers.
  *
  * Invariants:
- * - The records that the worker holds and those that its fetches may acquire are at most `concurrency + prefetch`.
- * - A worker that may be given a suspect, a record that may have crashed other workers, holds and acquires nothing else.
+ * - The records that the worker holds, plus those that its fetches may acquire, are at most `concurrency + prefetch`.
+ * - A worker that may receive a suspect holds and acquires no other record.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
- * - After a suspect, other records get as much time as it took, if there are any.
+ * - After a suspect, other records get as much time as the suspect took, if there are any.
  *
- * The first two are given up for a fetch that is overdue: a broker that hangs must not stop the work on the others.
+ * The first two invariants are waived for a fetch that is overdue, because a broker that hangs must not stop the work
+ * on other brokers.
  *
- * A fetch costs a replicated write however few records it acquires, and so does an acknowledgement that no fetch carries. So while
- * the handlers finish at once, a few slots are not divided: the first session in line takes a turn, in which it alone gets them.
- * A session whose broker is much slower than another's takes none, because it would set the pace of the whole worker.
+ * A fetch costs a replicated write however few records it acquires, and so does an acknowledgement that is sent without
+ * a fetch. So while the handlers finish quickly, a small number of slots is not divided. Instead, the first waiting
+ * session takes a turn: a series of fetches in which it alone gets all slots. A session whose broker is much slower
+ * than another's takes no turn, because it would slow down the whole worker.
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
 
-/** How long a fetch keeps its slots from other sessions, in ms. */
+/** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
 const GRANT_MS = 3_000
 /**
- * How long the worker takes no records so that it can become empty for a suspect, in ms. If that is not enough, it works as long
- * again and then pauses twice as long.
+ * How long the worker stops acquiring records so that it becomes empty and can take a suspect (a record that may crash
+ * workers), in ms. If that is not enough, it works for the same time again, and then pauses for twice as long.
  */
 const FIRST_PAUSE_MS = 5_000
 const PAUSE_MS_MAX = 3_600_000
-/** The fetches of a turn. A record waits for as many at each other broker that has a backlog. A change of turn costs two writes. */
+/**
+ * The maximum number of consecutive fetches in one session's turn. A record may wait for this many fetches at each
+ * other broker with a backlog. Changing the turn costs two writes.
+ */
 const TURN_FETCHES = 16
-/** More slots than this are always divided: each share is then worth a write, and the fetches overlap with the handlers. */
+/**
+ * With more free slots than this, the slots are always divided among the sessions. Each share is then worth the write
+ * that a fetch costs, and fetches overlap with the handlers.
+ */
 const TURN_RECORDS_MAX = 64
-/** A broker is slow if its last fetch took this many times as long as another's, plus a margin for jitter in ms. */
+/**
+ * A broker counts as slow if its last fetch took `SLOW_FACTOR` times as long as another broker's, plus `SLOW_MARGIN_MS`
+ * for jitter.
+ */
 const SLOW_FACTOR = 3
 const SLOW_MARGIN_MS = 5
 
 export interface SlotHost {
-  /** Free places among the handlers and the prefetched records. */
+  /** How many more records the worker can take, for its handlers and its prefetch. */
   demand(): number
-  /** Whether no handler runs or waits. */
+  /** Whether no handler is running and no record is waiting for one. */
   isIdle(): boolean
-  /** Unsettled leases. */
+  /** The number of leases that are not settled yet. */
   leaseCount(): number
-  /** A session that was turned away may succeed now. */
+  /** Wakes the sessions, because a session that was denied a grant may get one now. */
   wake(): void
 }
 
 export interface Grant {
   readonly recordsMax: number
   readonly isAlone: boolean
-  /** Monotonic. */
+  /** When the grant expires, on the monotonic clock. */
   readonly endsAtMs: number
 }
 
-/** Only its identity is used. */
+/** A share session. Only its object identity is used here. */
 type Session = object
 
 export class FetchSlots {
@@ -59,16 +74,16 @@ export class FetchSlots {
   readonly #alarm: Alarm
   readonly #grants = new Map<Session, Grant>()
   readonly #waiting = new Set<Session>()
-  /** Their brokers have a suspect. */
+  /** The sessions whose brokers have a suspect waiting: a record that may have crashed other workers. */
   readonly #withSuspect = new Set<Session>()
   /** How long each session held its last grant, in ms. */
   readonly #fetchMs = new Map<Session, number>()
   #turn: { readonly session: Session; fetchCount: number } | null = null
   #holdsSuspect = false
   #suspectSinceMs = 0
-  /** Until then, no suspect is taken while there are other records. */
+  /** Until this time, ordinary records take precedence over suspects. On the monotonic clock. */
   #othersUntilMs = 0
-  /** Their brokers may have other records. */
+  /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
   readonly #withOthers = new Set<Session>()
   #pauseMs = FIRST_PAUSE_MS
   #pauseEndMs = 0
@@ -89,12 +104,13 @@ export class FetchSlots {
   }
 
   /**
-   * A session that gets null waits in line until it is woken. It must `withdraw` before it does anything else.
+   * Requests a grant of slots for a session's next fetch.
    *
-   * @param want.hasRecords - Whether it would fetch even without a suspect.
-   * @param want.hasBacklog - Whether its last fetch got all that it asked for.
-   * @param want.settlingCount - The leases that the fetch would acknowledge.
-   * @returns 'unneeded' if the session has no reason to acquire.
+   * @param want.hasRecords - Whether the session would fetch even if its broker had no suspect.
+   * @param want.hasBacklog - Whether its last fetch acquired as many records as it requested.
+   * @param want.settlingCount - The number of leases that the fetch would acknowledge.
+   * @returns The grant; 'unneeded' if the session has no reason to acquire records; or null if it is queued until it is
+   *   woken. A queued session must call `withdraw` before it sends any other request.
    */
   request(
     session: Session,
@@ -137,7 +153,7 @@ export class FetchSlots {
     const grant = { recordsMax, isAlone, endsAtMs: nowMs + GRANT_MS }
     this.#grants.set(session, grant)
     this.#waiting.delete(session)
-    // Those who wait for the end of a turn need no waking, unless this fetch becomes overdue.
+    // During a turn, the waiting sessions get no slots, so wake them only if this fetch becomes overdue.
     if (this.#turn !== null) this.#alarm.set(grant.endsAtMs)
     else if (this.#waiting.size > 0) this.#host.wake()
     return grant
@@ -148,7 +164,7 @@ export class FetchSlots {
     if (this.#waiting.delete(session) && this.#waiting.size > 0) this.#host.wake()
   }
 
-  /** Ends the session's grant, if it has one. Call it after the records of the fetch were handed to the handlers. */
+  /** Ends the session's grant, if it has one. Call it after the fetched records were passed to the handlers. */
   release(session: Session): void {
     const grant = this.#grants.get(session)
     if (grant === undefined) return
@@ -157,11 +173,15 @@ export class FetchSlots {
     this.#host.wake()
   }
 
-  /** Reports the last response of a session. */
+  /**
+   * Records what a session's last response reported: whether a suspect is waiting, whether one was acquired, and
+   * whether other records are ready.
+   */
   noteSuspects(session: Session, { isWaiting = false, wasAcquired = false, hasOthers = false } = {}): void {
     this.#holdsSuspect ||= wasAcquired
     if (wasAcquired) this.#suspectSinceMs = this.#clock.monotonicMs()
-    // Records may arrive while the suspect runs.
+    // After acquiring a suspect, assume that the broker has other records, because they may arrive while the suspect
+    // runs.
     if (hasOthers || wasAcquired) this.#withOthers.add(session)
     else this.#withOthers.delete(session)
     if (isWaiting) this.#withSuspect.add(session)
@@ -180,7 +200,7 @@ export class FetchSlots {
     this.#host.wake()
   }
 
-  /** Only the sessions that want slots count. */
+  /** Whether the session's broker is much slower than that of another session that holds or awaits slots. */
   #isSlow(session: Session): boolean {
     const ownMs = this.#fetchMs.get(session) ?? 0
     for (const [other, fetchMs] of this.#fetchMs) {

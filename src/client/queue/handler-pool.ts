@@ -1,11 +1,14 @@
 /**
- * Runs a queue's handler on acquired records, and turns its result into the lease's verdict. Data plane.
+ * Runs a queue's handler on acquired records, and turns its result into the lease's verdict: accept, release (the
+ * broker delivers the record again) or reject. Data plane.
  *
  * Invariants:
  * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
- * - A handler starts only while its lock is held, and the worker is not paused.
- * - It starts beside a timed-out handler of the same record only after `handlerGraceMs`, and only if `#hasRoomBeside` allows it.
- * - Handlers that never wait do not keep renewals, acknowledgements, timers or signals from running between them.
+ * - A handler starts only while its record's lock is held and the worker is not paused.
+ * - A retry runs concurrently with a timed-out handler of the same record only after `handlerGraceMs`, and only if
+ *   `#mayOverlap` allows it.
+ * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
+ *   acknowledgements, timers or signals.
  */
 import { Deque } from '../../base/deque.ts'
 import { REASON_LENGTH_MAX } from '../../protocol/messages/share-acknowledge.ts'
@@ -22,21 +25,33 @@ import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
 
-/** How long a retry that cannot start beside the timed-out handler of its record waits here, in ms. Then other workers get a chance. */
+/**
+ * How long a redelivered record waits in this worker for its timed-out handler to end, in ms. It is then released, so
+ * that another worker can take it.
+ */
 const PARK_MS = 5000
-/** A handler that runs this long beyond its timeout counts as hung, in ms. Its record would otherwise hold its key and its log for ever. */
+/**
+ * A handler that runs this many ms beyond its timeout counts as hung. Redeliveries that cannot start then count as
+ * attempts. Otherwise the record would block its key and the retention of its log forever.
+ */
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
 
-/** Three of the default eight slots: two for a job that hangs twice, and one for another job. */
+/**
+ * The fraction of the handler slots for retries that overlap with a timed-out handler of the same record. It is three
+ * of the default eight: two for a job that hangs twice, and one for another job.
+ */
 const OVERLAP_SHARE = 3 / 8
 
 interface OverdueJob {
-  /** Monotonic. */
+  /** When the record's first timed-out handler counts as hung, on the monotonic clock. */
   readonly hungAtMs: number
-  /** Monotonic: `handlerGraceMs` after the record's latest timeout. */
+  /**
+   * When a retry may overlap with the timed-out handler: `handlerGraceMs` after the record's latest timeout, on the
+   * monotonic clock.
+   */
   graceEndMs: number
-  /** The record's running handlers that have timed out, or have started beside such a handler. Never empty. */
+  /** The record's running handlers: those that have timed out, and the retries that overlap with them. Never empty. */
   readonly handlers: Set<Lease>
   isReported: boolean
   retry: { readonly lease: Lease; readonly cancel: () => void } | null
@@ -48,22 +63,31 @@ export class HandlerPool<K, V> {
   readonly #config: QueueConfig<K, V> & RunConfig<K, V>
   readonly #onProgress: () => void
   readonly #waiting = new Deque<Lease>()
-  /** With the function that cancels the handler's timeout, if it has one. */
+  /** The leases that occupy a handler slot. The value cancels the handler's timeout, or is null if there is none. */
   readonly #running = new Map<Lease, (() => void) | null>()
   readonly #slice: TimeSlice
-  /** By `jobKey`: the records whose handlers run beyond their timeout, each with the retry that waits for it and takes no slot. */
+  /**
+   * The records with a handler that is running beyond its timeout, by `jobKey`. Each may have one parked retry, which
+   * occupies no slot.
+   */
   readonly #overdue = new Map<string, OverdueJob>()
-  /** The leases of the handlers that run beyond their timeout. */
+  /** The leases of the handlers that are running beyond their timeout. */
   readonly #timedOut = new Set<Lease>()
   readonly #onStuck: (error: Error) => void
   #cancelStuckCheck: (() => void) | null = null
-  /** Such handlers have filled every slot for another `handlerTimeoutMs`. */
+  /**
+   * Whether timed-out handlers have occupied every slot for a further `handlerTimeoutMs`. The pool then accepts no
+   * records.
+   */
   #isStuck = false
   #isPaused = false
   #isYielding = false
   #abandonedBy: Error | null = null
 
-  /** @param onProgress - Called when `demand` has grown. @param onStuck - Called only with `rejectWhenStuck`. */
+  /**
+   * @param onProgress - Called when `demand` may have grown.
+   * @param onStuck - Called when timed-out handlers block every slot, if `rejectWhenStuck` is set.
+   */
   constructor(
     cluster: Cluster,
     config: QueueConfig<K, V> & RunConfig<K, V>,
@@ -81,7 +105,10 @@ export class HandlerPool<K, V> {
     })
   }
 
-  /** How many more records it can take. Negative if a broker has exceeded the limit of a fetch. */
+  /**
+   * How many more records the pool can take. It is negative if a broker has returned more records than a fetch
+   * requested.
+   */
   get demand(): number {
     if (this.#isStuck || this.#isPaused) return 0
     return (
@@ -92,12 +119,14 @@ export class HandlerPool<K, V> {
     )
   }
 
-  /** Whether no handler is running or waiting, or the pool no longer waits for them. */
+  /** Whether no handler is running and no record is waiting. Handlers that `abandon` has dropped do not count. */
   get isIdle(): boolean {
     return this.#running.size === 0 && this.#waiting.count === 0
   }
 
-  /** While it is paused, records whose handlers have not started go back to the queue. */
+  /**
+   * Pauses or resumes the pool. While it is paused, records whose handlers have not started are released to the queue.
+   */
   setPaused(isPaused: boolean): void {
     this.#isPaused = isPaused
     if (isPaused) this.#returnWaiting()
@@ -116,7 +145,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Releases the records of running handlers and aborts their signals. Releases those that are added later too.
+   * Stops waiting for the running handlers: releases their records and aborts their signals. Records that are added
+   * later are released too.
    *
    * @returns The leases whose handlers have not started.
    */
@@ -147,7 +177,7 @@ export class HandlerPool<K, V> {
         break
       }
       const lease = this.#waiting.shift()!
-      // A handler that blocked the event loop has also kept the session from noticing the expiry.
+      // Check the lock's expiry here too. If a handler blocked the event loop, the expiry timer has not fired yet.
       if (lease.isHeld && lease.expiresAtMs > nowMs) this.#start(lease)
       else lease.finish('release')
     }
@@ -162,7 +192,11 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
-  /** @param resolved - The record, if its deserializers have returned promises and those have resolved. */
+  /**
+   * Deserializes a lease's record and starts its handler.
+   *
+   * @param resolved - The deserialized record, on the second call after asynchronous deserializers have resolved.
+   */
   #start(lease: Lease, resolved: QueueRecord<K, V> | null = null): void {
     if (this.#isPaused) {
       lease.releaseUnstarted()
@@ -217,7 +251,10 @@ export class HandlerPool<K, V> {
     })
   }
 
-  /** The lease keeps its slot, so waiting for a schema does not use up the record's deliveries. */
+  /**
+   * Waits for the schema that a deserializer needs, and then starts the handler. The lease keeps its slot instead of
+   * being released, so that the wait does not use up the record's deliveries.
+   */
   async #startWhenReady(lease: Lease, { ready }: DeserializerPending): Promise<void> {
     this.#running.set(lease, null)
     await ready
@@ -227,7 +264,10 @@ export class HandlerPool<K, V> {
     this.#dispatch()
   }
 
-  /** The lease keeps its slot meanwhile, for at most `handlerTimeoutMs`. */
+  /**
+   * Waits for asynchronous deserializers, for at most `handlerTimeoutMs`, and then starts the handler. The lease keeps
+   * its slot meanwhile.
+   */
   async #startWhenResolved(lease: Lease, first: QueueRecord<K, V>): Promise<void> {
     const raw = lease.record!
     const { clock } = this.#cluster.ports
@@ -257,7 +297,8 @@ export class HandlerPool<K, V> {
       })
       lease.finish('accept')
     } catch (thrown) {
-      // Without its lock, the handler has most likely thrown the reason of its signal, which was reported.
+      // Report the error only while the lock is held. Otherwise the handler has most likely thrown its signal's abort
+      // reason, which was already reported.
       if (lease.isHeld) this.#report(thrown, record)
       lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown))
     }
@@ -294,8 +335,13 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * The retry may hang too, and keep its slot for ever. So all such retries share `OVERLAP_SHARE` of the slots, and a record that has had one
-   * leaves the last of them to others. They never take the last free slot, except that a `concurrency` of 2 would then never retry.
+   * Whether a retry may start while a timed-out handler of the same record is still running. Such a retry may hang too
+   * and occupy its slot forever, so these limits apply:
+   *
+   * - All overlapping retries together get `OVERLAP_SHARE` of the slots.
+   * - A record that already has an overlapping retry leaves the last of those slots to other records.
+   * - An overlapping retry never takes the pool's last free slot, except with a `concurrency` of 2, which would
+   *   otherwise never retry.
    */
   #mayOverlap({ handlers }: OverdueJob): boolean {
     const { concurrency } = this.#config
@@ -305,7 +351,12 @@ export class HandlerPool<K, V> {
     return heldCount - this.#overdue.size < overlapsMax && heldCount < Math.max(2, concurrency - 1)
   }
 
-  /** @param graceMs - What is left of the grace period. */
+  /**
+   * Parks a redelivered record whose earlier handler is still running. The record starts when that handler or the grace
+   * period ends, or is released after `PARK_MS`.
+   *
+   * @param graceMs - The remaining time of `handlerGraceMs`.
+   */
   #park(lease: Lease, overdue: OverdueJob, graceMs: number): void {
     const { clock } = this.#cluster.ports
     takeRetry(overdue)
@@ -317,7 +368,8 @@ export class HandlerPool<K, V> {
       overdue.retry = { lease, cancel }
       return
     }
-    // A record must not use up its attempts while it waits for a retry that is still to come.
+    // A release for a hung handler counts as an attempt. So do not count the handler as hung while a finite grace
+    // period is running: the record must not use up its attempts before its retry.
     const isHung = clock.monotonicMs() >= overdue.hungAtMs && (graceMs <= 0 || graceMs === Infinity)
     overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
     if (!isHung || overdue.isReported) return
@@ -335,7 +387,9 @@ export class HandlerPool<K, V> {
     else if (retry !== null) this.#waiting.push(retry)
   }
 
-  /** Called when a handler has ended. */
+  /**
+   * Removes an ended handler from its record's overdue entry, if there is one, and lets the parked retry try to start.
+   */
   #leaveOverdue(lease: Lease): void {
     const overdue = this.#findOverdue(lease)
     if (overdue?.handlers.delete(lease) !== true) return
@@ -367,7 +421,10 @@ export class HandlerPool<K, V> {
     if (rejectWhenStuck) this.#onStuck(new ClientError('CLIENT_TIMED_OUT', message))
   }
 
-  /** Returns an error if a deserializer throws. The record is retried, since another worker may be able to read it. */
+  /**
+   * Deserializes a record, and returns an error if a deserializer throws. The record is then released for a retry,
+   * because another worker may be able to read it.
+   */
   #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError | DeserializerPending {
     try {
       const { key, value } = deserialize(raw, this.#config)
@@ -398,7 +455,7 @@ export class HandlerPool<K, V> {
       return
     }
     const fields = { group, topic, partition, offset, deliveryCount }
-    // Also deferred: reading what was thrown can itself throw.
+    // Defer the logging too, because reading the thrown value can itself throw.
     this.#call(() =>
       this.#cluster.ports.logger.warn('Cannot process a record of a queue', {
         event: 'client.handler_failed',
@@ -408,7 +465,10 @@ export class HandlerPool<K, V> {
     )
   }
 
-  /** Calls the application in a microtask, so that it cannot interrupt a state transition. */
+  /**
+   * Calls an application callback in a microtask, so that it cannot interrupt a state transition. Its errors are
+   * logged.
+   */
   #call(callback: () => unknown): void {
     Promise.resolve()
       .then(callback)

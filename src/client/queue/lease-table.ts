@@ -1,11 +1,12 @@
 /**
- * The leases of a worker: which to acknowledge or renew next, and what a response means for them. It does no I/O. Data plane.
+ * Tracks a worker's leases (record locks): which to acknowledge or renew next, and how a response settles them. It does
+ * no I/O. Data plane.
  *
- * A lease outlives its share session: Millrace replicates locks, so the next leader honours them. Only the broker's response or
- * the lock's expiry ends one.
+ * A lease outlives its share session, because Millrace replicates locks and the next leader honours them. Only the
+ * broker's response or the lock's expiry ends a lease.
  *
- * Invariant: an offset has one lease. If the worker acquires a record again, the earlier lease has lost its lock, and its
- * acknowledgement must not be sent: it would apply to the new delivery.
+ * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
+ * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
  */
 import { ACKNOWLEDGE_TYPES } from '../../protocol/messages/share-acknowledge.ts'
 import { ClientError } from '../client-error.ts'
@@ -13,14 +14,17 @@ import { partitionKey } from './lease.ts'
 import type { Lease, SharePartition, Verdict } from './lease.ts'
 import type { QueueOutcome } from './queue-options.ts'
 
-/** What one request carries for one partition. */
+/** The acknowledgements and renewals that one request carries for one partition. */
 export interface Acknowledgements {
   readonly partition: SharePartition
-  /** In offset order, with the type that is sent. A handler may finish while its renewal is in flight. */
+  /**
+   * The leases in offset order, each with the acknowledgement type that is sent. The type is stored here because a
+   * handler may finish while its renewal is in flight.
+   */
   readonly entries: readonly { readonly lease: Lease; readonly type: Verdict | 'renew' }[]
 }
 
-/** When a lock is to be renewed and when it ends, on the monotonic clock. */
+/** When a lock must be renewed and when it expires, on the monotonic clock. */
 export interface LockTimes {
   readonly renewAtMs: number
   readonly expiresAtMs: number
@@ -42,7 +46,7 @@ const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
 }
 
 export class LeaseTable {
-  /** Unsettled leases by partition key and first offset. */
+  /** The unsettled leases, by partition key and first offset. */
   readonly #partitions = new Map<string, Map<number, Lease>>()
   readonly #onLost: (count: number, cause: Error) => void
   #count = 0
@@ -55,7 +59,7 @@ export class LeaseTable {
     return this.#count
   }
 
-  /** @param leases - Of one partition. */
+  /** Adds the newly acquired leases of one partition. An earlier lease of the same offset is settled as lost. */
   add(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void {
     const key = partitionKey(partition)
     const earlier = leases.flatMap(({ firstOffset }) => this.#partitions.get(key)?.get(firstOffset) ?? [])
@@ -75,14 +79,15 @@ export class LeaseTable {
     return Array.from(this.#partitions.values(), (byOffset) => byOffset.values().next().value!.partition)
   }
 
-  /** The acknowledgements and renewals to send now for some partitions, by partition key. */
+  /** Returns the acknowledgements and renewals to send now for the partitions with these keys, by partition key. */
   due(keys: ReadonlySet<string>, nowMs: number): Map<string, Acknowledgements> {
     const due = new Map<string, Acknowledgements>()
     for (const [key, byOffset] of this.#partitions) {
       if (!keys.has(key)) continue
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
-      // Trusted leases first: a long list of suspects must not delay their renewal.
+      // Send the leases that can share a request first. Those that must be sent alone take one request each, and must
+      // not delay the renewal of the others.
       const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
       leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
@@ -91,7 +96,7 @@ export class LeaseTable {
     return due
   }
 
-  /** When the next renewal is due in some partitions; Infinity if none is. */
+  /** When the next lock renewal is due in the partitions with these keys; Infinity if there is none. */
   nextRenewalMs(keys: ReadonlySet<string>): number {
     return this.#leases(keys).reduce((earliest, lease) => Math.min(earliest, lease.renewAtMs), Infinity)
   }
@@ -104,12 +109,19 @@ export class LeaseTable {
     return [...this.#partitions.keys()].some((key) => keys.has(key))
   }
 
-  /** Makes renewals due, to find out whether the locks have survived the loss of a session or a leader. */
+  /**
+   * Makes the renewals of these partitions due at once, to find out whether the locks have survived the loss of a
+   * session or a leader.
+   */
   renewNow(keys: ReadonlySet<string>): void {
     for (const lease of this.#leases(keys)) if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
   }
 
-  /** A broker also confirms, without effect, a verdict for a record that it has finished after the lock expired. */
+  /**
+   * Applies a successful response: extends renewed locks and settles acknowledged leases. A lease whose lock has
+   * expired counts as lost instead. The broker may already have finished that record, and it then confirms the
+   * acknowledgement without applying it.
+   */
   confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
     const overdue: Lease[] = []
     for (const { lease, type } of entries) {
@@ -120,32 +132,37 @@ export class LeaseTable {
     if (overdue.length > 0) this.#lose(overdue, expired())
   }
 
-  /** After a retriable error, the acknowledgements stay due. */
+  /**
+   * Applies an error response for one partition. After a retriable error, the acknowledgements stay due and are sent
+   * again.
+   */
   fail({ entries }: Acknowledgements, error: ClientError): void {
     const leases = entries.map(({ lease }) => lease)
-    // The group has `share.renew.acknowledge.enable=false`, which has no error code of its own. The locks still hold.
+    // The group has `share.renew.acknowledge.enable=false`, which only the error message reveals. The locks are still
+    // valid, so just stop renewing them.
     if (error.message.includes('not enabled') && entries.some(({ type }) => type === 'renew')) {
       for (const lease of leases) lease.renewAtMs = Infinity
       return
     }
-    // A partition's acknowledgements fail together. One expired lock must not cause the others to be delivered again.
+    // One expired lock fails all acknowledgements of its partition. Resend them one by one, so that the other records
+    // are not delivered again.
     if (error.code === 'INVALID_RECORD_STATE' && leases.length > 1) {
       for (const lease of leases) lease.mustSendAlone = true
     } else if (!error.retriable) this.#lose(leases, error)
   }
 
-  /** Gives up the leases whose locks have run out. */
+  /** Settles the leases whose locks have expired as lost, and aborts their handlers' signals. */
   expire(nowMs: number): void {
     const overdue = this.#leases().filter(({ expiresAtMs }) => expiresAtMs <= nowMs)
     if (overdue.length > 0) this.#lose(overdue, expired())
   }
 
-  /** Forgets leases without a verdict. The broker takes their records back when the session ends. */
+  /** Removes leases without acknowledging them. The broker releases their records when the share session ends. */
   drop(leases: readonly Lease[]): void {
     for (const lease of leases) this.#settle(lease, 'unconfirmed')
   }
 
-  /** Gives up the leases of some partitions, or of all. */
+  /** Settles all leases as lost, or only those of the partitions in `keys`. */
   loseAll(cause: Error, keys?: ReadonlySet<string>): void {
     this.#lose(this.#leases(keys), cause)
   }
@@ -178,7 +195,10 @@ export class LeaseTable {
   }
 }
 
-/** Merges adjacent offsets of one type and reason. */
+/**
+ * Converts leases into the acknowledgement batches of a request. Adjacent offsets with the same type and reason share a
+ * batch.
+ */
 export function acknowledgementBatches(due: Acknowledgements | undefined): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = []
   for (const { lease, type } of due?.entries ?? []) {

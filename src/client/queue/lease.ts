@@ -1,9 +1,9 @@
 /**
- * The acquisition lock that a worker holds on one record, from the fetch that acquired it to the response that confirms its
- * acknowledgement. Data plane.
+ * A lease: the acquisition lock that a worker holds on one record. It lasts from the fetch that acquired the record
+ * until the response that confirms its acknowledgement. Data plane.
  *
  *   held ──finish──► finished ──response──► settled
- *     └────────── ──── lock lost ──────────────┘
+ *     └────────────── lock lost ──────────────┘
  *
  * Invariant: a lease is finished at most once and settled exactly once.
  */
@@ -24,27 +24,36 @@ export function partitionKey({ topicId, partition }: Omit<SharePartition, 'topic
 export class Lease {
   readonly partition: SharePartition
   readonly firstOffset: number
-  /** Above `firstOffset` only for a range without readable records. */
+  /** The last offset of the lease. It exceeds `firstOffset` only for a range of offsets without readable records. */
   readonly lastOffset: number
-  /** Null for such a range. */
+  /** The record; null for a range of offsets without readable records. */
   readonly record: QueueRecord | null
-  /** The acknowledgement to send; null while the record waits or its handler runs. */
+  /** The acknowledgement type to send; null while the record is waiting or its handler is running. */
   verdict: Verdict | null = null
-  /** Why it is released or rejected; empty if that is not the record's fault. */
+  /** Why the record is released or rejected; empty if the record itself is not the cause. */
   reason = ''
-  /** It is released because this worker cannot start it, which does not count as a delivery. */
+  /**
+   * Whether the record is released because this worker cannot start its handler. Such a release does not count as a
+   * delivery.
+   */
   isUnstarted = false
   isSettled = false
-  /** The broker rejected a request that held this lease among others, so the next request carries it alone. */
+  /**
+   * Whether the lease must be sent without the other leases of its partition. It is set when the broker rejects a
+   * request with several leases, to find out which lock has expired.
+   */
   mustSendAlone = false
-  /** On the monotonic clock. The lease table sets both. */
+  /** When the lock must be renewed and when it expires, on the monotonic clock. The `LeaseTable` sets both. */
   renewAtMs = Infinity
   expiresAtMs = Infinity
-  /** Set by the worker: has the acknowledgement sent. */
+  /** Called when the lease gets its verdict. The worker sets it to wake the session that sends the acknowledgement. */
   onFinished: (() => void) | null = null
-  /** Set when the handler starts. */
+  /** Reports the outcome to the application's `onSettled`. It is set when the handler starts. */
   onSettled: ((outcome: QueueOutcome) => void) | null = null
-  /** Created on first use: most handlers never read their signal, and a controller costs more than the rest of a lease. */
+  /**
+   * The controller of the handler's signal. It is created on first use, because most handlers never read their signal,
+   * and a controller costs more than the rest of a lease.
+   */
   #controller: AbortController | null = null
 
   constructor(
@@ -67,7 +76,7 @@ export class Lease {
     return (this.#controller ??= new AbortController()).signal
   }
 
-  /** Has no effect unless the lease is held. */
+  /** Sets the verdict, which is then sent as an acknowledgement. It has no effect unless the lease is held. */
   finish(verdict: Verdict, reason = ''): void {
     if (!this.isHeld) return
     this.verdict = verdict
@@ -75,7 +84,10 @@ export class Lease {
     this.onFinished?.()
   }
 
-  /** Has no effect unless the lease is held. With a reason, the delivery counts if the queue has a dead-letter topic. */
+  /**
+   * Releases a record whose handler has not started. That does not count as a delivery, unless a reason is given and
+   * the queue has a dead-letter topic. It has no effect unless the lease is held.
+   */
   releaseUnstarted(reason = ''): void {
     if (this.isHeld) this.isUnstarted = true
     this.finish('release', reason)

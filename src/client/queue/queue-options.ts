@@ -111,10 +111,13 @@ const RUN_OPTIONS = {
   onSettled: true,
 } as const satisfies Record<keyof QueueRunOptions, true>
 
-/** The limit of `concurrency` and of `prefetch`, in records. Their sum must fit the int32 of a request. */
+/**
+ * The maximum value of `concurrency` and of `prefetch`, in records. Their sum must fit into an int32 field of
+ * ShareFetch.
+ */
 const RECORDS_MAX = 1_000_000
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/** Validates a queue's options and applies the defaults. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function queueConfig<K, V>(options: QueueOptions<K, V>): QueueConfig<K, V> {
   checkOptions('the options of a queue', options, QUEUE_OPTIONS)
   const { group, topics, from } = options
@@ -133,7 +136,11 @@ export function queueConfig<K, V>(options: QueueOptions<K, V>): QueueConfig<K, V
   }
 }
 
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+/**
+ * Validates the handler and options of `run`, and applies the defaults.
+ *
+ * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+ */
 export function runConfig<K, V>(
   handler: QueueHandler<K, V>,
   options: QueueRunOptions<K, V>,

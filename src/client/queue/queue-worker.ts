@@ -1,9 +1,11 @@
 /**
- * One call of `Queue.run`: a member of the share group, a session with each leader of its partitions, and the handlers.
+ * The worker behind one call of `Queue.run`. It consists of a share group membership, a share session with each leader
+ * of the assigned partitions, and a pool of handlers.
  *
- * A drain handles the records that were acquired but not started instead of releasing them: a release counts as a delivery, so
- * it could dead-letter a record that no handler has seen. If the drain times out, they end with the session, without a verdict. The
- * broker then makes them suspects before their last delivery, and a suspect waits behind no other record.
+ * A drain (graceful stop) still runs the handler for records that were acquired but not started. Releasing them would
+ * count as a delivery, and so could dead-letter a record that no handler has seen. If the drain times out, those
+ * records get no acknowledgement, and their locks end with the session. The broker then treats them as suspects before
+ * their last delivery: it delivers each one alone, so that it waits behind no other record.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -39,20 +41,25 @@ export class QueueWorker<K, V> {
   readonly #leases: LeaseTable
   readonly #earlyJobs: EarlyJobs
   readonly #expiryAlarm: Alarm
-  /** By broker ID. */
+  /** The share sessions, by broker ID. */
   readonly #sessions = new Map<number, ShareSession>()
   readonly #stopping = new AbortController()
   readonly #metadataAlarm: Alarm
-  /** Keys of the partitions fetched so far; null once the worker is ready. */
+  /**
+   * The keys of the partitions that have been fetched at least once; null once all have been and the worker is ready.
+   */
   #fetched: Set<string> | null = new Set()
   #assignment: readonly TopicIdPartitions[] = []
   #metadataAttempt = 0
-  /** The brokers that lead assigned partitions. */
+  /** The number of brokers that lead assigned partitions. */
   #brokerCount = 0
-  /** Set by the drain. */
+  /** Called whenever the state of the handler pool changes. It is set only during a drain. */
   #onPoolChange: (() => void) | null = null
   #failure: Error | null = null
-  /** The drain has closed the connections, so errors are its own doing. */
+  /**
+   * Whether the drain has stopped waiting for brokers and closed the connections. Later errors result from that, and
+   * are not reported.
+   */
   #hasStoppedWaiting = false
 
   /** @param onReady - Called once, when every assigned partition has been fetched. */
@@ -125,7 +132,7 @@ export class QueueWorker<K, V> {
     }
   }
 
-  /** Works until `stop` is called or an error is final, then drains. */
+  /** Processes records until `stop` is called or a non-retriable error occurs, and then drains. */
   async run(): Promise<void> {
     const cluster = this.#cluster
     const { group, topics } = this.#config
@@ -134,7 +141,7 @@ export class QueueWorker<K, V> {
     const unwatch = cluster.watch(() => this.#route())
     const leaving = new AbortController()
     const member = this.#membership.run(leaving.signal).catch((error: unknown) => this.#fail(toError(error)))
-    // Only a warning: the heartbeat reports a cluster that cannot be reached.
+    // Warn of missing topics in the background. Ignore a failure, because the heartbeat reports an unreachable cluster.
     warnOfMissingTopics(cluster, group, topics, signal).catch(() => undefined)
     await stopped
     await this.#drain()
@@ -157,7 +164,10 @@ export class QueueWorker<K, V> {
     for (const session of this.#sessions.values()) session.close()
   }
 
-  /** `drainTimeoutMs` bounds the wait for handlers. Once they have ended, `closeTimeoutMs` bounds the wait for brokers. */
+  /**
+   * Waits for the handlers to end and for their records to be acknowledged. `drainTimeoutMs` limits the wait for
+   * handlers. Once they have ended, `closeTimeoutMs` limits the wait for brokers.
+   */
   async #drain(): Promise<void> {
     const { ports, closeTimer } = this.#cluster
     const { group, drainTimeoutMs } = this.#config
@@ -184,9 +194,9 @@ export class QueueWorker<K, V> {
       this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
       cancelLast = closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
     })
-    // The iteration includes sessions that a change of leader adds meanwhile.
+    // The loop also visits the sessions that a leader change adds while it waits.
     for (const { closed } of this.#sessions.values()) await closed
-    // Handlers that have lost their locks may still be running.
+    // Wait for handlers that are still running after they have lost their locks.
     if (!this.#pool.isIdle) await new Promise<void>((resolve) => (onIdle = resolve))
     this.#onPoolChange = null
     stopWaiting()
@@ -207,7 +217,8 @@ export class QueueWorker<K, V> {
     this.#expiryAlarm.set(times.expiresAtMs)
     for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record)
     this.#pool.add(leases)
-    // The assignment changed while the fetch was in flight.
+    // If the assignment changed while the fetch was in flight, no session is responsible for the partition. Route
+    // again, so that its leases get acknowledged.
     if (![...this.#sessions.values()].some((session) => session.leads(partition))) this.#route()
   }
 
@@ -215,7 +226,10 @@ export class QueueWorker<K, V> {
     for (const session of this.#sessions.values()) session.wake()
   }
 
-  /** Gives each session the partitions that its broker leads. */
+  /**
+   * Gives each share session the assigned and leased partitions that its broker leads, and creates missing sessions. If
+   * a leader is unknown, it schedules a metadata update.
+   */
   #route(): void {
     const cluster = this.#cluster
     const known = new Map(

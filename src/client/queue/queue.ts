@@ -1,4 +1,4 @@
-/** A work queue on a share group (KIP-932): the public face of queue-worker.ts. */
+/** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { alterConfigs } from '../admin/admin-configs.ts'
@@ -107,7 +107,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   async close(): Promise<void> {
     this.#closing.abort()
     this.#failWaiters(closedError())
-    await this.#running?.catch(() => undefined) // `run` reports it
+    await this.#running?.catch(() => undefined) // Ignore the error here, because `run` rejects with it.
     this.#onClosed(this)
   }
 

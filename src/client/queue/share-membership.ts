@@ -1,8 +1,9 @@
 /**
- * A worker's membership in a share group (KIP-932): joins, sends heartbeats, reports assignments and leaves. Control plane.
+ * A worker's membership in a share group (KIP-932): joins, sends heartbeats, reports assignments and leaves. Control
+ * plane.
  *
- * A share group has no revocation: an assignment only says which partitions to fetch. Records that were acquired before a
- * change, or before the member was fenced, can still be acknowledged.
+ * A share group has no revocation: an assignment only specifies which partitions to fetch. Records that were acquired
+ * before an assignment change, or before the member was fenced, can still be acknowledged.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { pause } from '../backoff.ts'
@@ -13,11 +14,17 @@ import type { TopicIdPartitions } from '../group/membership.ts'
 
 const JOINING = 0
 const LEAVING = -1
-/** In ms. Several fit into any session timeout. */
+/** The timeout of one heartbeat, in ms. Several attempts fit into any session timeout. */
 const HEARTBEAT_TIMEOUT_MS = 5_000
-/** In ms. After that, the coordinator removes the member when its session expires. */
+/**
+ * How long the member tries to leave the group, in ms. If that fails, the coordinator removes the member when its
+ * session expires.
+ */
 const LEAVE_TIMEOUT_MS = 3_000
-/** Consecutive failures that are not logged: a coordinator that moves or loads causes a few. */
+/**
+ * The number of consecutive heartbeat failures that are not logged. A few are normal while a coordinator moves or
+ * loads.
+ */
 const QUIET_FAILURES = 5
 
 const FENCED: ReadonlySet<string> = new Set([
@@ -34,7 +41,7 @@ export class ShareMembership {
   #epoch = JOINING
   #mayBeKnown = false
   #hasPartitions = false
-  /** Consecutive heartbeats that left the member without partitions. */
+  /** The number of consecutive heartbeats after which the member had no partitions. */
   #emptyCount = 0
   #failureCount = 0
 
@@ -50,9 +57,9 @@ export class ShareMembership {
   }
 
   /**
-   * Stays in the group until the signal is aborted, then leaves it.
+   * Sends heartbeats until the signal is aborted, and then leaves the group.
    *
-   * @throws {ClientError} If the worker cannot be a member.
+   * @throws {ClientError} If an error that a retry cannot fix keeps the worker out of the group.
    */
   async run(signal: AbortSignal): Promise<void> {
     const { clock } = this.#coordinator.cluster.ports
@@ -67,14 +74,19 @@ export class ShareMembership {
     if (this.#mayBeKnown) await this.#leave()
   }
 
-  /** @returns The delay until the next heartbeat, in ms. */
+  /**
+   * Sends one heartbeat and applies the response.
+   *
+   * @returns The delay until the next heartbeat, in ms.
+   */
   async #heartbeat(signal: AbortSignal): Promise<number> {
     const { groupId, cluster } = this.#coordinator
     const response = await this.#coordinator.request(
       'ShareGroupHeartbeat',
       () => {
         this.#mayBeKnown = true
-        // With the subscription, the response repeats the assignment, which a lost response may have held.
+        // Send the subscription when joining and after a failure. The coordinator then repeats the assignment, which
+        // may have been in a lost response.
         const isFull = this.#epoch === JOINING || this.#failureCount > 0
         const subscribedTopicNames = isFull ? this.#topics : null
         return { groupId, memberId: this.memberId, memberEpoch: this.#epoch, subscribedTopicNames }
@@ -97,16 +109,22 @@ export class ShareMembership {
     }
     this.#emptyCount = this.#hasPartitions ? 0 : this.#emptyCount + 1
     if (this.#hasPartitions) return response.heartbeatIntervalMs
-    // A new group has no assignment until its partitions are initialized, which takes far less than the interval.
+    // Send the next heartbeat early while the assignment is empty. A new group has no assignment until its partitions
+    // are initialized, which takes far less than the heartbeat interval.
     const backoff = { initialMs: 50, maxMs: Math.max(50, response.heartbeatIntervalMs) }
     return backoffMs(backoff, this.#emptyCount, cluster.ports.random)
   }
 
-  /** @throws The error, if a retry cannot fix it. */
+  /**
+   * Handles a failed heartbeat, and returns the backoff before the retry, in ms.
+   *
+   * @throws The error, if a retry cannot fix it.
+   */
   #retryDelayMs(error: unknown): number {
     const { cluster, groupId } = this.#coordinator
     if (!(error instanceof ClientError)) throw error
-    // For a member that is joining, GROUP_ID_NOT_FOUND means that the group has another type.
+    // A fenced member rejoins. For a member that is already joining, however, GROUP_ID_NOT_FOUND means that the group
+    // is not a share group.
     if (FENCED.has(error.code) && this.#epoch !== JOINING) this.#epoch = JOINING
     else if (!error.retriable || cluster.nodes.size === 0) throw error
     const attempt = ++this.#failureCount

@@ -1,12 +1,13 @@
 /**
- * A worker's share session with one broker (KIP-932): fetches records, renews their locks (KIP-1222) and acknowledges them.
- * Data plane.
+ * A worker's share session with one broker (KIP-932): fetches records, renews their locks (KIP-1222) and acknowledges
+ * them. Data plane.
  *
  * Invariants:
- * - One request is in flight at a time, because each carries the next session epoch.
+ * - One request is in flight at a time, because each request carries the next session epoch.
  * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
- * - A fetch acquires records only with a grant of fetch-slots.ts. With several brokers, a session does not keep a grant while it
- *   waits for records: it sends a probe, which Millrace answers when records are ready, or it polls any other broker.
+ * - A fetch acquires records only with a grant of free capacity from `FetchSlots`. With several brokers, a session does
+ *   not hold a grant while it waits for records. At a Millrace broker it sends a probe instead: a fetch for zero
+ *   records, which returns when records are ready. Other brokers are polled.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -43,11 +44,11 @@ export interface SessionHost {
   demand(): number
   /** Whether the worker fetches from just one broker. */
   hasOneBroker(): boolean
-  /** A partition was fetched without an error; `leases` may be empty. */
+  /** Called for each partition that was fetched without an error. `leases` may be empty. */
   onFetched(partition: SharePartition, leases: readonly Lease[], times: LockTimes): void
-  /** Leases may have been settled. */
+  /** Called after a response to acknowledgements, which may have settled leases. */
   onAcknowledged(): void
-  /** A retry cannot fix the error. */
+  /** Called with an error that a retry cannot fix. The worker then stops. */
   onFailed(error: Error): void
 }
 
@@ -56,32 +57,44 @@ type Leadership = readonly [topic: TopicInfo | null, partition: number]
 type Due = ReadonlyMap<string, Acknowledgements>
 
 interface FetchPlan {
-  /** 0 for a probe. */
+  /** The maximum number of records to acquire; 0 for a probe, which only waits until records are ready. */
   readonly recordsMax: number
   readonly waitMs: number
   readonly isAlone?: boolean
 }
 
-/** Acquires nothing and returns at once. */
+/** A fetch that only adds partitions to the share session. It acquires no records and returns at once. */
 const REGISTRATION: FetchPlan = { recordsMax: 0, waitMs: 0 }
 const OPENING = 0
 const CLOSING = -1
-/** The first version with lock renewal and an exact record limit. */
+/** The first version of ShareFetch and ShareAcknowledge with lock renewal and an exact record limit. */
 const RENEWAL_SINCE_VERSION = 2
-/** How long a fetch waits for records, in ms. A drain waits for it, since its response may hold acquired records. */
+/**
+ * How long a fetch waits for records while the worker holds none from this broker, in ms. A drain must wait for the
+ * fetch, because its response may contain acquired records.
+ */
 const IDLE_WAIT_MS = 500
-/** The same while records are held, in ms: their acknowledgements queue behind the fetch. */
+/**
+ * How long a fetch waits for records while the worker holds some from this broker, in ms. It is short because their
+ * acknowledgements must wait for the fetch to return.
+ */
 const BUSY_WAIT_MS = 50
-/** While a record waits for the key of a held one, a fetch does not wait at the broker. The session polls this often instead, in ms. */
+/**
+ * The polling interval, in ms, while the broker withholds a record until this worker acknowledges an earlier one with
+ * the same key. A fetch does not wait at the broker then, because it would delay that acknowledgement.
+ */
 const KEY_POLL_MS = 20
-/** How long a fetch waits if it has a grant that other sessions may need, in ms. */
+/** How long a fetch waits for records while it holds slots that the sessions with other brokers may need, in ms. */
 const SHARED_WAIT_MS = 10
-/** The pause between such fetches at an idle broker that does not support probes, in ms. */
+/**
+ * The interval between fetches, in ms, at an idle broker that does not support probes (fetches that wait without
+ * acquiring records).
+ */
 const POLL_MS = 100
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
-/** A lock is renewed after this share of its duration, which leaves time for retries. */
+/** A lock is renewed after this fraction of its duration, which leaves time for retries. */
 const RENEWAL_SHARE = 1 / 3
-/** Consecutive failures that are not logged: a leader election causes a few. */
+/** The number of consecutive failures that are not logged. A few are normal during a leader election. */
 const QUIET_FAILURES = 3
 
 const FATAL: ReadonlySet<string> = new Set([
@@ -96,36 +109,54 @@ const FATAL: ReadonlySet<string> = new Set([
 ])
 
 export class ShareSession {
-  /** Resolves after `close`, when every lease is settled. Never rejects. */
+  /** Resolves after `close`, once every lease is settled. Never rejects. */
   readonly closed: Promise<void>
   readonly #host: SessionHost
   readonly #nodeId: number
   readonly #leases: LeaseTable
   readonly #wakeAlarm: Alarm
-  /** The partitions to fetch, by key. */
+  /** The assigned partitions to fetch from this broker, by partition key. */
   #assigned: ReadonlyMap<string, SharePartition> = new Map()
-  /** Keys of the partitions whose leases this broker settles. They include `#assigned`. */
+  /**
+   * The keys of the partitions that this broker leads and that are assigned or still have leases. This session sends
+   * their acknowledgements.
+   */
   #ledKeys: ReadonlySet<string> = new Set()
-  /** The partitions in the broker's session. */
+  /** The partitions that the broker has in this share session, as of the last fetch. */
   #registered: ReadonlyMap<string, SharePartition> = new Map()
-  /** The connection of the open session; null while there is none. */
+  /** The connection of the open share session; null while no session is open. */
   #connection: ReadyLink | null = null
   #epoch = OPENING
   #failureCount = 0
-  /** The assigned partitions with the metadata of their topics: now, and when the request in flight was sent. */
+  /**
+   * The assigned partitions with their topics' current metadata. `#sentLeadership` is the same list from when the
+   * in-flight request was sent, and is used to detect a leader change since then.
+   */
   #leadership: readonly Leadership[] = []
   #sentLeadership: readonly Leadership[] = []
   #fetchNotBeforeMs = 0
   #acknowledgeNotBeforeMs = 0
-  /** The last fetch acquired records. The backoff for a failing partition must not slow down the others. */
+  /**
+   * Whether the last fetch acquired records. If so, the fetch backoff is skipped, so that one failing partition does
+   * not slow down the others.
+   */
   #isProductive = false
-  /** The last fetch acquired as many records as it asked for. */
+  /** Whether the last fetch acquired as many records as it requested. */
   #hasBacklog = false
-  /** Whether the broker reports its backlog and supports probes. */
+  /**
+   * Whether the broker reports its backlog and supports probes (fetches that wait without acquiring records), as
+   * Millrace does.
+   */
   #hasProbes = false
-  /** From when on the broker may have records, on the monotonic clock; Infinity until a probe reports some. */
+  /**
+   * The time from which the broker may have records to fetch, on the monotonic clock. Infinity until a probe reports
+   * that records are ready.
+   */
   #expectedAtMs = 0
-  /** Set while a record waits for the key of one that this worker holds: when to poll next, on the monotonic clock. */
+  /**
+   * The time of the next poll, on the monotonic clock, while the broker withholds a record because this worker holds an
+   * earlier one with the same key. Otherwise null.
+   */
   #keyPollAtMs: number | null = null
   #isClosing = false
   #resume: (() => void) | null = null
@@ -140,8 +171,10 @@ export class ShareSession {
   }
 
   /**
+   * Sets the partitions that this session is responsible for.
+   *
    * @param assigned - The partitions to fetch from this broker.
-   * @param leased - The partitions with leases that this broker leads, whether assigned or not.
+   * @param leased - The partitions with leases that this broker leads, whether they are assigned or not.
    */
   assign(assigned: readonly SharePartition[], leased: readonly SharePartition[]): void {
     const { cluster, purpose } = this.#host
@@ -159,13 +192,13 @@ export class ShareSession {
     return this.#ledKeys.has(partitionKey(partition))
   }
 
-  /** Stops fetching. Locks are renewed until their leases are finished. */
+  /** Stops fetching. The session keeps renewing and acknowledging its leases until all are settled. */
   close(): void {
     this.#isClosing = true
     this.wake()
   }
 
-  /** Makes the session check whether it has something to send. */
+  /** Wakes the session's loop, which then checks whether it has a request to send. */
   readonly wake = (): void => {
     this.#resume?.()
     this.#resume = null
@@ -174,7 +207,7 @@ export class ShareSession {
   async #run(): Promise<void> {
     const { clock } = this.#host.cluster.ports
     for (;;) {
-      // Handlers that finish in this turn share one request.
+      // Wait for the end of the event loop turn, so that all handlers that finish in this turn share one request.
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       if (this.#isClosing && this.#leases.count === 0 && this.#connection === null) break
       try {
@@ -195,9 +228,10 @@ export class ShareSession {
     this.#unwatchLink?.()
   }
 
-  /** Sends the next request. Returns null, with the alarm set, if there is none. */
+  /** Sends the next request. If none is due, it sets the wake-up timer and returns null. */
   #send(nowMs: number): Promise<void> | null {
-    // With all handlers busy, no request would notice in time that the locks need a new session.
+    // If the connection has closed, renew the locks in a new session at once. While all handlers are busy, no other
+    // request would detect the loss before the locks end.
     if (this.#connection?.channel.isClosed === true) {
       this.#connection = null
       this.#leases.renewNow(this.#ledKeys)
@@ -226,7 +260,11 @@ export class ShareSession {
     return null
   }
 
-  /** @returns 'queued' if the session waits for a grant; null if it has nothing to fetch. */
+  /**
+   * Decides the record limit and the wait of the next fetch.
+   *
+   * @returns 'queued' if the session must wait for a grant of slots; null if it has nothing to fetch.
+   */
   #plan(due: Due, nowMs: number): FetchPlan | 'queued' | null {
     const host = this.#host
     const isOnlySession = host.hasOneBroker()
@@ -248,7 +286,8 @@ export class ShareSession {
     })
     if (grant !== null && grant !== 'unneeded')
       return { ...grant, waitMs: isOnlySession ? waitMs : Math.min(waitMs, SHARED_WAIT_MS) }
-    // The first fetch of a partition fixes where a new group starts, so it must not wait for a free handler.
+    // Register new partitions even without a free slot. The first fetch of a partition fixes a new group's start
+    // offset, so it must not wait for a free handler.
     const isUnregistered =
       this.#registered !== this.#assigned &&
       [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
@@ -259,7 +298,10 @@ export class ShareSession {
     return null
   }
 
-  /** A fetch cannot carry renewals, and it would fetch every partition that it acknowledges. */
+  /**
+   * Whether the due acknowledgements can be sent within a ShareFetch. A fetch cannot carry renewals. It also fetches
+   * every partition that it acknowledges, so all of them must be assigned.
+   */
   #fitsFetch(due: Due): boolean {
     return !hasRenewal(due) && [...due.keys()].every((key) => this.#assigned.has(key))
   }
@@ -277,7 +319,8 @@ export class ShareSession {
     this.#connection = connection
     this.#epoch = OPENING
     this.#registered = new Map()
-    // Only a fetch opens a session. Without partitions, it acquires nothing and returns at once.
+    // Open the share session with an empty fetch, because only ShareFetch can open one. Without partitions, it acquires
+    // nothing and returns at once.
     await this.#fetch(connection, new Map(), new Map(), { recordsMax: 1, waitMs: 0 })
     this.#expectedAtMs = 0
   }
@@ -407,7 +450,11 @@ export class ShareSession {
     else this.#failureCount = 0
   }
 
-  /** @returns An error that calls for a backoff, or null. */
+  /**
+   * Applies each partition's acknowledgement result to its leases.
+   *
+   * @returns An error that requires a backoff, or null.
+   */
   #applyResults(
     due: Due,
     times: LockTimes,
@@ -442,7 +489,7 @@ export class ShareSession {
   async #closeSession(connection: ReadyLink): Promise<void> {
     const { group, memberId } = this.#host
     this.#connection = null
-    // A failure is harmless: the broker drops the session, and any lock that is left, with the connection.
+    // Ignore a failure. When the connection closes, the broker drops the session and any remaining locks anyway.
     await connection
       .request('ShareAcknowledge', {
         groupId: group,
@@ -460,7 +507,10 @@ export class ShareSession {
     return epoch
   }
 
-  /** The lock began between request and response. The renewal counts from the earlier, the expiry from the later. */
+  /**
+   * Computes when to renew a lock and when it expires. The lock began at some time between the request and the
+   * response, so the renewal counts from the request and the expiry from the response.
+   */
   #lockTimes(connection: ReadyLink, sentMs: number, lockMs: number): LockTimes {
     const canRenew = connection.version('ShareAcknowledge') >= RENEWAL_SINCE_VERSION
     return {
@@ -469,7 +519,12 @@ export class ShareSession {
     }
   }
 
-  /** @returns When the backoff ends, on the monotonic clock. */
+  /**
+   * Handles a failed request: stops the worker after a fatal error, and otherwise starts a backoff and a metadata
+   * update.
+   *
+   * @returns When the backoff ends, on the monotonic clock.
+   */
   #backOff(error: Error): number {
     const { cluster, group } = this.#host
     const { clock, random } = cluster.ports

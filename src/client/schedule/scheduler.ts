@@ -203,7 +203,7 @@ export class Scheduler implements Schedule {
       const id = `${this.name}@${new Date(tickMs).toISOString()}`
       const { timestamp, duplicate } = await this.#producer.send(this.#record, { id })
       const isEarly = tickMs - timestamp > CLOCK_AHEAD_MS_MAX
-      // A duplicate has the time of its original, which says nothing about this clock.
+      // A duplicate has the timestamp of its original, so it cannot be used to check this clock.
       if (isEarly && duplicate === true && this.#brokerOffsetMs === Infinity) {
         this.#passedMs = tickMs
         return 0

@@ -33,7 +33,7 @@ const OPTIONS: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
 }
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 const RESPONSE_BYTES_MAX = 64 * 1024 * 1024
-/** After this long without a leader, the next broker is asked. */
+/** After this many ms without a leader, the request goes to the next broker. */
 const ATTEMPT_MS = 5000
 /** For a job that starts at the broker's deadline, and its commit. */
 const GRACE_MS = 10_000
@@ -212,7 +212,7 @@ function parseReply<T>(request: string, { status, body }: Reply, check: (value: 
   try {
     value = JSON.parse(body)
   } catch {
-    value = undefined // Such as the page of a proxy; the status says enough.
+    value = undefined // The body is not JSON, such as a proxy's error page. The status is enough.
   }
   if (status >= 200 && status < 300) {
     if (check(value)) return value

@@ -1,8 +1,8 @@
 /**
  * The decoders of one deserializer, by schema ID. Data plane once a schema is known.
  *
- * Invariant: a record counts as undecodable only on the registry's word. While the registry is unreachable or refuses the login,
- * `decode` keeps waiting, so that a policy such as `skip` loses nothing.
+ * Invariant: a record counts as undecodable only if the registry's response shows that. While the registry is
+ * unreachable or rejects the login, `decode` keeps waiting, so that a policy such as `skip` loses nothing.
  */
 import { SCHEMA_PREFIX_BYTES, schemaIdAt } from '../../records/schema-id.ts'
 import type { Decode } from '../../schemas/core/format.ts'

@@ -33,7 +33,10 @@ const KNOWN_VALUES: Readonly<Record<keyof SchemaSettings, readonly unknown[]>> =
   mode: REGISTRY_MODES,
 }
 const UNSUPPORTED_CONFIGS = /^(alias|compatibilityGroup|(default|override)(Metadata|RuleSet))$/
-/** Some registries cut a list off without saying so. A shorter one is taken as complete, which saves a request for each subject. */
+/**
+ * Some registries truncate a list without notice. A list shorter than this is taken as complete, which saves a request
+ * for each subject.
+ */
 const PAGE_ITEMS_MIN = 100
 
 export async function exportSchemas(
@@ -109,7 +112,10 @@ export async function exportSchemas(
   }
 }
 
-/** Other registries lack some routes and parameters, and refuse them in various ways. */
+/**
+ * Returns null if the call is unsupported. Other registries lack some routes and parameters, and reject them in various
+ * ways.
+ */
 function ifSupported<T>(call: Promise<T>): Promise<T | null> {
   return call.catch((error: unknown) => {
     if (error instanceof SchemaRegistryError && !error.retriable) return null

@@ -40,7 +40,7 @@ interface Step {
   readonly exists: boolean
   verdict?: Verdict
   error?: ClientError
-  /** It was sent, or in a dry run would be. `error` says whether that failed. */
+  /** Whether it was sent, or would be in a dry run. `error` is set if that failed. */
   isWritten?: boolean
 }
 
@@ -138,7 +138,10 @@ export class SchemaImport {
     }
   }
 
-  /** Release 0.2.0 imported such a version of another registry without these fields. A backup loses nothing: it is refused. */
+  /**
+   * Release 0.2.0 imported such a version of another registry without these fields. A backup must lose nothing, so its
+   * version is rejected instead.
+   */
   #toStorable(version: Version): Version {
     return this.#hasExtensions || this.#contents.isForeign !== true
       ? version
@@ -198,7 +201,8 @@ export class SchemaImport {
       step.verdict = await this.#requests.send('POST', target, body, this.#options, hasId)
     } catch (error) {
       if (!isRefusal(error)) throw error
-      // Together with its references it does not fit one request, so only the import can tell.
+      // Together with its references, the schema does not fit into one request, so only the real import can validate
+      // it.
       if (
         error instanceof SchemaRegistryError &&
         [400, 413].includes(error.status) &&

@@ -11,7 +11,7 @@ const CODES = new Map<number, ErrorName>([
   [429, 'THROTTLING_QUOTA_EXCEEDED'],
 ])
 
-/** A registry has refused a request. `code` is the closest of Kafka's errors, such as `RESOURCE_NOT_FOUND`. */
+/** A registry has rejected a request. `code` is the closest of Kafka's errors, such as `RESOURCE_NOT_FOUND`. */
 export class SchemaRegistryError extends ClientError {
   static {
     brandErrorClass(this, 'SchemaRegistryError')

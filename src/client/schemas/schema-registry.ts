@@ -239,7 +239,7 @@ export class SchemaRegistry {
     const scope = subject === null ? '' : `/${subjectPath(subject)}`
     const setMode = (): Promise<unknown> =>
       this.#requests.send('PUT', `/mode${scope}`, { mode }, options, isObject)
-    // A read-only mode refuses changes to the config.
+    // A registry in a read-only mode rejects changes to the config.
     const isReadOnly = mode?.startsWith('READONLY')
     if (isReadOnly === false) await setMode()
     if (Object.values<unknown>(config).some((value) => value !== undefined))

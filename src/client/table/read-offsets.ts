@@ -1,4 +1,4 @@
-/** How far a table has read each partition, and who waits for more. */
+/** Tracks how far a table has read each partition, and the callers that are waiting for later offsets. */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Clock } from '../../env/index.ts'
 import { abortedError, ClientError, throwIfAborted } from '../client-error.ts'

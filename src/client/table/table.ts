@@ -325,7 +325,7 @@ export class Table<K = string, V = ConsumedBytes> {
     }
   }
 
-  /** A partition may start above 0 and have no record to tell that. */
+  /** Finds a partition's start offset, which may be above 0 without any record that shows it. */
   async #findStart(partition: number, deadlineMs: number): Promise<void> {
     const { topic } = this
     const isAssigned = (): boolean => this.#consumer.assignment.some((one) => one.partition === partition)

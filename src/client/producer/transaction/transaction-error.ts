@@ -25,7 +25,10 @@ const TRANSIENT: ReadonlySet<string> = new Set([
   'UNKNOWN_PRODUCER_ID',
 ])
 
-/** INVALID_PRODUCER_EPOCH is absent: a partition cannot tell a timeout from a newer producer, so the abort decides. */
+/**
+ * INVALID_PRODUCER_EPOCH is absent: a partition cannot distinguish a timeout from a newer producer, so the abort
+ * decides.
+ */
 const FATAL: ReadonlySet<string> = new Set([
   'CLIENT_CLOSED',
   'INVALID_PRODUCER_ID_MAPPING',

@@ -51,7 +51,8 @@ export class Transaction<K = Payload, V = Payload> {
   /**
    * Sends one record. `read_committed` consumers see it only after the commit.
    *
-   * @param options - A refused `keyUnchangedSince` or `token` fails the transaction. `expectedOffset` is always refused.
+   * @param options - A rejected `keyUnchangedSince` or `token` fails the transaction. `expectedOffset` is always
+   *   rejected.
    * @throws {TransactionError} The transaction's first failure.
    */
   send<Options extends WriteOptions = WriteOptions>(
