@@ -72,10 +72,16 @@ const FOLLOWER_CACHE_BYTES_MAX = 2 ** 20
 const OWN_OPEN_FILES_MAX = 16
 const OWN_CACHE_BYTES_MAX = 2 ** 26
 
-/** Attempts at a follower's truncation without disk space or file descriptors: half a minute. */
+/**
+ * The number of attempts at a follower's truncation while there is no disk space or file descriptor. They
+ * take half a minute.
+ */
 const TRUNCATION_ATTEMPTS_MAX = 120
 
-/** The pause before a truncation fails for lack of space to set its records aside. The follower asks for it again at once. */
+/**
+ * The pause before a truncation fails because there is no disk space to preserve the removed records. The
+ * follower retries at once, so this pause is its backoff.
+ */
 const REFUSAL_PAUSE_MS = 2000
 
 /** Batches up to this size are copied into a shared buffer when they are written: see `gather-write.ts`. */
@@ -200,7 +206,10 @@ export class PartitionLog implements LogEvents {
     return this.#core.config.durability === 'disk' ? unwrittenBytes + unsyncedBytes : unwrittenBytes
   }
 
-  /** Set from startup until the log changes, if its last batch alone contradicts the epoch checkpoint. The log uses the batch's epoch. @internal */
+  /**
+   * Set if, at startup, only the log's last batch contradicts the leader epoch checkpoint. The log then uses
+   * the batch's epoch. Cleared when the log changes. @internal
+   */
   get suspectEpoch(): SuspectEpoch | null {
     return this.#core.epochs.suspect
   }
@@ -289,7 +298,7 @@ export class PartitionLog implements LogEvents {
     })
   }
 
-  /** Its last batch found no disk space, and the disk is still full up to its reserve. */
+  /** Whether the last batch found no disk space, and the disk is still full up to its reserve. */
   get isOutOfSpace(): boolean {
     return this.#space?.isExhausted === true
   }
@@ -353,8 +362,9 @@ export class PartitionLog implements LogEvents {
   }
 
   /**
-   * Call after a rejected append if another replica could lead. If the disk reserve rejected it, this ends the leader epoch, with a
-   * backoff: the controller then prefers another in-sync replica.
+   * Call after a rejected append if another replica could lead. If the append was rejected to protect the
+   * disk reserve, this ends the leader epoch, subject to a backoff. The controller then prefers another
+   * in-sync replica.
    *
    * @returns Whether `leaderEpochMin` has risen.
    */
@@ -520,7 +530,10 @@ export class PartitionLog implements LogEvents {
     await this.trim.deleteBefore(offset)
   }
 
-  /** Call before `appendAsFollower`, so that new batches do not join a segment that the leader has trimmed to its end. @internal */
+  /**
+   * Records the leader's log start offset. Call it before `appendAsFollower`, so that new batches do not go
+   * into a segment whose records the leader has all deleted. @internal
+   */
   expectLogStart(leaderStartOffset: number): void {
     this.#core.leaderStartOffset = leaderStartOffset
   }
@@ -565,7 +578,10 @@ export class PartitionLog implements LogEvents {
     this.onDamaged()
   }
 
-  /** Most followers have no reader. Caching would cost each of them a copy of every batch, and its memory. */
+  /**
+   * Whether batches stay in the tail cache. A follower caches only once it has a reader. Most followers have
+   * none, and caching would cost each of them a copy of every batch, and the memory for it.
+   */
   #cachesBatches(): boolean {
     return !this.#isFollowing || this.#hasReader
   }

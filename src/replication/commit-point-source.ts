@@ -1,18 +1,21 @@
 /**
- * Decides when a replica reports a commit point, and which (docs/development/faults.md R25). Control plane.
+ * Decides when a replica reports a commit point to the controller, and computes the point
+ * (docs/development/faults.md R25). A commit point is a log position that covers every committed record, so
+ * the controller can elect any replica whose log contains it. Control plane.
  *
  * Invariants:
  * - Only the newest leader reports: while its ISR is below the minimum, or after it was fenced without a successor.
- * - It has stopped committing before the point is read.
- * - Its log is confirmed: in this process it has shared an ISR with another replica, and has been in the ISR or the ELR ever since.
- *   A leader that was elected alone after a restart may have lost records without a trace.
+ * - The leader has stopped committing before the point is read.
+ * - The leader's log is confirmed: in this process the replica has shared an ISR with another replica, and
+ *   has been in the ISR or the ELR ever since. A leader that was elected alone after a restart may have lost
+ *   records without a trace.
  */
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { CommitPoint } from '../metadata/commit-point.ts'
 import type { LeaderState } from './leader-state.ts'
 import type { PartitionState } from './partition-state.ts'
 
-/** What this reads of its partition. */
+/** The members of `Partition` that this class reads. */
 interface Replica {
   readonly log: Pick<PartitionLog, 'config' | 'epochEntries'>
   readonly highWatermark: number
@@ -49,18 +52,23 @@ export class CommitPointSource {
     this.#epochStartOffset = epochStartOffset
   }
 
-  /** Whether elections still count on this replica, and no point is recorded. A controlled shutdown then waits for one. */
+  /**
+   * Whether this replica can report a commit point and none is recorded yet. Elections then still depend on
+   * this replica, so a controlled shutdown waits for the point.
+   */
   get isAwaited(): boolean {
     return this.#canReport && this.#state!.commitPoint === undefined
   }
 
   get isDue(): boolean {
-    // The leader commits nothing before the partition epoch advances, so it must see a report through.
+    // A report that has started must be completed, because the leader commits nothing until the partition
+    // epoch advances.
     if (this.#replica.leaderState?.isReportingPoint === true) return true
     if (this.#state === null) return false
     const { leader, leaderEpoch, commitPoint } = this.#state
     const hasStopped = leader === null ? this.#ledEpoch === leaderEpoch - 1 : this.#replica.isUnderMinIsr
-    // An earlier leader's point can include uncommitted records that only it had.
+    // A lower point replaces a recorded one, because an earlier leader's point can include uncommitted
+    // records that only that leader had.
     return hasStopped && this.#canReport && this.#endOffset < (commitPoint?.endOffset ?? Infinity)
   }
 
@@ -85,7 +93,10 @@ export class CommitPointSource {
     )
   }
 
-  /** An earlier leader may have committed any record that this one inherited. */
+  /**
+   * The end offset of the commit point. It is at least the epoch start offset, because an earlier leader may
+   * have committed any record that this leader inherited.
+   */
   get #endOffset(): number {
     return Math.max(this.#replica.highWatermark, this.#epochStartOffset)
   }

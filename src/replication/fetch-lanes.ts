@@ -5,9 +5,11 @@
  *             <── it has had no quarter of that in any response for `QUIET_MS`
  *
  * Invariants:
- * - A partition is in one lane. It is the main lane while the bulk lane's connection is not open.
- * - The bulk session names the main session, and the leader ends both together (replica-sessions.ts). After any failure, all
- *   partitions start again in a new main session, so no request that is still on its way can report an older position.
+ * - A partition is in one lane. All partitions are in the main lane while the bulk lane's connection is not
+ *   open.
+ * - The bulk session names the main session, and the leader ends both together (replica-sessions.ts). After
+ *   any failure, all partitions start again in a new main session, so no request that is still in flight can
+ *   report an older position.
  */
 import { Turns } from '../base/turns.ts'
 import { isBytes } from '../bytes/is-bytes.ts'
@@ -31,10 +33,16 @@ export interface BulkLink extends FetchLink {
 type TopicResponse = ResponseOf<'Fetch'>['responses'][number]
 
 const QUIET_MS = 10_000
-/** The main lane's responses start at this multiple of `bulkBytes` and double, so that a burst moves before much of it is in flight. */
+/**
+ * The size limit of the main lane's responses starts at this multiple of `bulkBytes` and then doubles. A
+ * topic with a burst thus moves to the bulk lane before much of the burst is in flight.
+ */
 const FIRST_RESPONSE_FACTOR = 4
 
-/** While small writes pass, a bulk response has what 128 MB/s carry in a round trip, so that it does not make a turn long. */
+/**
+ * While small writes are being replicated, a bulk response is limited to what 128 MB/s transfer in one round
+ * trip. A larger response would hold up the event loop.
+ */
 const CONTENDED_BYTES_PER_MS = 128 * 1024
 const CONTENDED_BYTES_MIN = 256 * 1024
 
@@ -119,7 +127,10 @@ export class FetchLanes {
     return response
   }
 
-  /** A power of two, because each change of the limit costs a request. */
+  /**
+   * The size limit of the next bulk response. It is a power of two, because each change of the limit costs a
+   * request.
+   */
   #bulkBytesMax(): number {
     if (!Turns.of(this.#clock).isContended) return Infinity
     return Math.max(
@@ -134,7 +145,8 @@ export class FetchLanes {
     if (bytes < link.bulkBytes || !link.isSupported()) return
     const topicIds = findLarge(response.responses, link.bulkBytes)
     if (topicIds.length === 0) return
-    // Slow growth suffices for topics that are about to move, and still helps if the connection cannot be opened.
+    // The limit now grows only linearly. That suffices for topics that are about to move, and still helps if
+    // the bulk connection cannot be opened.
     this.#mainBytesMax = bytes + link.bulkBytes
     if (!link.connect()) return
     for (const id of topicIds) this.#busyIds.add(id)

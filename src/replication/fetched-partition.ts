@@ -110,7 +110,7 @@ export class FetchedPartition implements FollowerWatcher {
     this.firstValidRequest = Infinity
   }
 
-  /** Continues in another session with the same leader. A pause or backoff goes on. */
+  /** Moves the partition to another session with the same leader. A pause or backoff stays in effect. */
   moveTo(host: FetchedPartitionHost): void {
     this.#host = host
     this.sessionLost()

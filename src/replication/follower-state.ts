@@ -5,7 +5,7 @@
  * - The log is truncated by leader epoch, never to a high watermark.
  * - No record is appended before the leader has validated the follower's last epoch against its own log. Every fetch
  *   carries that epoch, and the leader returns records only if the logs match.
- * - Committed records are not dropped on the leader's word alone (R22).
+ * - Committed records are not dropped just because the leader lacks them (R22).
  *
  * @see KIP-101, KIP-279 (truncation), KIP-595 (diverging epochs in Fetch).
  */
@@ -64,8 +64,8 @@ export function findTruncationOffset(log: EpochHistory, leaderEnd: EpochEnd): nu
 }
 
 /**
- * The end of the records that a replica knows to be committed. Null if it holds none, or if a loss was accepted after the last of
- * them was written.
+ * The end of the records that a replica knows to be committed. Null if the replica holds none, or if a data
+ * loss was accepted after the last of them was written.
  */
 export function findCommittedEnd(log: EpochHistory, highWatermark: number, lossEpoch = 0): EpochEnd | null {
   if (highWatermark <= log.logStartOffset) return null
@@ -160,7 +160,8 @@ export class FollowerState {
     const isNews = offset > this.#followedLogStart
     if (isNews) this.#followedLogStart = offset
     if (offset <= this.#log.logStartOffset) {
-      // This replica's own retention got there first, and the leader has not heard of it.
+      // This replica's own retention has already passed the offset, but the leader has not been notified of
+      // that.
       if (isNews) saved()
       return
     }
@@ -175,7 +176,7 @@ export class FollowerState {
 
   /**
    * Decides whether the log may be truncated to match the leader's, and updates `isDisputing`.
-   * @param committed - What this replica must keep, unless two others agree without it.
+   * @param committed - The end of the records that this replica must keep, unless `isOverruled`.
    * @param isOverruled - Two other replicas are in the ISR, and this one is not.
    * @internal
    */
@@ -215,7 +216,8 @@ export class FollowerState {
     const offset = findTruncationOffset(this.#log, leaderEnd)
     const firstEpoch =
       this.#log.epochEntries().findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
-    // The high watermark excludes a batch with a suspect epoch even if it is committed.
+    // A suspect epoch also preserves the records, because the high watermark excludes that batch even if it
+    // is committed.
     const preserve = offset < highWatermark || firstEpoch < recoveryEpoch || this.#log.suspectEpoch !== null
     const { logStartOffset, logEndOffset, directory, compaction } = this.#log
     if (offset < highWatermark && compaction.mayHaveJudged) {
@@ -250,7 +252,12 @@ export class FollowerState {
     this.#log.appendAsFollower(batches)
   }
 
-  /** See `missed-markers.ts` and `missed-tombstones.ts`. The old records are set aside. @throws {LogError} As `truncate`. */
+  /**
+   * Empties a compacted log so that it is fetched again, after this replica missed a marker or a tombstone.
+   * The old records are set aside. See `missed-markers.ts` and `missed-tombstones.ts`.
+   *
+   * @throws {LogError} As `truncate`.
+   */
   async refetch(missed: 'marker' | 'tombstone'): Promise<void> {
     const { directory, logStartOffset, logEndOffset } = this.#log
     if (missed === 'marker')

@@ -87,7 +87,10 @@ export class IsrState {
     return this.#partitionEpoch
   }
 
-  /** The size of the ISR in the latest image that was not behind a response. */
+  /**
+   * The size of the ISR in the latest metadata image, ignoring images that are older than an AlterPartition
+   * response.
+   */
   get appliedCount(): number {
     return this.#appliedCount
   }

@@ -1,18 +1,19 @@
 /**
- * Holds the high watermark for a follower that keeps up but cannot reach it.
+ * Briefly holds back the high watermark, so that a follower that keeps up but always trails it can join the
+ * ISR.
  *
- * Under steady load, the replicas of the ISR move the high watermark on before a more distant follower has reported it. That
- * follower would never rejoin. So once it has been only slightly late for a while, commits wait for it, as they will when it is in
- * the ISR. Waiting for one more replica is always safe.
+ * Under steady load, the replicas of the ISR advance the high watermark before a more distant follower has
+ * reported reaching it. That follower would never rejoin. So once it has been only slightly late for a while,
+ * commits wait for it, as they will when it is in the ISR. Waiting for one more replica is always safe.
  *
  *   late ──> timely ── for `2 * limitMs` ──> held ── joins, or `limitMs` passes ──> no hold for the lag time
  */
 
-/** Above the lateness of a follower with a round trip of 250 ms and syncs of 400 ms. */
+/** The longest hold. It exceeds the lag of a follower with a round trip of 250 ms and syncs of 400 ms. */
 const HOLD_MS_MAX = 2500
 
 export class JoinHold {
-  /** The longest hold, and the lateness up to which a follower is timely. */
+  /** The longest hold, and also the largest lag at which a follower counts as timely. */
   readonly limitMs: number
   /** The follower that commits wait for, or null. */
   brokerId: number | null = null
@@ -33,7 +34,8 @@ export class JoinHold {
   consider(brokerId: number, lateMs: number, nowMs: number): boolean {
     if (this.brokerId !== null || nowMs < this.#pausedUntilMs || lateMs > this.limitMs) return false
     const dueMs = this.#dueMs.get(brokerId)
-    // Lateness is exact only a few times per lag time, so a single late fetch does not start the wait again.
+    // The lag is measured exactly only a few times per `lagMsMax`, so a single late fetch does not restart
+    // the wait.
     if (dueMs === undefined || nowMs - dueMs > this.#lagMsMax)
       this.#dueMs.set(brokerId, nowMs + 2 * this.limitMs)
     else if (nowMs >= dueMs) this.brokerId = brokerId

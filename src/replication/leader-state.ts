@@ -112,9 +112,15 @@ export class LeaderState {
   #hasCommitPoint: boolean
   /** The partition epoch of a reported commit point, until an image shows a later one. The controller may still record it. */
   #reportedEpoch: number | null = null
-  /** When the leader may next ask to clear the last known ELR or the commit point; the image that shows the result comes after the response. */
+  /**
+   * The earliest time at which the leader may again propose to clear the last known ELR or the commit point.
+   * The pause is needed because the image that shows the result arrives after the response.
+   */
   #clearAtMs = 0
-  /** The newest leadership checks that the controller was asked about, and that it has confirmed. */
+  /**
+   * The number of the newest leadership check sent to the controller, and of the newest that the controller
+   * has confirmed.
+   */
   #askedCheck = 0
   #syncedCheck = 0
   #isSyncing = false
@@ -206,9 +212,14 @@ export class LeaderState {
   }
 
   /**
-   * @internal Whether the maximal ISR can prove that no successor has committed anything. One from outside it can be elected below
-   * min.insync.replicas, but commits only with that many replicas: if fewer are outside, it needs one that still follows here.
-   * That assumes unchanged replicas and settings, so the controller must confirm the check too (`askController`).
+   * Whether the maximal ISR can prove that no newer leader has committed anything.
+   *
+   * Below `min.insync.replicas`, a replica outside the maximal ISR can be elected. That leader commits only
+   * with `min.insync.replicas` replicas. If fewer than that are outside, it needs a replica that still
+   * follows this leader. This argument assumes unchanged replicas and settings, so the controller must
+   * confirm the check too (`askController`).
+   *
+   * @internal
    */
   canConfirm(minInsyncReplicas: number): boolean {
     if (!this.#mayHaveEligible(minInsyncReplicas)) return true
@@ -227,8 +238,11 @@ export class LeaderState {
   }
 
   /**
-   * @internal Confirms the started checks by the metadata, if the ISR alone cannot: this epoch has outlasted everything that the
-   * controller had committed when they started. One request is in flight at a time.
+   * Confirms the started leadership checks through the controller, if the ISR alone cannot confirm them. A
+   * check is confirmed if this leader epoch is still current after the broker has applied all metadata that
+   * was committed when the check started. One request is in flight at a time.
+   *
+   * @internal
    */
   askController(): void {
     const { syncMetadata } = this.#options
@@ -242,17 +256,21 @@ export class LeaderState {
       this.#isSyncing = false
       if (this.#isRetired) return
       if (isSynced) this.#syncedCheck = started
-      // That wakes the reads, and asks again for later checks.
+      // This wakes the waiting reads, and calls `askController` again for later checks.
       this.#host.isrChanged()
     })
   }
 
   /**
-   * @internal For a log whose last records cannot commit: an offset below which every record is safe, and beyond which none was
-   * acknowledged. Null if all is committed, or if no such offset is known.
+   * Finds the effective end of a log whose last records cannot commit. Every record below that offset is
+   * safe, and no record beyond it was acknowledged. Null if all records are committed, or if no such offset
+   * is known.
    *
-   * An earlier leader may have acknowledged any record that this one inherited. Those are safe if every replica has them: the
-   * ISR by its reports, and the only replica outside it because it wrote them.
+   * An earlier leader may have acknowledged any record that this one inherited. The inherited records are
+   * safe if every replica has them. The ISR members show that in their fetches. One replica outside the ISR
+   * needs no fetch: the previous leader, which wrote the records.
+   *
+   * @internal
    */
   findStalledEnd(predecessorId: number | null): number | null {
     const highWatermark = this.#host.highWatermark()
@@ -302,7 +320,7 @@ export class LeaderState {
     if (this.#reportedEpoch === null || partitionEpoch <= this.#reportedEpoch)
       return hadPoint !== this.#hasCommitPoint
     this.#reportedEpoch = null
-    // The record may have overtaken a proposal, which can be repeated at once.
+    // Recording the commit point may have made an ISR proposal stale. That proposal can be repeated at once.
     this.#pausedUntilMs = 0
     return true
   }
@@ -475,7 +493,11 @@ export class LeaderState {
     return this.#meetsMinIsr(others.length) ? others : members
   }
 
-  /** Removal and rejoining must both use this: the last position of a removed follower can still be at the high watermark. */
+  /**
+   * Whether a follower has no connection to this broker and is lagging. Removal from the ISR and rejoining
+   * must both use this check, because the last position of a removed follower can still be at the high
+   * watermark.
+   */
   #isCutOff(id: number, nowMs: number): boolean {
     const { disconnected } = this.#options
     if (disconnected === undefined) return false
@@ -498,8 +520,9 @@ export class LeaderState {
   }
 
   /**
-   * A report of a full disk expires, because an idle follower neither repeats it nor finds out that it has space again. Removal
-   * and rejoining must both use this, or the ISR would flap.
+   * Whether the follower has recently reported a full disk. A report expires, because an idle follower
+   * neither repeats it nor finds out that it has space again. Removal and rejoining must both use this check,
+   * or the ISR would flap.
    */
   #wasFull(position: ReplicaPosition, nowMs: number): boolean {
     return nowMs - position.fullAtMs <= this.#options.replicaLagMsMax

@@ -7,7 +7,10 @@ import { isControl, isTransactional, readBatchHeader } from '../records/batch-he
 import { splitBatches } from '../records/fetched-batches.ts'
 import type { Clock, Logger } from '../env/index.ts'
 
-/** Each step replays the log, and searches further back for an offset that no transaction spans: 2^24 offsets in the last. */
+/**
+ * Limits of the search for an offset that no transaction spans. Each step replays the log and searches
+ * further back. The last step covers 2^24 offsets.
+ */
 const STEPS_MAX = 8
 const SEARCH_GROWTH = 8
 const READ_BYTES = 2 ** 20
@@ -20,8 +23,10 @@ export function needsMirrorTruncation(log: PartitionLog, rules: MirrorRules | nu
 }
 
 /**
- * An old primary keeps no transaction whose marker is cut off, because the marker's offset now belongs to the new primary. Nor does it
- * keep a compacted log, which may have lost values in favour of the records that are cut off. The mirror copies what is missing.
+ * Truncates a mirrored log as its rules require. A former primary keeps no transaction whose marker is
+ * truncated, because the marker's offset now belongs to the new primary. It also discards a compacted log
+ * entirely, because compaction may have removed values in favour of the truncated records. The mirror then
+ * copies the missing records.
  *
  * @throws {LogError} As `PartitionLog.truncateTo`.
  */
@@ -34,7 +39,7 @@ export async function truncateForMirror(
   try {
     await truncate(log, rules)
   } catch (error) {
-    // The replica tries again at once.
+    // The replica retries at once, so this pause is its backoff.
     await sleep(clock, RETRY_MS)
     throw error
   }
@@ -57,13 +62,14 @@ async function truncate(log: PartitionLog, rules: MirrorRules): Promise<void> {
     await log.truncateTo(offset, PRESERVE)
     if (!needsMirrorTruncation(log, rules)) return
   }
-  // Not at the log start offset, which may be inside a batch of the source.
+  // Restart at 0, because the log start offset may be inside a batch of the source.
   await log.truncateFullyAndStartAt(0, PRESERVE)
 }
 
 /**
- * The last of `count` offsets up to `endOffset` at which no transaction is open. One that has no batch among them is not seen, so the
- * result may be too high, but never too low.
+ * Finds the last offset at which no transaction is open, among the `count` offsets up to `endOffset`. A
+ * transaction without a batch in that range is not detected, so the result may be too high, but never too
+ * low.
  */
 async function findBoundary(log: PartitionLog, endOffset: number, count: number): Promise<number> {
   const producerIds = new Set<number>()

@@ -1,13 +1,15 @@
 /**
  * Keeps deleted keys deleted on a replica that was away while compaction removed their tombstones (docs/development/faults.md ST-17).
  *
- * Compaction marks a batch from which it removes a tombstone. A follower that fetches such a batch may hold an older record of
- * that key, so it fetches the log again from its start. That copy meets the same batches, and needs a promise to get past them:
+ * Compaction marks a batch from which it removes a tombstone. A follower that fetches such a batch may hold
+ * an older record of that key, so it fetches the log again from its start. The refetch meets the same marked
+ * batches. These rules let the follower accept them instead of starting again:
  *
  * - A follower *copies* from a moment at which its log is empty until it reaches the high watermark, within one leader epoch.
  * - The leader removes no tombstone that a copying follower has yet to fetch. A marked batch that the follower meets was
  *   therefore free of older records when the copy began.
- * - The follower stops counting on that no later than the leader stops keeping it: high watermarks only rise within an epoch.
+ * - The follower stops relying on this guarantee no later than the leader stops providing it, because high
+ *   watermarks only rise within an epoch.
  *
  * Data plane: one header field per fetched batch.
  */
@@ -30,12 +32,17 @@ export class MissedTombstones {
     this.#isCopying = isEmpty(log)
   }
 
-  /** @param fetched - Not validated yet. Invalid batches give false, and the append rejects them. */
+  /**
+   * Whether the fetched batches show that this follower may have missed a tombstone.
+   *
+   * @param fetched - Not validated yet. Invalid batches give false, and the append rejects them.
+   */
   isIn(fetched: Uint8Array, leaderHighWatermark: number): boolean {
     if (this.#isCopying || isEmpty(this.#log)) return false
     for (let at = 0; at + BATCH_HEADER_BYTES <= fetched.length;) {
       if (hadTombstone(fetched, at)) {
-        // A restore appends batches that were marked elsewhere. No cleaner has seen what this leader has yet to commit.
+        // A restore appends batches that were marked in another log. The mark of an uncommitted batch of this
+        // leader epoch is ignored, because no cleaner has processed that batch.
         const isNew =
           leaderEpochAt(fetched, at) === this.#leaderEpoch && baseOffsetAt(fetched, at) >= leaderHighWatermark
         return !isNew && findBatchFault(fetched, at, fetched.length - at) === null
@@ -58,7 +65,10 @@ export class MissedTombstones {
 
 /** The leader's side, for one leader epoch. */
 export class CopyingFollowers {
-  /** By broker ID. Not the fetch offsets, which count batches that a follower may yet lose or roll back. */
+  /**
+   * The durable end offset of each copying follower, by broker ID. Fetch offsets would not do, because they
+   * include batches that a follower may still lose or roll back.
+   */
   readonly #durableOffsets = new Map<number, number>()
 
   fetched(

@@ -6,9 +6,12 @@ import type { RateLimiter } from './rate-limiter.ts'
 
 export class MoveThrottle {
   readonly limiter: RateLimiter
-  /** The leader's, at the last response with records. */
+  /** The leader's high watermark in the last response that had records. */
   #highWatermark: number | null = null
-  /** Offsets by which the leader has advanced, and that no fetch has used up. */
+  /**
+   * The number of offsets that may be fetched without counting toward the rate. It grows as the leader's high
+   * watermark advances, and fetches use it up.
+   */
   #freeOffsets = 0
 
   constructor(limiter: RateLimiter) {

@@ -11,7 +11,10 @@ export function followerErrorOf(reason: StopReason): 'KAFKA_STORAGE_ERROR' | 'NO
 /** Why a request's leader epoch is rejected, as a protocol error name. */
 export type EpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 
-/** Serves a follower of this leader. Called synchronously on each change, before consumers are notified. */
+/**
+ * The listener through which a leader serves one follower. It is called synchronously on each change, before
+ * consumers are notified.
+ */
 export interface ReplicaWatcher {
   /** The log end offset has advanced. */
   appended(): void
@@ -23,7 +26,7 @@ export interface ReplicaWatcher {
   checkStarted?(): void
 }
 
-/** Fetches for this follower. */
+/** The listener through which a follower replica notifies its fetcher. */
 export interface FollowerWatcher {
   /** The durable end offset or the log start offset has advanced. */
   moved(): void

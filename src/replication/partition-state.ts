@@ -64,7 +64,7 @@ export interface IsrPort {
 
 /** The followers that have no connection for fetching from this broker. @internal */
 export interface DisconnectedFollowers {
-  /** How late such a follower may be in the ISR. */
+  /** The largest lag at which a disconnected follower stays in the ISR. */
   readonly lagMsMax: number
   has(brokerId: number): boolean
 }
@@ -98,7 +98,10 @@ export interface PartitionOptions<Partition> extends LeaderOptions {
   readonly onFailed?: () => void
   /** Called when a read found corruption. Leadership should move, and the log should be refetched. */
   readonly onDamaged?: () => void
-  /** Whether the controller records accepted losses, so that committed records are kept without one. Default: no. */
+  /**
+   * Whether the controller records accepted data losses. If so, a follower keeps its committed records unless
+   * such a loss is recorded. Default: no.
+   */
   readonly guardsCommitted?: () => boolean
   /** Called when this follower has refused to drop committed records. The controller must decide. */
   readonly onDispute?: (() => void) | undefined

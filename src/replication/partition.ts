@@ -102,7 +102,10 @@ export class Partition {
   #mirror: MirrorRules | null = null
   #followedEpoch = NO_EPOCH
   #followedLeaderId: number | null = null
-  /** While this broker leads: the earlier leader that wrote the last record that it inherited, if that is known. */
+  /**
+   * While this broker leads: the ID of the previous leader that wrote the last inherited record. Null if
+   * unknown.
+   */
   #predecessorId: number | null = null
   /** Whether this replica has been in the ISR since the broker started. @internal */
   hasBeenInSync = false
@@ -168,7 +171,10 @@ export class Partition {
     if (this.visibleEndOffset !== before) this.#waiters.wakeConsumers()
   }
 
-  /** The high watermark as clients see it. A consistent mirror hides the records after its last complete cut. @internal */
+  /**
+   * The high watermark as clients see it. A consistent mirror hides the records after the last consistent
+   * point that it has copied completely. @internal
+   */
   get visibleEndOffset(): number {
     if (this.#mirror === null) return this.#highWatermark
     return Math.min(this.#highWatermark, Math.max(this.#mirror.visibleEndOffset, this.log.logStartOffset))
@@ -299,7 +305,8 @@ export class Partition {
       this.#enterRole(state)
       return undefined
     }
-    // Later images may arrive meanwhile. Only the newest belongs to `#minInsyncReplicas`.
+    // Later images may arrive during the truncation. Only the newest state may set the role, because
+    // `#minInsyncReplicas` comes from the same image.
     return this.#truncation.then(() => {
       const isDue = this.#stopped === null && this.#role.kind === 'idle' && state === this.#state
       return isDue ? this.#enterRoleWhenReady(state) : undefined
@@ -338,7 +345,10 @@ export class Partition {
     return epoch < this.#leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   }
 
-  /** Where a client's leader epoch ends. Those of a copy's source end with the copied records (MR9). @internal */
+  /**
+   * Finds the end offset of a leader epoch for a client. In a mirrored topic, the epochs of the source end
+   * where the copied records end (MR9). @internal
+   */
   findEpochEnd(epoch: number): EpochEnd | null {
     const { log } = this
     const firstOwnEpoch = this.#state?.origin?.firstOwnEpoch ?? 0
@@ -351,7 +361,7 @@ export class Partition {
 
   // Leader role.
 
-  /** Why the topic's mirror state refuses a writer's appends and deletions, or null. @internal */
+  /** Why the topic's mirror state rejects a writer's appends and deletions, or null. @internal */
   findRefusal(writer: Writer): WriteRefusal | null {
     return findWriteRefusal(this.#mirror, writer)
   }
@@ -361,7 +371,10 @@ export class Partition {
     return this.appendAs(CLIENT, batch, header, checksProducer)
   }
 
-  /** Every append of a leader passes here. A writer that is refused retries, and gets the error of `findRefusal`. @internal */
+  /**
+   * Appends a batch as the leader. Every leader append goes through this method. A writer that the mirror
+   * state rejects gets a retriable error here, and the error of `findRefusal` on its retry. @internal
+   */
   appendAs(writer: Writer, batch: Uint8Array, header: BatchHeader, checksProducer: boolean): AppendResult {
     const refusal = this.findRefusal(writer)
     if (refusal !== null) {
@@ -381,14 +394,18 @@ export class Partition {
     return result
   }
 
-  /** The next offset of a mirrored topic is its source's or its successor's, so a marker that ends nothing must not take it. @internal */
+  /**
+   * Whether a transaction marker is skipped because the topic is mirrored and the producer has no open
+   * transaction. The next offset of a mirrored topic belongs to its source or its successor, so a needless
+   * marker must not take that offset. @internal
+   */
   omitsMarker(producerId: number): boolean {
     return this.#mirror !== null && (this.log.producers().find(producerId)?.transactionFirstOffset ?? -1) < 0
   }
 
   /** Appends a transaction marker synchronously, unless it is fenced. */
   appendMarker(marker: TransactionMarker): AppendResult {
-    // Fencing is final for the coordinator, so only a leader may report it.
+    // The coordinator treats a fencing error as final, so only a leader may return one.
     const check = this.isLeader ? this.log.producers().checkMarker(marker) : null
     if (check?.kind === 'refused') return { kind: 'rejected', error: check.error, message: check.message }
     const batch = buildEndTransactionMarker({
@@ -505,7 +522,7 @@ export class Partition {
     return this.deleteRecordsAs(CLIENT, offset, deadlineMs)
   }
 
-  /** As `deleteRecordsBefore`. It refuses as `appendAs` does. @internal */
+  /** As `deleteRecordsBefore`, but for any writer. It rejects the same writers as `appendAs`. @internal */
   async deleteRecordsAs(writer: Writer, offset: number, deadlineMs: number): Promise<AckFailure | null> {
     if (this.findRefusal(writer) !== null) return 'NOT_LEADER_OR_FOLLOWER'
     await this.log.trim.deleteForClient(offset)
@@ -568,7 +585,10 @@ export class Partition {
     return needsRestart ? this.#runTruncation(() => state.restartWith(batches)) : undefined
   }
 
-  /** The end of the committed records that no leader may lack; null if there are none to guard. @internal */
+  /**
+   * The end of the committed records that every leader must have. Null if there are none to protect.
+   * @internal
+   */
   get committedEnd(): EpochEnd | null {
     if (this.log.config.durability === 'memory' || this.#options.guardsCommitted?.() !== true) return null
     return findCommittedEnd(this.log, this.#highWatermark, this.#state?.lossEpoch)
@@ -731,7 +751,8 @@ export class Partition {
 
   #clampHighWatermark(): void {
     const { logStartOffset, durableEndOffset } = this.log
-    // It changes only after an unclean election, or if the leader deleted records that this replica never had.
+    // This changes the high watermark only after an unclean election, or if the leader deleted records that
+    // this replica never had.
     this.#highWatermark = Math.max(logStartOffset, Math.min(this.#highWatermark, durableEndOffset))
   }
 

@@ -49,7 +49,7 @@ type LocalRead = (offset: number) => LogSlice | Promise<LogSlice>
 /** The first offset that consumers can read. */
 export function startOffsetOf({ log, remoteLog: remote, isLeader }: TieredReplica): number {
   if (remote?.isTiered !== true) return log.logStartOffset
-  // A follower's pointer may be older than its leader's local start offset.
+  // A follower's metadata of the bucket may be older than its leader's local start offset.
   const isEmpty = isLeader && remote.startOffset === remote.endOffset
   return isEmpty ? Math.max(remote.startOffset, log.logStartOffset) : remote.startOffset
 }
@@ -117,10 +117,10 @@ export async function findTiered(
 }
 
 /**
- * What a replica must do before it leads, so that it never assigns an offset that the bucket has (O4). That is the case after a
- * restore, and after an unclean election.
+ * Finds the download or truncation that a replica needs before it leads, so that it never assigns an offset
+ * that the bucket already has (O4). One may be needed after a restore, and after an unclean election.
  *
- * @returns Null if nothing.
+ * @returns Null if none is needed.
  */
 export function findAlignment(
   replica: TieredReplica,

@@ -31,7 +31,7 @@ export interface ReplicaEntryHost {
   readonly from: ReplicaIdentity
   /** Queues an entry that has something to send. `isUrgent`: records or an error, not only new offsets. */
   enqueue(entry: ReplicaEntry, isUrgent: boolean): void
-  /** Has the follower confirm a leadership check of the entry's partition. */
+  /** Makes the follower confirm a leadership check of the entry's partition. */
   probe(entry: ReplicaEntry, check: number): void
   cancelProbe(entry: ReplicaEntry): void
 }

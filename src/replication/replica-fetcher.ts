@@ -1,5 +1,6 @@
 /**
- * Fetches partitions that this broker follows on one leader, in one fetch session over one channel. See fetch-lanes.ts for which.
+ * Fetches partitions that this broker follows on one leader, in one fetch session over one channel.
+ * fetch-lanes.ts assigns the partitions.
  *
  * A fetch request reports each log's end offset and durable end offset, so it is also the acknowledgement. It is sent
  * at the end of the event loop turn, so one request covers all changes from a response or a sync. See
@@ -49,7 +50,7 @@ export interface ReplicaFetcherOptions {
   readonly lane?: FetchLane
 }
 
-/** What connects a fetcher to the other one for the same leader. */
+/** The hooks that coordinate a fetcher with the other fetcher for the same leader (fetch-lanes.ts). */
 export interface FetchLane {
   /** The session ID for a request that starts a session. */
   readonly initialSessionId: () => number
@@ -95,7 +96,10 @@ export class ReplicaFetcher {
   readonly #changed = new SmallSet<FetchedPartition>()
   /** Partitions that may have batches that are not durable yet. */
   readonly #unsynced = new Set<FetchedPartition>()
-  /** Their pending bytes when they were last counted, plus those of later appends and additions. */
+  /**
+   * An upper bound on the bytes that are not durable yet: the last exact count, plus the bytes of later
+   * appends and added partitions.
+   */
   #pendingBytesBound = 0
   /** Partitions that wait for a throttle. */
   readonly #throttled = new Set<FetchedPartition>()

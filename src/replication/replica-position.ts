@@ -14,7 +14,10 @@
 /** No fetch in this leader epoch yet. */
 export const NO_POSITION = -1
 
-/** The marks of one lag time. Older ones could only show that the follower is too late. */
+/**
+ * The number of marks (samples of the leader's log end offset) that are kept per lag time. Older marks could
+ * only show that the follower lags too much.
+ */
 export const MARKS_PER_LAG_TIME = 32
 
 export class ReplicaPosition {
@@ -27,14 +30,20 @@ export class ReplicaPosition {
   durableEndOffset = NO_POSITION
   /** The follower's log start offset, or -1. */
   logStartOffset = NO_POSITION
-  /** The last monotonic time at which the leader's log had no record that the follower has not synced by now. */
+  /**
+   * The last monotonic time at which the leader's log had only records that the follower has synced by now.
+   * The follower's lag is measured from this time.
+   */
   caughtUpMs: number
   /** The monotonic time since which the follower has reported a full disk; Infinity if it does not. */
   fullSinceMs = Infinity
   /** The monotonic time of the last report of a full disk. */
   fullAtMs = -Infinity
   #hasReportedDisk = false
-  /** Pairs of a log end offset of the leader that the follower has not reached, and a time when the log ended there. Oldest first. */
+  /**
+   * Samples of the leader's log, oldest first. Each is a pair: a log end offset that the follower has not
+   * reached, and a time at which the log ended there.
+   */
   readonly #marks: number[] = []
   readonly #markIntervalMs: number
 
@@ -72,8 +81,8 @@ export class ReplicaPosition {
 
   /** Records the `isFull` flag of the same fetch. */
   toldRoom(isFull: boolean, nowMs: number): void {
-    // A disk that is full at the first fetch was full before this epoch, typically as the leader's. That replica must
-    // not be elected again.
+    // A disk that is full at the first fetch was already full before this epoch, typically while that replica
+    // was the leader. It gets no grace period, because that replica must not be elected again.
     this.fullSinceMs = isFull
       ? Math.min(this.fullSinceMs, this.#hasReportedDisk ? nowMs : -Infinity)
       : Infinity

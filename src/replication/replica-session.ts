@@ -59,15 +59,24 @@ export type ReplicaFetchResponse = ResponseInputOf<'Fetch'>
 
 /** The minimum time that a new high watermark waits for records to travel with. */
 const OFFSETS_LINGER_MS = 5
-/** It covers the time that a producer needs between an acknowledgement and its next batch. */
+/**
+ * The wait of a new high watermark while records flow steadily. It covers the time that a producer needs
+ * between an acknowledgement and its next batch.
+ */
 const STEADY_LINGER_MS = 50
 /** Records flow steadily if the last two responses with records left within this time. */
 const STEADY_MS = 200
 
-/** An idle follower fetches twice in this time, so an older request is no evidence that it still follows. */
+/**
+ * How long a request counts as evidence that the follower still follows. An idle follower fetches twice in
+ * this time.
+ */
 const RECENT_MS = 1000
 
-/** One request for the next records, and one that only reported durable offsets. */
+/**
+ * The most requests that are delayed at once: one for the next records, and one that only reported durable
+ * offsets.
+ */
 const DELAYED_MAX = 2
 
 export interface ReplicaSessionPorts {
@@ -117,7 +126,7 @@ export class ReplicaSession implements ReplicaEntryHost {
    */
   #offsetUpdate: 'none' | 'new' | 'waiting' | 'due' = 'none'
   #isLingerTimerSet = false
-  /** As of the follower's newest request. */
+  /** Whether the follower's newest request reported that no consumer reads from it. */
   #isUnread = false
   /** When the last response with records left, and the one before it. */
   #recordsSentMs = -Infinity
@@ -186,7 +195,8 @@ export class ReplicaSession implements ReplicaEntryHost {
     const requestNumber = this.#requestCount - this.#delayed.count + 1
     const pending = this.#probes.get(entry)
     if (pending === undefined) this.#probes.set(entry, { check, requestNumber })
-    // Otherwise this check gets the next round trip, so that a stream of checks cannot starve the first.
+    // A check joins the pending probe only if both need the same request. Otherwise it waits for the next
+    // round trip, so that a stream of checks cannot starve the first.
     else if (pending.requestNumber === requestNumber) pending.check = check
     this.#wakeAtEndOfTurn()
   }
@@ -258,7 +268,8 @@ export class ReplicaSession implements ReplicaEntryHost {
   }
 
   #hasUpdates(bytesMax: number): boolean {
-    // An idle follower sends its next request only when none is in flight.
+    // A probe needs a response now, because an idle follower sends its next request only when none is in
+    // flight.
     if (this.#probes.size > 0) return true
     return this.#queue.count > 0 && ((this.#urgentCount > 0 && bytesMax > 0) || this.#offsetUpdate === 'due')
   }

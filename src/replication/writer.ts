@@ -1,4 +1,7 @@
-/** Who writes to a partition, and whom its mirror state admits (docs/development/faults.md MR1). Data plane. */
+/**
+ * The kinds of writer to a partition, and which of them each mirror state accepts (docs/development/faults.md
+ * MR1). Data plane.
+ */
 import { assertNever } from '../base/assert.ts'
 import type { MirrorRules } from '../metadata/mirrored-topics.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
@@ -36,7 +39,10 @@ export function findWriteRefusal(mirror: MirrorRules | null, writer: Writer): Wr
   }
 }
 
-/** Either side may be the one that is behind, so the error is retriable. */
+/**
+ * Rejects a mirror whose generation differs from the partition's. Either side may have the stale metadata, so
+ * the error is retriable.
+ */
 export function checkGeneration(mirror: MirrorRules | null, generation: number): WriteRefusal | null {
   return mirror?.generation === generation
     ? null

@@ -7,11 +7,14 @@
 import { encodedSize, FrameBuilder, type JournalEntry } from './journal-format.ts'
 import type { JournalMember } from './journal-member.ts'
 
-/** The least that an entry counts against the bound. This limits the number of entries, which replay indexes in memory. */
+/**
+ * The minimum weight of an entry against the journal's size limit. This limits the number of entries, which
+ * replay indexes in memory.
+ */
 const ENTRY_WEIGHT_MIN = 512
 
 export class JournalCommit {
-  /** Unsealed, in order. */
+  /** The frames of this commit, in order. They are not sealed yet. */
   readonly frames: FrameBuilder[] = []
   readonly #spareFrames: FrameBuilder[]
   // One element per entry.
@@ -29,7 +32,7 @@ export class JournalCommit {
     return this.#members.length === 0
   }
 
-  /** What its entries count against the journal's bound. */
+  /** The bytes that this commit's entries count against the journal's size limit. */
   get weight(): number {
     return this.#weight
   }

@@ -19,9 +19,9 @@ export class JournalFile {
   readonly sequence: number
   readonly path: string
   readonly handle: File
-  /** The end offset of each log's last entry in it. */
+  /** For each log, the end offset of its last entry in this file. */
   readonly members = new Map<JournalMember, number>()
-  /** What its entries count against the journal's bound. */
+  /** The bytes that this file's entries count against the journal's size limit. */
   weight = 0
   #size = 0
   #paddingBytes = 0
@@ -45,7 +45,11 @@ export class JournalFile {
     return this.handle.writeAt !== undefined
   }
 
-  /** Returns and fails like `File.append`. @param frame - Borrowed until then. */
+  /**
+   * Writes a frame after the last one. Returns and fails like `File.append`.
+   *
+   * @param frame - Borrowed until the write completes.
+   */
   write(frame: Uint8Array): Promise<void> | undefined {
     const position = this.#size
     const overwrites = this.#paddingBytes > 0

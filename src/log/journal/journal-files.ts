@@ -16,7 +16,10 @@ import { forEachInParallel } from '../fs/parallel.ts'
 import { JournalFile } from './journal-file.ts'
 import type { JournalMember } from './journal-member.ts'
 
-/** Segment syncs at a time. Node's thread pool has four threads, and a commit must not wait for one. */
+/**
+ * The maximum number of concurrent segment syncs. Node's thread pool has four threads, and a commit must not
+ * wait for a free one.
+ */
 const SYNCS_MAX = 2
 /** Attempts at a step that finds no disk space or file descriptor, and the pause between them: half a minute. */
 const ATTEMPTS_MAX = 120
@@ -70,7 +73,7 @@ export class JournalFiles {
 
   /** Creates the current file, with a durable name. @throws {FileError} */
   async create(): Promise<JournalFile> {
-    // From the clock, so that a number is not used again after a restart.
+    // The sequence number comes from the clock, so that it is not reused after a restart.
     const sequence = Math.max(this.#sequence + 1, Math.floor(this.#clock.wallTimeMs()))
     this.#sequence = sequence
     const path = `${this.#host.directory}/${offsetFileName(sequence, JOURNAL_SUFFIX)}`

@@ -15,7 +15,7 @@ export interface JournalHost {
   committed(): void
   /** Entries were dropped for lack of disk space: the log must sync its segment instead. */
   dropped(): void
-  /** Syncs the segment up to the offset. @throws If that failed. */
+  /** Syncs the segment up to the offset. @throws If the sync fails. */
   syncTo(endOffset: number): Promise<void>
 }
 
@@ -45,7 +45,7 @@ export class JournalMember {
     return this.#queuedBytes
   }
 
-  /** The end of what the segment and the journal hold durably between them. */
+  /** The offset up to which the synced segment and the committed journal entries together are durable. */
   durableEndOffset(syncedEndOffset: number): number {
     if (syncedEndOffset < this.#runStartOffset) return syncedEndOffset
     return Math.max(syncedEndOffset, this.#committedEndOffset)

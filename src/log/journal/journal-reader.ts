@@ -26,7 +26,10 @@ export interface StoredEntry {
   readonly size: number
   readonly baseOffset: number
   readonly endOffset: number
-  /** How many damaged places precede it in the journal. Each may have held a revocation. */
+  /**
+   * The number of damaged ranges that precede this entry in the journal. Each of them may have held a
+   * revocation.
+   */
   readonly stretch: number
 }
 
@@ -35,7 +38,7 @@ export interface JournaledWrites {
   readonly topicId: string
   /** By ascending offset, without revoked ones. There are gaps where the log synced its segment instead. */
   readonly entries: StoredEntry[]
-  /** The last entry follows all damage, so no lost entry of this log is newer. */
+  /** Whether the log's last entry comes after all damaged ranges. If so, no lost entry of this log is newer. */
   readonly isAfterDamage: boolean
 }
 
@@ -48,7 +51,10 @@ export interface JournalContents {
   readonly tornEnds: readonly { readonly path: string; readonly position: number; readonly bytes: number }[]
   /** Files in which only zeros follow the last frame. */
   readonly paddedPaths: readonly string[]
-  /** Where synced entries of unknown logs are lost. `position` is null if the file could not be read. */
+  /**
+   * The damaged ranges, in which synced entries of unknown logs are lost. `position` is null if the file
+   * could not be read.
+   */
   readonly damage: readonly {
     readonly path: string
     readonly position: number | null

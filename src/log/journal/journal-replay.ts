@@ -43,7 +43,7 @@ export function entriesAfter({ entries }: JournaledWrites, endOffset: number): S
   for (const entry of entries) {
     if (entry.endOffset <= nextOffset) continue
     if (entry.baseOffset > nextOffset) break
-    // The damage between them may have revoked the earlier entries.
+    // A damaged range between two entries may have held a revocation of the earlier ones.
     if (found.length > 0 && entry.stretch !== found[0]!.stretch) break
     found.push(entry)
     nextOffset = entry.endOffset
@@ -115,7 +115,10 @@ export async function saveWrites(
   await files.syncDirectory(`${dataDirectory}/${log}`)
 }
 
-/** What `saveWrites` left in a log's directory. The file was synced before it got its name, so no end of it is torn, and it is never padded. */
+/**
+ * Reads the file that `saveWrites` left in a log's directory. The file was synced before it was renamed and
+ * is never padded, so a torn end or padding counts as damage.
+ */
 export async function readSavedWrites({
   files,
   directory,

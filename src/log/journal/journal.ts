@@ -33,10 +33,16 @@ const SPARE_FRAMES_MAX = 8
 /** Retiring a file costs one sync per log, so a file grows with the number of its logs. */
 const FILE_BYTES_MIN = 64 * 2 ** 20
 const FILE_BYTES_PER_LOG = 512 * 2 ** 10
-/** Padding that one commit appends: enough for hundreds of small commits, and little to delay this one. */
+/**
+ * The most padding that one commit appends. It is enough for hundreds of small commits, and small enough not
+ * to delay the commit that writes it.
+ */
 const PADDING_BYTES_MAX = 256 * 2 ** 10
 const PADDING_SHARE_MAX = 1 / 8
-/** Padded bytes are written twice, so a commit pads only if this many of its size would fit. */
+/**
+ * Padded bytes are written twice, so a commit adds padding only if this many commits of its size would fit in
+ * the padding.
+ */
 const PADDED_COMMITS_MIN = 8
 /** How long the journal takes no entries after the disk was full. */
 const NO_SPACE_PAUSE_MS = 5000
@@ -46,7 +52,7 @@ export interface JournalOptions {
   readonly isAllowed: () => boolean
   /** Whether the feature level allows frames that record how much was synced before them, and padding. Default: no. */
   readonly allowsSyncProof?: () => boolean
-  /** The bound on its files; 0 disables it. */
+  /** The limit on the total size of the journal's files. 0 disables the journal. */
   readonly bytesMax: number
   /** The journal is used while at least this many logs are being written to. */
   readonly activeLogsMin: number
@@ -222,7 +228,7 @@ export class Journal {
     })
   }
 
-  /** One commit. It alone uses the current file, so the file is retired here. */
+  /** Runs one commit. No other code uses the current file, so the file is also retired here. */
   async #commitQueue(): Promise<void> {
     const commit = this.#takeQueue()
     const drains = this.#drains
@@ -249,14 +255,15 @@ export class Journal {
     commit.forEach((member, endOffset, size) => {
       if (size > 0) file.members.set(member, endOffset)
     })
-    // Every earlier commit ended with a sync.
+    // The whole file is synced at this point, because every earlier commit ended with a sync.
     const syncedBytes = this.#options.allowsSyncProof?.() === true ? file.size : null
     for (const builder of commit.frames) {
       if (this.isStopped) return
       const frame = builder.seal(file.sequence, syncedBytes)
       const appending = file.write(frame)
       if (appending !== undefined) await appending
-      // Only now: the file borrows the frame until the append has completed.
+      // The builder can be reused only now, because the file borrows the frame until the append has
+      // completed.
       if (this.#spareFrames.length < SPARE_FRAMES_MAX) this.#spareFrames.push(builder)
     }
     const paddingBytes = this.#paddingAfter(commit, file)
@@ -284,7 +291,10 @@ export class Journal {
     return this.#files.create()
   }
 
-  /** While an older file waits for its logs, the current one grows up to the bound instead of queuing more syncs. */
+  /**
+   * Whether the current file should be retired. While an older file waits for its logs to sync, the current
+   * file grows up to the journal's size limit instead of queuing more syncs.
+   */
   #isFileFull(): boolean {
     const file = this.#files.current
     if (file === null || this.#files.count > 1) return false
@@ -292,7 +302,10 @@ export class Journal {
     return file.weight >= Math.min(bytes, this.#options.bytesMax / 2)
   }
 
-  /** The file may end in a torn frame, which would hide later ones. It is retired at once, and the queue is dropped too. */
+  /**
+   * Drops a commit that found no disk space or file descriptor, and the queued entries too. The file is
+   * retired at once, because it may end in a torn frame that would hide later frames.
+   */
   #drop(failed: JournalCommit, error: Error): void {
     this.#logger.warn(
       'Cannot write to the journal: no disk space or file descriptor is available; logs sync separately',

@@ -36,7 +36,8 @@ export function gather(batches: readonly CachedBatch[], tailBuffer: TailBuffer):
     }
     const isWhole = first.start === 0 && size === first.bytes.length
     const chunk = isWhole ? first.bytes : first.bytes.subarray(first.start, first.start + size)
-    // Most writes have one chunk, and a push to an empty array makes room for 17.
+    // The array starts as a literal, because most writes have one chunk and a push to an empty array
+    // allocates 17 slots.
     if (chunks === null) chunks = [chunk]
     else chunks.push(chunk)
     bytes += size

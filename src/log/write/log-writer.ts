@@ -36,16 +36,25 @@ import type { TailBuffer } from './tail-buffer.ts'
 import type { CachedBatch } from './tail-cache.ts'
 import type { LogConfig } from '../log-config.ts'
 
-/** A write may block the event loop, for up to a few ms per MiB. */
+/** The size limit of one write, which may block the event loop for up to a few ms per MiB. */
 const WRITE_BYTES_MAX = 2 ** 20
 
-/** Up to this much of a log waits for the journal's commit. With one more batch, the write usually still fits the journal. */
+/**
+ * The most bytes of one log whose write is postponed until the journal's commit ends. With one more batch,
+ * the write usually still fits the journal.
+ */
 const HELD_BYTES_MAX = 64 * 2 ** 10
 
-/** Larger writes of different logs take turns while small writes would wait for them. */
+/**
+ * A write above this size is a bulk write. While small writes compete for the event loop, the bulk writes of
+ * different logs are spread over its turns.
+ */
 const BULK_WRITE_BYTES = 128 * 2 ** 10
 
-/** Enough to keep a disk of 2 GB/s busy at 10 ms per sync. */
+/**
+ * Writes pause above this many unsynced bytes if a sync is due. It is enough to keep a disk of 2 GB/s busy at
+ * 10 ms per sync.
+ */
 const UNSYNCED_BYTES_MAX = 64 * 2 ** 20
 
 /** The pause between attempts to get a file descriptor. */
@@ -98,7 +107,7 @@ export class LogWriter {
   #isHeld = false
   #syncing: Promise<void> | null = null
   #wantsSync = false
-  /** The next write waits for it: the save of the leader epoch checkpoint that covers its batches. */
+  /** The save of the leader epoch checkpoint that covers the queued batches. The next write waits for it. */
   #barrier: Promise<void> | null = null
   #writtenEndOffset: number
   #syncedEndOffset: number
@@ -111,7 +120,10 @@ export class LogWriter {
   #isDirectoryDirty = false
   /** No sync has begun since a segment's first write, which must not go to the journal. */
   #isSegmentNew = false
-  /** Woken after each write and sync. They cannot wait for a loop to end, because on a busy log it never does. */
+  /**
+   * The callers to wake after each write and sync. They cannot wait for the write loop or the sync loop to
+   * end, because on a busy log neither does.
+   */
   #waiters: (() => void)[] = []
   /** Running totals in bytes; their difference is the unwritten bytes. */
   #enqueuedTotal = 0
@@ -343,7 +355,10 @@ export class LogWriter {
     return new Promise((resolve) => this.#waiters.push(resolve))
   }
 
-  /** Starts writing without waiting for the end of the turn. The waiter comes first: the write may complete within the call. */
+  /**
+   * Starts writing without waiting for the end of the turn. The waiter is registered first, because the write
+   * may complete within the call.
+   */
   #nextWrite(): Promise<void> {
     const progress = this.#nextProgress()
     this.#write()
@@ -358,8 +373,9 @@ export class LogWriter {
   }
 
   /**
-   * While the journal commits an earlier write of this log, another cannot become durable before the next commit. Batches that
-   * wait for it share one write.
+   * Postpones the write until the journal's commit ends, and returns whether it did. While the journal
+   * commits an earlier write of this log, a new write cannot become durable before the next commit.
+   * Postponing lets the batches that arrive meanwhile share one write.
    */
   #hold(): boolean {
     if (this.#member.queuedBytes === 0 || this.unwrittenBytes > HELD_BYTES_MAX) return false
@@ -440,11 +456,12 @@ export class LogWriter {
   }
 
   #append(segment: Segment, file: File, write: GatheredWrite): Promise<void> | undefined {
-    // Only after the open: if that failed, nothing is torn, and the rollback must not need to open the file.
+    // Set only after the file is open. If the open failed, nothing is torn, and the rollback must not need to
+    // open the file.
     segment.mayBeTorn = true
     const appending = file.append(write.chunks)
     if (appending !== undefined) return appending.then(() => this.#complete(segment, write))
-    // In this turn, so that a follower's next fetch already acknowledges the write.
+    // Complete the write in this turn, so that a follower's next fetch already acknowledges it.
     this.#complete(segment, write)
     return undefined
   }
@@ -471,7 +488,7 @@ export class LogWriter {
     this.#notifyWaiters()
   }
 
-  /** @returns False if the write needs a sync of the segment, as it does when that is new. */
+  /** @returns False if the write needs a sync of the segment instead, for example because the segment is new. */
   #addToJournal({ baseOffset, endOffset, chunks, bytes }: GatheredWrite): boolean {
     if (this.#journal === null || !this.#syncsWrites) return false
     if (this.#isSegmentNew) return false

@@ -33,11 +33,11 @@ export class CachedBatch {
   readonly segment: Segment
   /** The writer copies it into the tail buffer, because it is small or would retain a much larger buffer. */
   readonly isCopied: boolean
-  /** On the monotonic clock, wrapped to 32 bits. @internal */
+  /** When the batch was cached: monotonic time, wrapped to 32 bits. @internal */
   addedMs = 0
-  /** Of `bytes`, if that is pooled. @internal */
+  /** The reference count of `bytes`, if that buffer is pooled. @internal */
   holders: Holders | undefined
-  /** The cache and the writer. */
+  /** The number of users that have not released the batch. There are two: the cache and the writer. */
   #userCount = 2
 
   constructor(
@@ -138,8 +138,9 @@ const SLACK = 1024
 const KEPT_SHARES_MAX = 4
 
 /**
- * Consumers at the tail read a batch within milliseconds, and those further behind read enough at once for a file read to be cheap.
- * Older batches would only fill the budget.
+ * The age after which a committed batch is evicted. Consumers at the tail read a batch within milliseconds,
+ * and those further behind read enough at once for a file read to be cheap. Older batches would only fill the
+ * budget.
  */
 const AGE_MS_MAX = 500
 /** A log with little traffic keeps this much, for consumers that poll rarely. */

@@ -1,6 +1,7 @@
 /**
- * The partitions of a consumer's fetch session that a fetch must visit. A partition with nothing to report rests until it calls its
- * watcher, so the cost of a fetch grows with the partitions that changed and not with those in the session.
+ * The partitions of a consumer's fetch session that a fetch must visit. A partition with nothing to report is
+ * "resting": fetches skip it until the partition calls the entry's watcher. So the cost of a fetch grows with
+ * the partitions that changed and not with those in the session.
  *
  *   changed ── rest: read to its end, and the consumer knows its offsets ──► resting
  *      ▲                                                                        │
@@ -15,11 +16,14 @@
 import { SmallSet } from '../../../base/small-set.ts'
 import type { Partition } from '../../../replication/partition.ts'
 
-/** Every partition is visited this often, in case something that a response depends on changes without calling a watcher. */
+/**
+ * Every partition is visited at this interval, in case an input of the response changes without calling a
+ * watcher.
+ */
 const FULL_VISIT_MS = 10_000
 
 export interface Watching {
-  /** The partition that it watches; null while it is changed. */
+  /** The partition that this entry watches while it is resting. Null while the entry is changed. */
   watched: Partition | null
   watcher: (() => void) | null
 }
@@ -27,10 +31,10 @@ export interface Watching {
 export class ChangedPartitions<Entry extends Watching> {
   /** Rises whenever a resting entry becomes changed. */
   wakeCount = 0
-  /** In the order in which they are read. */
+  /** The changed entries, in the order in which they are read. */
   readonly #changed = new SmallSet<Entry>()
   readonly #all: () => Iterable<Entry>
-  /** Delayed fetches. */
+  /** The callbacks that wake delayed fetches. */
   readonly #waiters = new SmallSet<() => void>()
   #scope: readonly unknown[] = []
   #fullVisitMs = -Infinity
@@ -44,7 +48,11 @@ export class ChangedPartitions<Entry extends Watching> {
     return this.#changed.toArray()
   }
 
-  /** @param scope - Everything that decides a response besides the partition and its request. If it differs, all entries are changed. */
+  /**
+   * Marks all entries as changed if the scope differs from the last one, or if a full visit is due.
+   *
+   * @param scope - All inputs of a response other than the partition and its request.
+   */
   setScope(scope: readonly unknown[], nowMs: number): void {
     const isSame = scope.every((value, index) => value === this.#scope[index])
     if (isSame && nowMs - this.#fullVisitMs < FULL_VISIT_MS) return
@@ -66,7 +74,11 @@ export class ChangedPartitions<Entry extends Watching> {
     this.mark(entry)
   }
 
-  /** @returns False if the session has ended, so that the entry stays changed. */
+  /**
+   * Makes fetches skip the entry until its partition changes.
+   *
+   * @returns False if the session has ended. The entry then stays changed.
+   */
   rest(entry: Entry, partition: Partition): boolean {
     if (this.#isClosed) return false
     this.#changed.delete(entry)
@@ -90,7 +102,7 @@ export class ChangedPartitions<Entry extends Watching> {
     this.#waiters.delete(waiter)
   }
 
-  /** A fetch that still waits goes on with all partitions. */
+  /** Stops watching the partitions. A fetch that is still waiting continues, and visits all partitions. */
   close(): void {
     this.#isClosed = true
     for (const entry of this.#all()) this.mark(entry)

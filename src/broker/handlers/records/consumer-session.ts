@@ -1,6 +1,7 @@
 /**
- * A consumer's fetch session (KIP-227): the partitions it reads, where, and what it was told of each; so that its requests
- * name only what changed, and so do the answers.
+ * A consumer's fetch session (KIP-227). It stores the partitions that the consumer reads, their fetch
+ * offsets, and the offsets last sent for each. Requests and responses then list only the partitions that
+ * changed.
  *
  * Session ids can be guessed, and a session reveals topic names. So only the principal that opened a session can use or
  * close it, and no client can use a follower's (docs/development/faults.md X4).
@@ -21,29 +22,32 @@ type Request = RequestOf<'Fetch'>
 type PartitionRequest = Request['topics'][number]['partitions'][number]
 type PartitionResponse = ResponseInputOf<'Fetch'>['responses'][number]['partitions'][number]
 
-/** One partition that a fetch wants. */
+/** One partition that a fetch requests. */
 export interface Wanted extends Watching {
-  /** As the request named it: by name, or by id since version 13. */
+  /** The topic as the request identified it: by name, or by ID since version 13. */
   readonly topic: string
   readonly topicId: string
-  /** Set by a session. A waiting fetch without one would retain it for each partition, and never use it. */
+  /**
+   * The entry's key in its session. Empty without a session, because a waiting fetch would retain one unused
+   * string for each partition.
+   */
   key: string
   request: PartitionRequest
-  /** What the consumer was told last, or -1. */
+  /** The offsets in the last response to the consumer, or -1. */
   highWatermark: number
   logStartOffset: number
 }
 
-/** What a request is to be served with. */
+/** The partitions and the session with which a fetch request is served. */
 export interface OpenedFetch {
   /** Null if the fetch is incremental: it visits the changed partitions of its session. */
   readonly wanted: readonly Wanted[] | null
-  /** 0: none. */
+  /** 0 if there is no session. */
   readonly sessionId: number
   readonly session: ConsumerSession | null
 }
 
-/** Version from which there are sessions. */
+/** The first Fetch version that has sessions. */
 const SESSIONS_SINCE_VERSION = 7
 const NOT_TOLD = -1
 
@@ -88,9 +92,10 @@ export class ConsumerSession implements FetchSession {
   }
 
   /**
-   * Notes what the consumer is told.
+   * Records the offsets that a response sends to the consumer. A partition that returned records moves to the
+   * end of the read order, so that the next response starts with the other partitions.
    *
-   * @returns Whether it is news. What had records goes to the end: the next answer begins with the others.
+   * @returns Whether an incremental response must include the partition.
    */
   told(wanted: Wanted, answer: PartitionResponse, bytes: number): boolean {
     const isNews = bytes > 0 || isNotable(answer) || hasMoved(wanted, answer)
@@ -113,11 +118,12 @@ export function openFetch(
   mayKeep: (sessionId: number, session: FetchSession) => boolean,
 ): OpenedFetch | ErrorName {
   const { sessionId, sessionEpoch } = request
-  // What was passed on has no connection that a session could go on with: it is served as if there were no room for one.
+  // A forwarded fetch has no connection on which a session could continue. It is served without a session, as
+  // if the session cache were full.
   if (apiVersion < SESSIONS_SINCE_VERSION || isForwarded) return withoutSession(request)
   const known = sessions.peek(sessionId)
   const isOwn = known instanceof ConsumerSession && known.belongsTo(principal)
-  // A session would retain names that no topic can have.
+  // A request with an overlong topic name gets no session, because the session would keep the name in memory.
   const hasBadName = request.topics.some(({ topic }) => topic.length > TOPIC_NAME_LENGTH_MAX)
   if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
     if (isOwn) sessions.remove(sessionId)
@@ -135,7 +141,7 @@ export function openFetch(
     hasBadName ||
     !sessions.tryReserve(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0))
   ) {
-    // The consumer sends a full fetch, and is served without a session if there is still no room.
+    // The consumer then sends a full fetch, which is served without a session if the cache is still full.
     sessions.remove(sessionId)
     return 'FETCH_SESSION_ID_NOT_FOUND'
   }
@@ -144,7 +150,10 @@ export function openFetch(
   return { wanted: null, sessionId, session: known }
 }
 
-/** A partition that is named several times counts once, as in a session: each would be looked at whenever one moves. */
+/**
+ * Opens a fetch that has no session. A partition that is listed several times counts once, as in a session.
+ * Otherwise every duplicate would be checked whenever one partition changes.
+ */
 function withoutSession(request: Request): OpenedFetch {
   const wanted = namedOnce(allOf(request), keyOfWanted)
   return { wanted, sessionId: NO_SESSION, session: null }

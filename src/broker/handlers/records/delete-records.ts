@@ -1,8 +1,13 @@
 /**
- * DeleteRecords (API key 21): moves the log start offset of partitions forward (KIP-107). Offset -1 means the high
- * watermark: everything committed goes. The answer waits until all in-sync replicas have done so, so that no later leader
- * shows the records again. The space comes back as whole segments fall behind the new start, the last one too. The broker's own topics are not
- * for clients to delete from, nor are those that are only compacted: they are to keep the newest record of each key.
+ * DeleteRecords (API key 21): advances the log start offset of partitions (KIP-107). Offset -1 means the high
+ * watermark, which deletes all committed records.
+ *
+ * The response waits until all in-sync replicas have advanced their log start offset, so that no later leader
+ * serves the records again. Disk space is freed when a whole segment is below the new start offset, including
+ * the last segment.
+ *
+ * Clients cannot delete from internal topics. Nor can they delete from topics that are only compacted, which
+ * must keep the newest record of each key.
  */
 import { isInternalIn } from '../../../metadata/topic-name.ts'
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
@@ -77,7 +82,10 @@ async function handleDeleteRecords(services: BrokerServices, request: Request): 
   return { throttleTimeMs: 0, topics: await Promise.all(topics) }
 }
 
-/** Of a partition that is named several times the last offset counts, as in Kafka: a log changes its start once at a time. */
+/**
+ * Removes duplicate partitions from the request, because a log handles one change of its start offset at a
+ * time. As in Kafka, the last offset for a partition counts.
+ */
 function eachOnce({ topics }: Request): ReadonlyMap<string, ReadonlyMap<number, PartitionRequest>> {
   const byName = new Map<string, Map<number, PartitionRequest>>()
   for (const { name, partitions } of topics) {

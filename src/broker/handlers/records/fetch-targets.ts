@@ -20,10 +20,10 @@ export interface Target {
   readonly wanted: Wanted
   readonly request: PartitionRequest
   readonly partition: Partition | null
-  /** As they were when this round began: what the wait for progress compares with. */
+  /** The partition's values at the start of this round. A waiting fetch compares with them to detect progress. */
   readonly highWatermark: number
   readonly leaderEpoch: number
-  /** The topic's name here, or null. */
+  /** The topic's name on this broker, or null. */
   readonly topicName: string | null
   /** Why the partition cannot be read; null when it can. */
   readonly error: ErrorName | null
@@ -43,7 +43,8 @@ export function resolve(
   const mayChoose = context.apiVersion >= RACKS_SINCE_VERSION && !context.isForwarded
   const rack = mayChoose && rackId !== '' ? rackId : null
   const needsLeader = rack === null && !(mayChoose && services.config.followerServesWithoutRack)
-  // Nor can it choose where all brokers have one address: sent elsewhere, it could come back here without end.
+  // If all brokers share one WebSocket address, the client cannot choose a broker either. A redirect could
+  // bring it back to this broker forever.
   const mayBeSent = context.transport !== 'websocket' || services.config.webSocketAddress === null
   const access = context.isInternal === true ? null : services.authorizer.accessOf(context, 'Fetch')
   return wanted.map((each): Target => {
@@ -78,14 +79,18 @@ export function resolve(
   })
 }
 
-/** The targets of an incremental fetch. A partition with nothing to report rests instead. */
+/**
+ * Resolves the targets of an incremental fetch. A partition with nothing to report is left out, and rests
+ * until it changes.
+ */
 export function resolveChanged(
   services: BrokerServices,
   { changed }: ConsumerSession,
   { rackId, isolationLevel }: Request,
   context: RequestContext,
 ): Target[] {
-  // A leader that may have been replaced gives hints for its idle partitions.
+  // Without a live controller session, this leader may have been replaced. Idle partitions then stay in the
+  // fetch, so that they get replacement hints.
   const isHeard = services.isHeard()
   const scope = [services.image(), isHeard, context.channel, context.apiVersion, rackId, isolationLevel]
   changed.setScope(scope, services.clock.monotonicMs())
@@ -133,12 +138,16 @@ function check(partition: Partition, request: PartitionRequest): Pick<Target, 'e
   const { logEndOffset } = partition.log
   if (request.fetchOffset >= partition.startOffset && request.fetchOffset <= logEndOffset)
     return { error: null, divergingEpoch: null }
-  // A follower need not have all that its leader has committed: the consumer may be right all the same.
+  // A follower may lack records that its leader has committed, so an offset beyond its log end can still be
+  // valid.
   const mayComeYet = partition.isFollower && request.fetchOffset > logEndOffset
   return { error: mayComeYet ? 'OFFSET_NOT_AVAILABLE' : 'OFFSET_OUT_OF_RANGE', divergingEpoch: null }
 }
 
-/** Where the reader's log left ours, by the epoch of the last record it has (KIP-595); null when it did not. */
+/**
+ * Finds where the consumer's log diverged from this replica's, from the epoch of the consumer's last record
+ * (KIP-595). Null if it did not diverge.
+ */
 function findDivergence(
   partition: Partition,
   request: PartitionRequest,

@@ -1,23 +1,25 @@
 /**
- * Fetch (API key 1) of consumers: reads whole batches from the named partitions, waiting for them if asked to.
+ * Fetch (API key 1) of consumers: reads whole batches from the named partitions, and waits for records if the
+ * request allows it.
  *
- * Data plane. What is read stays slices of the tail cache or of one file read; they go to the socket as they are.
+ * Data plane. The records remain slices of the tail cache or of one file read, and go to the socket without a
+ * copy.
  *
- * A fetch that finds fewer than `minBytes` waits at most `maxWaitMs`, and is tried again when the high watermark
- * of one of its partitions moves. An error of any partition is answered at once. The first partition with data
- * answers at least one batch, however large; after that the bounds hold (KIP-74).
+ * A fetch that finds fewer than `minBytes` waits at most `maxWaitMs`, and is tried again when the high
+ * watermark of one of its partitions moves. An error in any partition completes the fetch at once. The first
+ * partition with data returns at least one batch, however large. After that, the size limits apply (KIP-74).
  *
- * - Sessions (KIP-227): see consumer-session.ts. In a session only partitions that changed are visited, and only those with
- *   news are answered.
- * - Closest replica (KIP-392): a consumer that names its rack is sent to an in-sync replica there, and may read from
- *   followers, up to their high watermarks. One that names none reads from leaders alone, so that stale metadata does not
- *   make it read behind.
- *   Where WebSocket clients are told one address for all brokers they read from whatever replica they come to.
+ * - Sessions (KIP-227): see consumer-session.ts. In a session only partitions that changed are visited, and
+ *   the response lists only those with something new.
+ * - Closest replica (KIP-392): a consumer that names its rack is sent to an in-sync replica there, and may
+ *   read from followers, up to their high watermarks. A consumer without a rack reads only from leaders, so
+ *   that stale metadata does not leave it on a lagging replica. If one WebSocket address is advertised for
+ *   all brokers, WebSocket clients read from whichever replica they reach.
  * - Records that are only in the bucket: see remote-waits.ts.
- * - Hints (KIP-951): a consumer that asks the wrong broker learns the right one.
+ * - Hints (KIP-951): a consumer that fetches from the wrong broker gets the current leader in the response.
  * - A leader that may have been replaced: see replacement-hint.ts.
- * - The replica id of a request is ignored: every fetch that comes this way is a consumer's (faults.md X4). Followers come
- *   by another way (replica-sessions.ts).
+ * - The replica id of a request is ignored: every fetch that reaches this handler is a consumer's (faults.md
+ *   X4). Followers are served by replica-sessions.ts.
  */
 import type { BufferLease } from '../../../base/buffer-pool.ts'
 import { Turns } from '../../../base/turns.ts'
@@ -55,24 +57,30 @@ type Response = ResponseInputOf<'Fetch'>
 type TopicResponse = Response['responses'][number]
 type PartitionResponse = Response['responses'][number]['partitions'][number]
 
-/** As a size limit: not even one batch. */
+/** A size limit that allows no records, not even the first batch. */
 const NO_RECORDS = -1
 /** Version from which a consumer knows KAFKA_STORAGE_ERROR (KIP-112). */
 const STORAGE_ERROR_SINCE_VERSION = 6
-/** Versions from which an answer has room for the leader, and for its address (KIP-951). */
+/**
+ * The first versions whose response has a field for the current leader, and for the leader's address
+ * (KIP-951).
+ */
 const LEADERS_SINCE_VERSION = 12
 const ENDPOINTS_SINCE_VERSION = 16
-/** kafkajs, which stops at version 11, rejoins its group after a hint. Without a quorum it cannot, and its consumer crashes. */
+/**
+ * The first version that gets replacement hints. It excludes kafkajs, which stops at version 11 and rejoins
+ * its group after a hint. Without a quorum the rejoin fails, and the kafkajs consumer crashes.
+ */
 const REPLACEMENT_HINTS_SINCE_VERSION = 12
 
-/** Waits of this length and above, in ms, end at multiples of `COMMON_END_MS`: a little early, by a tenth at most. */
+/** A wait of at least this many ms ends at a multiple of `COMMON_END_MS`. That shortens it by a tenth at most. */
 const LONG_WAIT_MS = 500
 const COMMON_END_MS = 50
 
-/** A partition that a fetch reads because its session has it. */
+/** The memory charged for each partition in the fetch's session. */
 const TARGET_BYTES = 256
 
-/** A partition of a waiting fetch, apart from its bytes in the frame. */
+/** The memory charged for each partition of a waiting fetch, in addition to its bytes in the frame. */
 const FETCH_ITEM_BYTES = 200
 
 export const fetchApi: ApiDeclaration<'Fetch'> = {
@@ -147,7 +155,8 @@ async function handleFetch(
     const hinted = hasWaitedInVain ? withReplacementHints(services, targets, context) : targets
     return answer(services, opened, hinted, results.slices, request.isolationLevel, context)
   }
-  // A function of its own, so that a waiting request keeps none of the records that were too few.
+  // Reads the targets once. It is a separate function so that a waiting request does not retain records that
+  // fell short of `minBytes`.
   const attempt = (
     targets: readonly Target[],
     readBytesMax: number,
@@ -182,7 +191,7 @@ async function handleFetch(
       : deadlineMs
     if (!remote.hasNews && changed?.wakeCount === wakeCount)
       await progress(services, targets, changed, untilMs, context, remote)
-    // One append can wake every consumer.
+    // One append can wake every consumer, so the woken fetches are spread over turns of the event loop.
     const turn = Turns.of(clock).next(user === null ? 'delayed Fetch' : `delayed Fetch ${user}`)
     if (turn !== undefined) await turn
   }
@@ -207,15 +216,18 @@ function withReplacementHints(
   })
 }
 
-/** On the monotonic clock. Long waits end together, so that a thousand idle consumers do not wake the broker one by one. */
+/**
+ * The monotonic time at which the fetch stops waiting. Long waits are rounded to common deadlines, so that a
+ * thousand idle consumers do not wake the broker one by one.
+ */
 function deadlineOf({ maxWaitMs }: Request, nowMs: number): number {
   const deadlineMs = nowMs + Math.max(0, maxWaitMs)
   return maxWaitMs < LONG_WAIT_MS ? deadlineMs : deadlineMs - (deadlineMs % COMMON_END_MS)
 }
 
 /**
- * Waits until a target moved on since the round began (its high watermark rose, or it is served no more), until
- * the deadline, or until nobody is there to be answered.
+ * Waits until a target has changed since the round began, the deadline has passed, or the connection is
+ * closing. A target has changed if its high watermark has advanced or this broker no longer serves it.
  */
 function progress(
   services: BrokerServices,
@@ -225,7 +237,8 @@ function progress(
   context: RequestContext,
   remote: RemoteWaits,
 ): Promise<void> | undefined {
-  // A cold read awaits: what happened meanwhile called no watcher, since there was none yet.
+  // A read from disk awaits, and no watcher was registered during that time. So check for changes that
+  // happened meanwhile.
   const hasMoved = targets.some(
     ({ partition, highWatermark, leaderEpoch }) =>
       partition !== null &&
@@ -251,7 +264,11 @@ function progress(
   })
 }
 
-/** Waits until readers have taken their answers, at most until the deadline. @param deadlineMs - Monotonic. */
+/**
+ * Waits until clients have read enough responses to free the response budget, or until the deadline.
+ *
+ * @param deadlineMs - Monotonic.
+ */
 export function responseBudgetAvailable(
   services: Pick<BrokerServices, 'clock' | 'responseBudget'>,
   deadlineMs: number,
@@ -273,7 +290,7 @@ interface ReadResults {
   readonly hasError: boolean
 }
 
-/** Reads the targets in order; synchronous as long as the tail cache has what is asked for. */
+/** Reads the targets in order. It is synchronous as long as the tail cache has the requested records. */
 function readAll(
   services: BrokerServices,
   targets: readonly Target[],
@@ -311,7 +328,8 @@ function readAll(
       fault(error)
     }
     for (const target of targets.slice(nextIndex)) {
-      // Reads from the page cache complete without leaving the turn.
+      // Yield between reads, because a read from the page cache completes without returning to the event
+      // loop.
       const turn = Turns.of(services.clock).next('read for Fetch')
       if (turn !== undefined) await turn
       try {

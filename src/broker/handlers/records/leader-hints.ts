@@ -1,6 +1,6 @@
 /**
- * Where to go instead: the leader of a partition that a client asked in vain, and that leader's address, so that it need not
- * ask for metadata first (KIP-951).
+ * Leader hints (KIP-951). When a client sends a request to the wrong broker, the response names the
+ * partition's current leader and its address. That saves the client a Metadata request.
  */
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -23,7 +23,7 @@ export interface NodeEndpoint {
 const NONE = -1
 export const NO_HINT: LeaderHint = { leaderId: NONE, leaderEpoch: NONE }
 
-/** Errors that a client gets for asking the wrong broker. */
+/** The errors that mean that a client has sent its request to the wrong broker. */
 const WRONG_LEADER: ReadonlySet<ErrorName> = new Set(['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'])
 
 /** The hints of one response. */
@@ -34,14 +34,17 @@ export class LeaderHints {
   /** Null until the first hint: most responses have none. */
   #leaders: Set<number> | null = null
 
-  /** @param asker - It is given addresses that it can reach. */
+  /** @param asker - The client. It gets addresses that it can reach. */
   constructor(services: Pick<BrokerServices, 'config' | 'image'>, asker: Asker) {
     this.#image = services.image()
     this.#config = services.config
     this.#asker = asker
   }
 
-  /** Who leads, if `error` says that the client was wrong about it and this broker knows better. */
+  /**
+   * The partition's current leader, if `error` means that the client has the wrong leader and this broker's
+   * metadata names one.
+   */
   hintFor(error: ErrorName, topicName: string, index: number): LeaderHint {
     if (!WRONG_LEADER.has(error)) return NO_HINT
     const partition = this.#image.topicsByName.get(topicName)?.partitions[index]
@@ -51,7 +54,7 @@ export class LeaderHints {
     return { leaderId: partition.leader, leaderEpoch: partition.leaderEpoch }
   }
 
-  /** Addresses of the leaders that were hinted at. */
+  /** The addresses of the leaders that the hints name. */
   get endpoints(): NodeEndpoint[] {
     if (this.#leaders === null) return []
     return [...this.#leaders].flatMap((id) => {

@@ -1,8 +1,9 @@
 /**
- * ListOffsets (API key 2): the offset at a time, or at one of the named places of a partition.
+ * ListOffsets (API key 2): finds a partition's offset for a timestamp, or a special offset such as the
+ * earliest or the latest.
  *
- * What is answered is always below what the asker may read: the high watermark, or for `read_committed` the last
- * stable offset.
+ * The result never exceeds the end of what the client may read: the high watermark, or for `read_committed`
+ * the last stable offset.
  *
  * @see KIP-79 (offset by time), KIP-734 (-3, largest timestamp), KIP-405 (-4), KIP-1005 (-5), KIP-1023 (-6).
  */
@@ -31,7 +32,7 @@ type PartitionResponse = Response['topics'][number]['partitions'][number]
 const NONE = -1
 /** With this replica ID, a tool asks a follower for its own offsets. */
 const DEBUGGING_REPLICA_ID = -2
-/** Version from which an answer carries the leader epoch (KIP-320). */
+/** The first version whose response has the leader epoch (KIP-320). */
 const EPOCH_SINCE_VERSION = 4
 /** Version from which a client knows OFFSET_NOT_AVAILABLE (KIP-207). */
 const NOT_AVAILABLE_SINCE_VERSION = 5
@@ -43,7 +44,7 @@ const MAX_TIMESTAMP = -3
 const EARLIEST_LOCAL = -4
 const LATEST_TIERED = -5
 const EARLIEST_PENDING_UPLOAD = -6
-/** Version from which each place can be asked for. */
+/** The first version that supports each special timestamp. */
 const PLACES: ReadonlyMap<number, number> = new Map([
   [LATEST, 1],
   [EARLIEST, 1],
@@ -102,7 +103,8 @@ export async function handleListOffsets(
       answers: topics[topicIndex]!.partitions,
     })),
   )
-  // Some at a time: a lookup by time reads a whole batch, which may have megabytes.
+  // The number of concurrent lookups is limited, because a lookup by timestamp reads a whole batch, which may
+  // have megabytes.
   await forEachInParallel(asked, async ({ name, wanted, index, answers }) => {
     answers[index] = repeated.has(`${name} ${wanted.partitionIndex}`)
       ? refused(wanted.partitionIndex, 'INVALID_REQUEST')
@@ -111,7 +113,7 @@ export async function handleListOffsets(
   return { throttleTimeMs: 0, topics }
 }
 
-/** Partitions that are named several times: refused, as in Kafka. */
+/** Finds the partitions that the request lists several times. They are rejected, as in Kafka. */
 function findRepeated({ topics }: Request): ReadonlySet<string> {
   const seen = new Set<string>()
   const repeated = new Set<string>()
@@ -159,8 +161,9 @@ async function answer(
       ? within(services.clock, deadlineMs - services.clock.monotonicMs(), finding)
       : finding)
     if (found === undefined) return refused(partitionIndex, 'REQUEST_TIMED_OUT')
-    // What a new leader would say of the end might go back behind what its predecessor said (KIP-207). And who is cut off would say
-    // where the log ended before another led: whoever reads up to there would miss what was committed since.
+    // Two kinds of leader must not report the end of the log. A new leader's end offset may be lower than the
+    // one that its predecessor reported (KIP-207). An isolated leader may have been replaced, so a client
+    // that reads up to its end offset would miss the records committed since.
     const asksForEnd = asked === LATEST || asked === MAX_TIMESTAMP || (asked >= 0 && found === null)
     if (
       asksForEnd &&

@@ -1,9 +1,10 @@
 /**
- * OffsetForLeaderEpoch (API key 23): where the records of an epoch end, so that a reader can see whether the log it
- * read from is still the log it reads from (KIP-320). Answers the largest epoch at or below the one asked for.
+ * OffsetForLeaderEpoch (API key 23): returns the end offset of a leader epoch, by which a consumer detects
+ * that the log was truncated (KIP-320). The response is for the largest epoch at or below the requested one.
  *
- * The end of the current epoch is that of the log, as Kafka has it, not the high watermark: a leader that has just been elected
- * knows a lower one for a moment, and a reader beyond that would take committed records for lost. Nobody reads a record by it.
+ * As in Kafka, the current epoch ends at the log end offset, not at the high watermark. A newly elected
+ * leader briefly has a lower high watermark, and a consumer beyond it would conclude that committed records
+ * were lost. The returned offset gives no access to uncommitted records.
  */
 import type { RequestOf, ResponseInputOf } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
@@ -57,7 +58,10 @@ export const offsetForLeaderEpochApi: ApiDeclaration<'OffsetForLeaderEpoch'> = {
   },
 }
 
-/** For other brokers, which never mean the epochs of a copy's source. */
+/**
+ * Handles the request of another broker. Brokers always mean this log's own epochs, never those of a mirrored
+ * topic's source.
+ */
 export function handleOffsetForLeaderEpoch(services: BrokerServices, request: Request): Response {
   return respond(services, request, ({ log }, epoch) => log.endOffsetForEpoch(epoch))
 }

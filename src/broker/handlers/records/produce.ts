@@ -57,7 +57,7 @@ export const produceApi: ApiDeclaration<'Produce'> = {
   handle: handleProduce,
   quota: 'produced-bytes',
   pipelining: 'record-writes',
-  // Up to 1,000 record errors do not depend on the size of the request.
+  // The response can have up to 1,000 record errors, whatever the size of the request.
   limits: BY_STATE,
   retryError: 'NOT_LEADER_OR_FOLLOWER',
   isReadOnly: false,
@@ -114,7 +114,7 @@ function handleProduce(
   const pending = new PendingProduce(services, context.connection, acks === -1 ? -1 : 1, deadlineMs)
   const call: Call = { services, context, acks, pending, transaction, recordErrorsLeft: RECORD_ERRORS_MAX }
   const responses: Response['responses'] = []
-  /** Rejects if it or any step before it throws. */
+  /** The last step queued for this request. It rejects if that step or an earlier one throws. */
   let lastStep: Promise<void> | null = null
   if (transaction !== null && refusal === null)
     lastStep = services.appendOrder.run(context.channel, 0, () =>
@@ -239,7 +239,8 @@ function findLeader(
   const refusal = partition.findRefusal(CLIENT)
   if (refusal !== null)
     return failed(data.index, refusal.error, `Cannot append the batch: ${refusal.message}`)
-  // Before the append: what is rejected here is not in the log (KIP-966, docs/development/faults.md R13).
+  // Checked before the append, so that a batch that is rejected here is not in the log (KIP-966,
+  // docs/development/faults.md R13).
   if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')
   return partition
 }
@@ -268,7 +269,8 @@ function checkBatch(call: Call, partition: Partition, data: PartitionData): Reco
   if (rejection !== null) return rejected(call, partition, rejection)
   if (isTransactional(header.attributes) && !services.transactions.isEnabled)
     return failed(index, 'INVALID_TXN_STATE', transactionsDisabled(services))
-  // A dead letter's partition is the broker's own choice.
+  // Internal writes skip the check of key placement, because the broker itself chooses the partition of a
+  // dead letter.
   const placement =
     context.isInternal === true ? undefined : services.appendChecks.keyPlacement.of(partition, config)
   return recordsJob(batch, header, config, services.retention.clock.wallTimeMs(), placement)

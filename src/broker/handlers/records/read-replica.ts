@@ -1,13 +1,14 @@
 /**
- * Which replica a consumer should read from (KIP-392): one in its own rack, if the leader is in another. Among several the one
- * that has come farthest. Only one that is in sync and has what the consumer wants next, or it would be sent back at once.
+ * Chooses the preferred read replica (KIP-392): a replica in the consumer's rack, if the leader is in another
+ * rack. Among several, the one with the highest log end offset wins. The replica must be in sync and must
+ * have the consumer's fetch offset, or the consumer would return to the leader at once.
  */
 import type { ClusterImage } from '../../../metadata/cluster-image.ts'
 import type { Partition } from '../../../replication/partition.ts'
 
 const NONE = -1
 
-/** @returns A broker id, or -1: here is right. */
+/** @returns A broker ID, or -1 if the consumer should keep reading from this broker. */
 export function findCloserReplica(
   image: ClusterImage,
   ownId: number,

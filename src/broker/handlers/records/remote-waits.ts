@@ -1,11 +1,12 @@
 /**
- * Keeps reads from the bucket out of the way of one fetch. A partition whose records are not cached is skipped while they load, so
- * it never delays the others. The fetch is woken when they arrive, or a later fetch finds them.
+ * Tracks the partitions of one fetch that wait for records from the bucket (tiered storage). A partition
+ * whose records are not cached is skipped while they load, so it never delays the others. The fetch is woken
+ * when they arrive, or a later fetch finds them.
  */
 import { ObjectStoreError } from '../../../env/object-store.ts'
 import type { Partition } from '../../../replication/partition.ts'
 
-/** A fetch that was skipped because of a recent failure looks again after this long. */
+/** A fetch that skipped a partition because of a recent bucket failure retries after this long. */
 export const REMOTE_RETRY_MS = 250
 
 export class RemoteWaits {
@@ -23,7 +24,8 @@ export class RemoteWaits {
   /**
    * Whether the partition can be read without waiting for the bucket.
    *
-   * @throws {ObjectStoreError} If waiting cannot help. An outage is no error: clients would disturb their other partitions.
+   * @throws {ObjectStoreError} If waiting cannot help. An outage of the bucket does not throw, because a
+   *   client's reaction to an error would disturb its other partitions.
    */
   isReadable(partition: Partition, offset: number): boolean {
     try {
