@@ -160,7 +160,9 @@ async function showQuorum(context: Context, client: Client, options: OutputOptio
   const format = outputFormat(options.output, out)
   const { leaderId, leaderEpoch, highWatermark } = quorum
   const asJson = () => ({
-    ...{ leaderId, leaderEpoch, highWatermark },
+    leaderId,
+    leaderEpoch,
+    highWatermark,
     nodes: rows.map((row) => toObject(QUORUM_COLUMNS, row)),
   })
   if (format === 'json') await out.line(formatJson(asJson()))

@@ -123,7 +123,12 @@ async function describe(client: Client, groupId: string): Promise<Described> {
     const committedOffset = committed.get(name) ?? null
     const isKnown = committedOffset !== null && endOffset !== null
     return {
-      ...{ group: groupId, topic, partition, committedOffset, startOffset, endOffset },
+      group: groupId,
+      topic,
+      partition,
+      committedOffset,
+      startOffset,
+      endOffset,
       // A log that was cut ends before what was committed: nothing is left to read.
       lag: isKnown ? Math.max(0, endOffset - committedOffset) : null,
       owner: owners.get(name) ?? null,
@@ -180,7 +185,14 @@ async function showTable({ out }: Context, { group, partitions, totalLag }: Desc
 function toJson({ group, partitions, totalLag }: Described): object {
   const { groupId, kind, state, protocolType, assignor, epoch, coordinator, members } = group
   return {
-    ...{ groupId, kind, state, protocolType, assignor, epoch, coordinator, totalLag },
+    groupId,
+    kind,
+    state,
+    protocolType,
+    assignor,
+    epoch,
+    coordinator,
+    totalLag,
     partitions: partitions.map((row) => toObject(PARTITION_COLUMNS, row)),
     members: members.map((member) => ({
       ...toObject(MEMBER_COLUMNS, member),

@@ -104,8 +104,10 @@ export async function withSide<T>(
   const createClient: Context['createClient'] = context.createClient ?? ((given) => new Client(given))
   const client = createClient({
     ...connection,
-    ...{ logger: new Notices(context.err), clientId: 'millrace-mirror' },
-    ...{ bootstrapTimeoutMs: options.connectTimeout ?? timeoutMs, connectTimeoutMs: timeoutMs },
+    logger: new Notices(context.err),
+    clientId: 'millrace-mirror',
+    bootstrapTimeoutMs: options.connectTimeout ?? timeoutMs,
+    connectTimeoutMs: timeoutMs,
   })
   try {
     return await work(new Side(client))

@@ -41,7 +41,9 @@ function familiesOf(status: MirrorStatus | null, nowMs: number): MetricFamily[] 
     help: string,
     value: number | null,
   ): MetricFamily => ({
-    ...{ name: `millrace_mirror_${name}`, type, help },
+    name: `millrace_mirror_${name}`,
+    type,
+    help,
     samples: value === null ? [] : [{ labels: labelsOf({ mirror }), value }],
   })
   const ageOf = (timeMs: number | null): number | null =>
@@ -52,7 +54,9 @@ function familiesOf(status: MirrorStatus | null, nowMs: number): MetricFamily[] 
     help: string,
     valueOf: (one: MirrorPartitionStatus) => number | null,
   ): MetricFamily => ({
-    ...{ name: `millrace_mirror_${name}`, type: 'gauge', help },
+    name: `millrace_mirror_${name}`,
+    type: 'gauge',
+    help,
     samples: status.partitions.flatMap((one, index) => {
       const value = valueOf(one)
       return value === null ? [] : { labels: labels[index]!, value }

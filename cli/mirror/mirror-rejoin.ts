@@ -107,7 +107,9 @@ async function optionsOf(
   // Before anything is fenced.
   if (!isDryRun && !yes && !canAsk(context)) await askToContinue(context, 'truncate', '')
   return {
-    ...{ filter: filterOf(flags), isDryRun, copiesPositions: copiesPositions(flags) },
+    filter: filterOf(flags),
+    isDryRun,
+    copiesPositions: copiesPositions(flags),
     async beforeTruncation(tails) {
       const kept = tails.filter(({ recordCount }) => recordCount > 0)
       for (const { topic, partition, recordCount, commonEndOffset, keptIn } of kept)

@@ -85,12 +85,10 @@ async function run(context: Context, name: string, flags: RunFlags): Promise<voi
         { ...sides, signal: AbortSignal.any([sides.signal, rotation.signal]) },
         {
           instance: `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`,
-          ...{
-            filter: filterOf(flags),
-            isConsistent,
-            replicationFactor,
-            bytesPerSecond: flags.rate ?? Infinity,
-          },
+          filter: filterOf(flags),
+          isConsistent,
+          replicationFactor,
+          bytesPerSecond: flags.rate ?? Infinity,
           copiesPositions: copiesPositions(flags),
           stateCopiers: () => copiersOf(context, flags),
           onStatus: (status) => {

@@ -153,7 +153,9 @@ export function failoverCommand(context: Context): Command {
           ? `Would open ${countTopics(partitions)}`
           : `Opened ${countTopics(partitions)}. Keep clients away from the source`
         await printReport(context, flags, {
-          ...{ fields: { isOpen: !isDryRun, sourceSeenMs }, columns: FAILOVER_COLUMNS, partitions },
+          fields: { isOpen: !isDryRun, sourceSeenMs },
+          columns: FAILOVER_COLUMNS,
+          partitions,
           // The failover has succeeded nevertheless.
           findings: report.findings.map((each) => ({ ...each, severity: 'note' })),
           summary:

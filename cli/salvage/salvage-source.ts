@@ -74,8 +74,15 @@ export async function findFiles(given: readonly string[]): Promise<string[]> {
 /** Decodes every record, and prints where the files are damaged. */
 export async function summarize({ err }: Context, source: SalvageSource): Promise<SalvageSummary> {
   const summary: SalvageSummary = {
-    ...{ recordCount: 0, firstOffset: null, lastOffset: null, oldestMs: null, newestMs: null },
-    ...{ abortedCount: 0, openCount: 0, faultCount: 0, batchBytesMax: 0 },
+    recordCount: 0,
+    firstOffset: null,
+    lastOffset: null,
+    oldestMs: null,
+    newestMs: null,
+    abortedCount: 0,
+    openCount: 0,
+    faultCount: 0,
+    batchBytesMax: 0,
   }
   for await (const item of salvageBatches(source.paths, source)) {
     if (item.kind === 'fault') {

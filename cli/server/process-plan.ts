@@ -51,7 +51,10 @@ export async function planProcesses(
     const nodeId = processNodeId(config, index + 1)
     const directory = processDirectory(config.dataDirectory, index + 1)
     return {
-      ...{ nodeId, directory, flags: inherited.flags, variables },
+      nodeId,
+      directory,
+      flags: inherited.flags,
+      variables,
       settings: {
         ...(index > 0 && nonVoterSettings(config)),
         ...shared,

@@ -154,7 +154,9 @@ async function plan(
       )
     }
     const places = allowed.map(({ id, rack, host }) => ({
-      ...{ id, rack, host },
+      id,
+      rack,
+      host,
       otherReplicas: others.filter(({ replicas }) => replicas.includes(id)).length,
     }))
     return spread(from, places, factor)

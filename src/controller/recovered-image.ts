@@ -72,7 +72,10 @@ export function* recoveredRecords(
       const partition = image.topicsById.get(record.topicId)!.partitions[record.partitionId!]!
       yield {
         ...record,
-        ...{ leader: NO_LEADER, isr: [], eligibleLeaderReplicas: null, leaderRecoveryState: 0 },
+        leader: NO_LEADER,
+        isr: [],
+        eligibleLeaderReplicas: null,
+        leaderRecoveryState: 0,
         leaderEpoch: partition.leaderEpoch + PARTITION_EPOCH_STEP,
         partitionEpoch: partition.partitionEpoch + PARTITION_EPOCH_STEP,
         commitPoints: [],

@@ -59,7 +59,10 @@ export function mirrorRulesOf(topic: MirroredTopic | undefined, index: number): 
   // A source may have been a consistent copy once. Its last cut is older than its own records.
   const isConsistent = topic.isConsistent && !isSource
   return {
-    ...{ state, generation, isConsistent, isCopy: !isSource },
+    state,
+    generation,
+    isConsistent,
+    isCopy: !isSource,
     refusal: isSource
       ? `mirror ${mirror} has made the topic read-only. Write to cluster ${clusterIds[0]}`
       : `the topic is a read-only copy that mirror ${mirror} maintains. Write to cluster ${clusterIds[0]}, or open the topic with "millrace mirror switch"`,

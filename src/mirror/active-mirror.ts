@@ -227,7 +227,10 @@ export class ActiveMirror {
     if (!this.#isDue('positions', this.#copier.copiedBytes)) return this.#findings.get('positions') ?? []
     const { filter, copiesPositions } = this.#options
     const cut = await copyCut(this.#sides, {
-      ...{ copier: this.#copier, filter, copiesPositions, stateCopiers },
+      copier: this.#copier,
+      filter,
+      copiesPositions,
+      stateCopiers,
       linked: () => this.#linked!,
       refresh: (held) => this.#followTarget(held),
     })
@@ -265,7 +268,10 @@ export class ActiveMirror {
     const { mirror, target, signal } = this.#sides
     const { instance, isConsistent, onStatus } = this.#options
     const status = (this.#status = buildStatus(this.#status, this.#copier, this.#links, {
-      ...{ name: mirror, instance, isConsistent, cutMs: this.#cutMs },
+      name: mirror,
+      instance,
+      isConsistent,
+      cutMs: this.#cutMs,
       sourceClusterId: this.#linked?.sourceId ?? null,
       updatedMs: Math.floor(target.clock.wallTimeMs()),
       findings: [...this.#findings.values()].flat(),

@@ -202,7 +202,9 @@ export class Copier {
   async #validate(link: BrokerLink, group: CursorGroup): Promise<void> {
     const { source, signal } = this.#sides
     const queries = group.cursors.map((cursor) => ({
-      ...{ topic: cursor.topic, partition: cursor.partition, leaderEpoch: cursor.history.leaderEpoch },
+      topic: cursor.topic,
+      partition: cursor.partition,
+      leaderEpoch: cursor.history.leaderEpoch,
       currentLeaderEpoch: source.leaderEpochOf(cursor),
     }))
     const epochEnds = await describeEpochs(link, queries, signal).catch((error: unknown) => {

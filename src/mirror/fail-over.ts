@@ -78,7 +78,9 @@ async function run(
   const report = (kept: readonly Link[], expired: readonly MirrorFinding[]): FailoverReport => ({
     sourceSeenMs: status && seenMsOf(status, kept),
     partitions: linkedPartitions(kept, topics).map(({ topic, partition }) => ({
-      ...{ topic, partition, sourceEndOffset: reported.get(nameOf({ topic, partition })) ?? null },
+      topic,
+      partition,
+      sourceEndOffset: reported.get(nameOf({ topic, partition })) ?? null,
       keptEndOffset: partitionOf(
         kept.find(({ name }) => name === topic)!,
         partition,
@@ -197,12 +199,10 @@ export function reopenTopics(sides: Target, filter: TopicFilter, isDryRun: boole
     // It takes over from its successor, whose term is at most one higher. A return finds where their logs part.
     const opened = links.map((link) => ({
       ...withPartitions(link, topics, () => ({ ...NEW_MIRRORED_PARTITION, offset: ends.shift()!.endOffset })),
-      ...{
-        term: link.term + 2,
-        isConsistent: false,
-        sourceTopicId: link.successorTopicId,
-        clusterIds: link.clusterIds.slice(0, 1),
-      },
+      term: link.term + 2,
+      isConsistent: false,
+      sourceTopicId: link.successorTopicId,
+      clusterIds: link.clusterIds.slice(0, 1),
     }))
     if (!isDryRun) await target.enter(SWITCHED, opened, signal)
     return links.map(({ name }) => name)

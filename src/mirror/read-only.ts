@@ -8,8 +8,15 @@ import type { Link, LinkedPartition, Side, Topic } from './side.ts'
 const POLL_MS = 100
 
 const ORDINARY = {
-  ...{ state: MirrorState.NONE, version: -1, generation: -1, enteredMs: 0, term: 0 },
-  ...{ sourceTopicId: ZERO_UUID, isConsistent: false, cutMs: -1, partitions: [] },
+  state: MirrorState.NONE,
+  version: -1,
+  generation: -1,
+  enteredMs: 0,
+  term: 0,
+  sourceTopicId: ZERO_UUID,
+  isConsistent: false,
+  cutMs: -1,
+  partitions: [],
 }
 
 interface Successor {

@@ -51,7 +51,9 @@ async function linksWith(sides: Sides, gaps: readonly Gap[]): Promise<Link[]> {
         ? 0
         : expiredEndOffset - Math.max(expired?.startOffset ?? 0, stored.expiredEndOffset)
       partitions[cursor.partition] = {
-        ...{ ...stored, expiredEndOffset, expiredCount: stored.expiredCount + Math.max(0, count) },
+        ...stored,
+        expiredEndOffset,
+        expiredCount: stored.expiredCount + Math.max(0, count),
         mayLackTombstones: stored.mayLackTombstones || mayLackTombstones,
       }
     }

@@ -30,7 +30,9 @@ import { PositionCeilings } from './position-ceilings.ts'
 
 const PARTITIONS_AT_ONCE = 8
 const TAIL_CONFIGS = {
-  ...{ 'cleanup.policy': 'delete', 'retention.ms': '-1', 'retention.bytes': '-1' },
+  'cleanup.policy': 'delete',
+  'retention.ms': '-1',
+  'retention.bytes': '-1',
   'max.message.bytes': String(2 ** 31 - 1),
 }
 

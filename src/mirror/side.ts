@@ -262,8 +262,13 @@ export async function describeEnds(
   signal: AbortSignal,
 ): Promise<(LogEnd | ClientError)[]> {
   const entries = partitions.map(({ topic, partition, generation }) => ({
-    ...{ topic, partition, generation },
-    ...{ startOffset: DESCRIBE_END, endOffset: 0, logStartOffset: 0, records: NO_RECORDS },
+    topic,
+    partition,
+    generation,
+    startOffset: DESCRIBE_END,
+    endOffset: 0,
+    logStartOffset: 0,
+    records: NO_RECORDS,
   }))
   const response = await link.request('MirrorBatches', { timeoutMs: 0, partitions: entries }, { signal })
   return inOrder(partitions, response.partitions, 'Cannot find the end of')

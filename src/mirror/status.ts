@@ -82,7 +82,10 @@ export function buildStatus(
       const sourceEndOffset = cursor?.sourceEndOffset ?? before?.sourceEndOffset ?? null
       const copiedEndOffset = cursor?.copiedEndOffset ?? before?.copiedEndOffset ?? null
       return {
-        ...{ topic, partition, sourceEndOffset, copiedEndOffset },
+        topic,
+        partition,
+        sourceEndOffset,
+        copiedEndOffset,
         lagRecords:
           sourceEndOffset === null || copiedEndOffset === null
             ? null
@@ -94,11 +97,14 @@ export function buildStatus(
       }
     })
   return {
-    ...{ format: 1, ...header, omitted: { partitions: 0, findings: 0 } },
+    format: 1,
+    ...header,
+    omitted: { partitions: 0, findings: 0 },
     sourceClusterId: header.sourceClusterId ?? previous?.sourceClusterId ?? null,
     sourceSeenMs:
       copier.sourceSeenMs === null ? (previous?.sourceSeenMs ?? null) : Math.floor(copier.sourceSeenMs),
-    ...{ copiedRecords: copier.copiedRecords, copiedBytes: copier.copiedBytes },
+    copiedRecords: copier.copiedRecords,
+    copiedBytes: copier.copiedBytes,
     partitions: partitions.sort(
       (a, b) => Number(b.isStuck) - Number(a.isStuck) || (b.lagRecords ?? 0) - (a.lagRecords ?? 0),
     ),

@@ -75,8 +75,16 @@ export async function identify({
 export function newLink(seen: Survey, name: string, topicId: string, isConsistent: boolean): MirroredTopic {
   const upstream = seen.sourceLinks.get(name)
   return {
-    ...{ topicId, state: MirrorState.FOLLOWING, version: -1, generation: -1, enteredMs: 0, cutMs: -1 },
-    ...{ mirror: seen.mirror, term: upstream?.term ?? 0, isConsistent, partitions: [] },
+    topicId,
+    state: MirrorState.FOLLOWING,
+    version: -1,
+    generation: -1,
+    enteredMs: 0,
+    cutMs: -1,
+    mirror: seen.mirror,
+    term: upstream?.term ?? 0,
+    isConsistent,
+    partitions: [],
     clusterIds: [
       seen.sourceId,
       ...(upstream !== undefined && isCopy(upstream) ? upstream.clusterIds : []),

@@ -149,7 +149,9 @@ class LinkRound {
     const notCreated = await this.#attempt('target', missing, (some) =>
       target.admin.createTopics(
         some.map(({ name, partitionCount: partitions, replicationFactor: original }) => ({
-          ...{ name, partitions, replicationFactor: replicasFor(original) },
+          name,
+          partitions,
+          replicationFactor: replicasFor(original),
           configs: isInMemory(name) ? { durability: 'memory' } : {},
         })),
         { signal, ifNotExists: true },

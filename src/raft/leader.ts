@@ -233,7 +233,8 @@ export class Leader extends BaseRole {
     const directoryId = voter.directoryId === ZERO_UUID ? seen?.directoryId : voter.directoryId
     const { endpoints = [] } = seen ?? {}
     return {
-      ...{ ...voter, directoryId: directoryId ?? ZERO_UUID },
+      ...voter,
+      directoryId: directoryId ?? ZERO_UUID,
       ...(endpoints.length === 0 ? {} : { endpoints }),
     }
   }
@@ -317,7 +318,10 @@ export class Leader extends BaseRole {
     }
     const { highWatermark, bootstrapVoterIds: voterIds } = this.#state
     const fields = {
-      ...{ errorCode: RAFT_ERRORS.NONE, highWatermark, records: NO_RECORDS, voterIds },
+      errorCode: RAFT_ERRORS.NONE,
+      highWatermark,
+      records: NO_RECORDS,
+      voterIds,
       leaderEndpoints: [],
     }
     const body = { ...noDivergence, ...divergence, ...fields }

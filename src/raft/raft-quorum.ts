@@ -125,7 +125,8 @@ export class RaftQuorum implements MetadataQuorum {
     this.#core = new RaftCore(
       new CoreState({
         self: {
-          ...{ id: options.nodeId, directoryId: options.directoryId ?? ZERO_UUID },
+          id: options.nodeId,
+          directoryId: options.directoryId ?? ZERO_UUID,
           endpoints: options.endpoints ?? [],
         },
         log: new MetadataLogView(log, () => this.#snapshots.ids),
@@ -145,8 +146,13 @@ export class RaftQuorum implements MetadataQuorum {
     this.#effects = new RaftEffects(
       ports,
       {
-        ...{ log, directory, nodeId: options.nodeId, transport: options.transport ?? null },
-        ...{ feed: this.#feed, snapshots: this.#snapshots, recoveryPoint: this.#recoveryPoint },
+        log,
+        directory,
+        nodeId: options.nodeId,
+        transport: options.transport ?? null,
+        feed: this.#feed,
+        snapshots: this.#snapshots,
+        recoveryPoint: this.#recoveryPoint,
       },
       {
         isStopped: () => this.#isStopped,

@@ -45,7 +45,9 @@ export async function truncateForMirror(
   }
   logger.warn('Truncated a mirrored log, and set its records aside', {
     event: 'replication.mirror_truncated',
-    ...{ directory, from, to: log.logEndOffset },
+    directory,
+    from,
+    to: log.logEndOffset,
   })
 }
 

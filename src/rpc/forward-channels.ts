@@ -196,14 +196,15 @@ export class ForwardChannels {
     let node = this.#nodes.get(id)
     if (node === undefined) {
       node = {
-        ...{ id, channels: new Set(), idle: [], queue: new Set() },
-        ...{
-          openingCount: 0,
-          longPolls: new LongPollCounts(),
-          failureCount: 0,
-          notBeforeMs: -Infinity,
-          cancelRetry: null,
-        },
+        id,
+        channels: new Set(),
+        idle: [],
+        queue: new Set(),
+        openingCount: 0,
+        longPolls: new LongPollCounts(),
+        failureCount: 0,
+        notBeforeMs: -Infinity,
+        cancelRetry: null,
       }
       this.#nodes.set(id, node)
     }

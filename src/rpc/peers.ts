@@ -202,7 +202,10 @@ export class Peers {
   /** The authenticated connections, in no particular order. */
   describe(): readonly PeerConnectionInfo[] {
     return [...this.#sessions].map(({ connection, peer, purpose, isDialled }) => ({
-      ...{ nodeId: peer.nodeId, purpose, isDialled, remote: connection.remote },
+      nodeId: peer.nodeId,
+      purpose,
+      isDialled,
+      remote: connection.remote,
     }))
   }
 
@@ -332,7 +335,10 @@ export class Peers {
     on: { onUp: (session: PeerSession) => void; onFailed: (error: Error) => void },
   ): PeerLink {
     const link = new PeerLink(this.#ports, this.#authenticator, {
-      ...{ nodeId, purpose, limits: this.#limits, addresses: this.#addresses },
+      nodeId,
+      purpose,
+      limits: this.#limits,
+      addresses: this.#addresses,
       onUp: (session, url) => {
         this.#began(session, url)
         on.onUp(session)

@@ -83,7 +83,9 @@ export class SimCluster {
     this.simulation =
       options.beside?.simulation ??
       new Simulation({
-        ...{ seed, keepsTrace, logger: keepSaid(this.said, this.listeners) },
+        seed,
+        keepsTrace,
+        logger: keepSaid(this.said, this.listeners),
         ...(eventsMax === undefined ? {} : { eventsMax }),
         ...(startWallMs === undefined ? {} : { startWallMs }),
       })

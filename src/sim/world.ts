@@ -92,7 +92,9 @@ export class World {
         `Cannot simulate ${brokers} brokers: expected 1 to ${BROKERS_MAX}`,
       )
     const cluster = new SimCluster({
-      ...{ seed, brokers, settings: { ...SETTINGS, ...options.settings } },
+      seed,
+      brokers,
+      settings: { ...SETTINGS, ...options.settings },
       ...(startMs === undefined ? {} : { startWallMs: checkNumber('startMs', startMs, 0) }),
     })
     cluster.hosts.forEach((host, index) => {

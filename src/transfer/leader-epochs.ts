@@ -8,8 +8,16 @@ import { MirrorState, NEW_MIRRORED_PARTITION } from '../protocol/messages/mirror
 /** For a backup without leader epochs: above those of a cluster that was recovered nine times. */
 const ASSUMED_EPOCH = 10_000_000
 const RESTORED = {
-  ...{ state: MirrorState.NONE, version: -1, generation: -1, enteredMs: 0, term: 0, cutMs: -1 },
-  ...{ mirror: 'restore', clusterIds: ['backup'], successorTopicId: ZERO_UUID, isConsistent: false },
+  state: MirrorState.NONE,
+  version: -1,
+  generation: -1,
+  enteredMs: 0,
+  term: 0,
+  cutMs: -1,
+  mirror: 'restore',
+  clusterIds: ['backup'],
+  successorTopicId: ZERO_UUID,
+  isConsistent: false,
 }
 
 interface RestoredTopic {
@@ -43,7 +51,9 @@ export async function takeOverEpochs(
   }
   const ids = new Map((await admin.listTopics({ signal })).map(({ name, topicId }) => [name, topicId]))
   const changes = topics.map(({ name, sourceTopicId = ZERO_UUID, leaderEpochs }) => ({
-    ...{ ...RESTORED, topicId: ids.get(name) ?? ZERO_UUID, sourceTopicId },
+    ...RESTORED,
+    topicId: ids.get(name) ?? ZERO_UUID,
+    sourceTopicId,
     partitions: leaderEpochs.map((sourceEpoch = ASSUMED_EPOCH) => ({
       ...NEW_MIRRORED_PARTITION,
       sourceEpoch,

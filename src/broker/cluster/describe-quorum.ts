@@ -87,9 +87,11 @@ function described(quorum: QuorumDescription, clock: Clock): Partition {
     const isLeader = id === quorum.leaderId
     const nowMs = isLeader ? Math.round(clock.wallTimeMs()) : NONE
     return {
-      ...{ replicaId: id, replicaDirectoryId: directoryId },
+      replicaId: id,
+      replicaDirectoryId: directoryId,
       logEndOffset: isLeader ? quorum.durableEndOffset : NONE,
-      ...{ lastFetchTimestamp: nowMs, lastCaughtUpTimestamp: nowMs },
+      lastFetchTimestamp: nowMs,
+      lastCaughtUpTimestamp: nowMs,
     }
   })
   return {
@@ -121,7 +123,11 @@ function unknown(
     partitionIndex,
     errorCode: errorCode(error),
     errorMessage: null,
-    ...{ leaderId: NONE, leaderEpoch: NONE, highWatermark: NONE, currentVoters: [], observers: [] },
+    leaderId: NONE,
+    leaderEpoch: NONE,
+    highWatermark: NONE,
+    currentVoters: [],
+    observers: [],
     refusingIds: [],
     formerVoters: [],
   }

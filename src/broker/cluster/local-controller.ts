@@ -91,19 +91,26 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   AddRaftVoter: {
     decide: (parts, request) => addVoter(parts, request),
     reject: (_request, error, errorMessage) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      errorMessage,
     }),
   },
   AllocateProducerIds: {
     decide: async ({ controller }, request) => {
       const { error, firstId, count } = await controller.allocateProducerIds(request)
       return {
-        ...{ throttleTimeMs: 0, errorCode: errorCode(error) },
-        ...{ producerIdStart: firstId, producerIdLen: count },
+        throttleTimeMs: 0,
+        errorCode: errorCode(error),
+        producerIdStart: firstId,
+        producerIdLen: count,
       }
     },
     reject: (_request, error) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), producerIdStart: -1, producerIdLen: 0 },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      producerIdStart: -1,
+      producerIdLen: 0,
     }),
   },
   AlterClientQuotas: {
@@ -162,7 +169,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
     reject: (_request, error) => ({
       throttleTimeMs: 0,
       errorCode: errorCode(error),
-      ...{ isCaughtUp: false, isFenced: true, shouldShutDown: false, shouldProbe: false },
+      isCaughtUp: false,
+      isFenced: true,
+      shouldShutDown: false,
+      shouldProbe: false,
       metadataEndOffset: 0,
     }),
   },
@@ -193,7 +203,11 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   CreateRestorePoint: {
     decide: ({ remote }, request) => remote().createRestorePoint(request),
     reject: ({ sinceMs }, error, errorMessage) => ({
-      ...{ errorCode: errorCode(error), errorMessage, sinceMs, timestampMs: -1, problem: null },
+      errorCode: errorCode(error),
+      errorMessage,
+      sinceMs,
+      timestampMs: -1,
+      problem: null,
       keepsBranches: false,
     }),
   },
@@ -224,8 +238,12 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       return { throttleTimeMs: 0, errorCode: errorCode(error), ...drained }
     },
     reject: (_request, error, errorMessage) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
-      ...{ startedCount: 0, leftCount: 0, stuckCount: 0 },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      errorMessage,
+      startedCount: 0,
+      leftCount: 0,
+      stuckCount: 0,
     }),
   },
   ElectLeaders: {
@@ -239,7 +257,10 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   ListPartitionReassignments: {
     decide: ({ controller }, request) => controller.listPartitionReassignments(request),
     reject: (_request, error, errorMessage) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage, topics: [] },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      errorMessage,
+      topics: [],
     }),
   },
   ManageMirrors: {
@@ -253,7 +274,9 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
   RemoveRaftVoter: {
     decide: (parts, request) => removeVoter(parts, request),
     reject: (_request, error, errorMessage) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      errorMessage,
     }),
   },
   RenewLeaderEpochs: {
@@ -280,7 +303,9 @@ const served: { readonly [A in ControllerApi]: Served<A> } = {
       return { throttleTimeMs: 0, errorCode: errorCode(error), errorMessage }
     },
     reject: (_request, error, errorMessage) => ({
-      ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage },
+      throttleTimeMs: 0,
+      errorCode: errorCode(error),
+      errorMessage,
     }),
   },
   RestoreFromBucket: {

@@ -47,7 +47,9 @@ export function quorumOptions(
   isInProcess: boolean,
 ): Pick<RaftQuorumOptions, 'directoryId' | 'endpoints' | 'voters' | 'transport' | 'settings'> {
   return {
-    ...{ directoryId, endpoints: endpointsOf(listeners), transport },
+    directoryId,
+    endpoints: endpointsOf(listeners),
+    transport,
     voters: config.quorumVoters.map(({ nodeId }) => ({ id: nodeId, directoryId: ZERO_UUID })),
     settings: {
       electionTimeoutMs: config.quorumElectionTimeoutMs,

@@ -124,7 +124,9 @@ async function recoverFrom(
     const self = { ...voters.find(({ id }) => id === nodeId), id: nodeId, directoryId }
     if (!isDryRun) await rewrite(ports, opened, { image, founding }, self, { nodeId, lostIds })
     return {
-      ...{ nodeId, formerVoterIds: lostIds, partitionCount: image.partitionCount },
+      nodeId,
+      formerVoterIds: lostIds,
+      partitionCount: image.partitionCount,
       metadataEpoch: image.epoch,
       metadataEndOffset: image.endOffset,
       metadataTimestampMs: timestampMs,

@@ -38,7 +38,9 @@ export function registrationOf(
   return {
     isDedicatedController,
     minInsyncReplicas: Number(config.given.get('min.insync.replicas') ?? 0),
-    ...{ brokerId: config.nodeId, clusterId, incarnationId: random.uuid() },
+    brokerId: config.nodeId,
+    clusterId,
+    incarnationId: random.uuid(),
     listeners: (isDedicatedController ? [] : listeners).map(
       ({ name, advertisedHost, advertisedPort, securityProtocol = 'PLAINTEXT' }) => ({
         name,
@@ -52,6 +54,8 @@ export function registrationOf(
       minSupportedVersion: min,
       maxSupportedVersion: max,
     })),
-    ...{ rack: config.rack, isMigratingZkBroker: false, logDirs: [directoryId] },
+    rack: config.rack,
+    isMigratingZkBroker: false,
+    logDirs: [directoryId],
   }
 }

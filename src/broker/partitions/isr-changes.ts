@@ -94,7 +94,8 @@ export class IsrChanges implements IsrPort {
       else partitions.push(toRequest(change))
     }
     const request: Request = {
-      ...{ brokerId: nodeId, brokerEpoch: brokerEpoch() },
+      brokerId: nodeId,
+      brokerEpoch: brokerEpoch(),
       topics: Array.from(topics, ([topicId, partitions]) => ({ topicId, partitions })),
     }
     const response = await send(request, TIMEOUT_MS)
@@ -110,7 +111,10 @@ export class IsrChanges implements IsrPort {
 
 function toRequest({ index, leaderEpoch, partitionEpoch, newIsr }: IsrChange): PartitionRequest {
   return {
-    ...{ partitionIndex: index, leaderEpoch, partitionEpoch, leaderRecoveryState: RECOVERED },
+    partitionIndex: index,
+    leaderEpoch,
+    partitionEpoch,
+    leaderRecoveryState: RECOVERED,
     newIsrWithEpochs: newIsr.map(({ brokerId, brokerEpoch }) => ({ brokerId, brokerEpoch })),
   }
 }

@@ -357,8 +357,12 @@ export class PartitionRegistry {
     const { nodeId } = this.#options
     const { name, id } = topic
     const served: ServedTopic = this.#topics.get(name) ?? {
-      ...{ name, id, config: this.#resolve(name, this.#image) },
-      ...{ partitions: [], faults: new Map(), removals: new Map() },
+      name,
+      id,
+      config: this.#resolve(name, this.#image),
+      partitions: [],
+      faults: new Map(),
+      removals: new Map(),
     }
     this.#topics.set(name, served)
     this.#namesById.set(id, name)

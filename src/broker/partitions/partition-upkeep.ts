@@ -57,7 +57,9 @@ export class PartitionUpkeep {
     this.#ports = ports
     const insist = (api: string, problem: string, call: () => Promise<string | null>): InsistentCall =>
       new InsistentCall(ports, {
-        ...{ pause: PAUSE, call, onDefect: ports.onDefect },
+        pause: PAUSE,
+        call,
+        onDefect: ports.onDefect,
         onRefused: (error, againInMs) =>
           ports.logger.warn(problem, { event: 'partition.controller_request_failed', api, error, againInMs }),
       })
@@ -72,7 +74,9 @@ export class PartitionUpkeep {
       () => this.#resign(),
     )
     this.#report = new InsistentCall(ports, {
-      ...{ pause: PAUSE, call: () => this.#reportLogs(), onDefect: ports.onDefect },
+      pause: PAUSE,
+      call: () => this.#reportLogs(),
+      onDefect: ports.onDefect,
       onRefused: (error, againInMs) =>
         ports.logger.debug('Cannot report log ends to the controller; retrying', {
           event: 'partition.report_failed',

@@ -54,11 +54,14 @@ export class ReplicationLinks implements ClusterLinks {
     this.#nodeId = nodeId
     this.replicaLagMsMax = config.replicaLagMsMax
     this.isr = new IsrChanges({
-      ...{ clock: env.clock, nodeId, brokerEpoch },
+      clock: env.clock,
+      nodeId,
+      brokerEpoch,
       send: (request, timeoutMs) => controller.call('AlterPartition', request, timeoutMs),
     })
     this.#fetchers = new ReplicaFetchers(env, {
-      ...{ nodeId, brokerEpoch },
+      nodeId,
+      brokerEpoch,
       catchUpBytesPerSecond: config.catchUpBytesPerSecond < 0 ? Infinity : config.catchUpBytesPerSecond,
       linkTo: (leaderId) => linkTo(peers!, leaderId, 'replica'),
       bulkLinkTo:

@@ -96,7 +96,11 @@ async function readConsumers(admin: Admin, topic: string, options: ListingOption
   ]
     .filter(({ lags }) => lags.length > 0)
     .map(({ groupId, isQueue, isPaused, state, members, lags }) => ({
-      ...{ groupId, isQueue, isPaused, state, lags },
+      groupId,
+      isQueue,
+      isPaused,
+      state,
+      lags,
       memberCount: members.filter(({ assignment }) => assignment?.some(isOfTopic) === true).length,
     }))
 }

@@ -457,7 +457,11 @@ export class NodeListener implements Listener {
     return {
       limits: {
         firstMessageByMs,
-        ...{ messageBytesMax, sendHighWaterBytes, idleMs, messageMs, sendStallMs },
+        messageBytesMax,
+        sendHighWaterBytes,
+        idleMs,
+        messageMs,
+        sendStallMs,
         unfinished: this.#unfinished,
         onTrusted,
         onUnexpected: this.#logUnexpected,

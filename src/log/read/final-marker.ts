@@ -17,7 +17,10 @@ import type { LogSlice } from '../log-slice.ts'
 
 /** No producer has this ID, so the marker ends no transaction. */
 const MARKER = {
-  ...{ producerId: Number.MAX_SAFE_INTEGER, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0 },
+  producerId: Number.MAX_SAFE_INTEGER,
+  producerEpoch: 0,
+  coordinatorEpoch: 0,
+  timestampMs: 0,
   verdict: 'commit',
 } as const
 

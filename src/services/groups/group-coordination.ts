@@ -56,7 +56,13 @@ export class GroupCoordination {
       readsWhileStalled: true,
       createShard: (_index, write, _leaderEpoch, read) =>
         new GroupShard({
-          ...{ logger, random, config: groupConfig, image, batchBytesMax, write, read },
+          logger,
+          random,
+          config: groupConfig,
+          image,
+          batchBytesMax,
+          write,
+          read,
           clock: retention.clock,
           confirmExpiry: () => retention.confirmExpiry('committed offsets'),
         }),

@@ -67,7 +67,10 @@ export function groupFamilies(
     else hiddenCount++
   }
   const gauge = (name: string, help: string, samples: readonly MetricSample[]): MetricFamily => ({
-    ...{ name, type: 'gauge', help, samples },
+    name,
+    type: 'gauge',
+    help,
+    samples,
   })
   return [
     gauge(

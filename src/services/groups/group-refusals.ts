@@ -39,7 +39,8 @@ const refusals: Refusals = {
   OffsetCommit: ({ topics }, error) => ({
     throttleTimeMs: 0,
     topics: topics.map(({ name, topicId, partitions }) => ({
-      ...{ name, topicId },
+      name,
+      topicId,
       partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: errorCode(error) })),
     })),
   }),
@@ -56,7 +57,11 @@ const refusals: Refusals = {
     const refused = (topics ?? []).map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => ({
-        ...{ partitionIndex, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode: code },
+        partitionIndex,
+        committedOffset: -1,
+        committedLeaderEpoch: -1,
+        metadata: '',
+        errorCode: code,
       })),
     }))
     return { throttleTimeMs: 0, topics: refused, errorCode: 0, groups: [] }
@@ -64,8 +69,14 @@ const refusals: Refusals = {
   DescribeGroups: ({ groups }, error) => ({
     throttleTimeMs: 0,
     groups: groups.map((groupId) => ({
-      ...{ errorCode: errorCode(error), errorMessage: null, groupId, groupState: '', protocolType: '' },
-      ...{ protocolData: '', members: [], authorizedOperations: NOT_ASKED },
+      errorCode: errorCode(error),
+      errorMessage: null,
+      groupId,
+      groupState: '',
+      protocolType: '',
+      protocolData: '',
+      members: [],
+      authorizedOperations: NOT_ASKED,
     })),
   }),
   DeleteGroups: ({ groupsNames }, error) => ({
@@ -73,14 +84,26 @@ const refusals: Refusals = {
     results: groupsNames.map((groupId) => ({ groupId, errorCode: errorCode(error) })),
   }),
   ConsumerGroupHeartbeat: (_request, error) => ({
-    ...{ throttleTimeMs: 0, errorCode: errorCode(error), errorMessage: null },
-    ...{ memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null },
+    throttleTimeMs: 0,
+    errorCode: errorCode(error),
+    errorMessage: null,
+    memberId: null,
+    memberEpoch: 0,
+    heartbeatIntervalMs: 0,
+    assignment: null,
   }),
   ConsumerGroupDescribe: ({ groupIds }, error) => ({
     throttleTimeMs: 0,
     groups: groupIds.map((groupId) => ({
-      ...{ errorCode: errorCode(error), errorMessage: null, groupId, groupState: '', groupEpoch: 0 },
-      ...{ assignmentEpoch: 0, assignorName: '', members: [], authorizedOperations: NOT_ASKED },
+      errorCode: errorCode(error),
+      errorMessage: null,
+      groupId,
+      groupState: '',
+      groupEpoch: 0,
+      assignmentEpoch: 0,
+      assignorName: '',
+      members: [],
+      authorizedOperations: NOT_ASKED,
     })),
   }),
 }

@@ -178,7 +178,11 @@ export class BucketKeeper {
       const previous = isKnown ? this.#previous : await readNewestPoint(bucket.store, generation)
       if (isWanted() && previous !== null) this.restorePointMs ??= completeToOf(previous)
       stored = await storeRestorePoint({
-        ...{ ...this.#parts, clock, generation, previous, isWanted },
+        ...this.#parts,
+        clock,
+        generation,
+        previous,
+        isWanted,
         nextTick: () => (isWanted() ? this.claimant.advance(generation) : Promise.resolve(null)),
         onReplaced: (directory, name) => this.sweeper.consider(directory, name),
       })

@@ -130,7 +130,10 @@ export class Claimant {
     logger.warn(
       'Continuing in a new generation of the bucket; earlier objects stay until they are released',
       {
-        ...{ event: 'remote.generation_started', url: bucket.store.url, generation, isChosen },
+        event: 'remote.generation_started',
+        url: bucket.store.url,
+        generation,
+        isChosen,
       },
     )
     await bucket.check()

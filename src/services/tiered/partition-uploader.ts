@@ -196,7 +196,9 @@ export class PartitionUploader {
     const names = this.#namesFor(remote)
     const localStartOffset = (): number => partition.log.logStartOffset
     const ports: RebuildPorts = {
-      ...{ store: manifests.store, nowMs, localStartOffset },
+      store: manifests.store,
+      nowMs,
+      localStartOffset,
       duplicate: (segment) => duplicate(names, segment),
       upload: async ({ baseOffset, endOffset }) => {
         let filled: Extended = { log: { ...remote, endOffset: baseOffset }, manifest: EMPTY_MANIFEST }

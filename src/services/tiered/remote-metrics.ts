@@ -22,7 +22,9 @@ export function remoteFamilies(
     help: string,
     valueOf: (status: RemoteStatus) => number,
   ): MetricFamily => ({
-    ...{ name, type: 'gauge', help },
+    name,
+    type: 'gauge',
+    help,
     samples: led.map(({ labels, status }) => ({ labels, value: valueOf(status) })),
   })
   const { restorePointMs, sweeper } = remote.keeper

@@ -82,22 +82,25 @@ export class RemoteStorage {
       calls,
     })
     this.uploads = new Uploads(env, {
-      ...{ config, bucket, partitions, problems, retention, onDefect },
+      config,
+      bucket,
+      partitions,
+      problems,
+      retention,
+      onDefect,
       nowMs: () => logs.maintenance.nowMs(),
       commit: (...change) => commitRemoteLog(this.#commits, ...change),
     })
     this.keeper = new BucketKeeper(env, {
-      ...{
-        config,
-        clusterId: logs.clusterId,
-        bucket,
-        cuts,
-        image,
-        controller,
-        problems,
-        retention,
-        onDefect,
-      },
+      config,
+      clusterId: logs.clusterId,
+      bucket,
+      cuts,
+      image,
+      controller,
+      problems,
+      retention,
+      onDefect,
       poll: async (brokerId, request) => {
         const outcome = await calls.toNode(brokerId, POLL_UPLOADS, request)
         return typeof outcome === 'string' ? null : outcome

@@ -91,7 +91,11 @@ export class Uploads {
     this.#parts = parts
     this.#pacer = new Pacer(env.clock, () => config.remoteCopyBytesPerSecond)
     this.#ports = {
-      ...{ clock: env.clock, random: env.random, manifests: bucket.manifests, commit, nowMs },
+      clock: env.clock,
+      random: env.random,
+      manifests: bucket.manifests,
+      commit,
+      nowMs,
       retention: parts.retention,
       delayMs: config.remoteUploadDelayMs,
       retentionCheckMs: config.retentionCheckMs,
@@ -221,7 +225,10 @@ export class Uploads {
     const name = `${topic}-${index}`
     const missingCount = gaps.reduce((sum, gap) => sum + gap.endOffset - gap.baseOffset, 0)
     this.#env.logger.warn('Rebuilt the manifest of a partition from its objects and the disk', {
-      ...{ event: 'remote.manifest_rebuilt', topic, partition: index, missingCount },
+      event: 'remote.manifest_rebuilt',
+      topic,
+      partition: index,
+      missingCount,
     })
     this.#parts.problems.clear('damage', name)
     const last = gaps.at(-1)

@@ -50,7 +50,10 @@ export function settingItems({
     await copies.import({ highestId: 0, versions: [], ...own }, { signal })
   }
   return {
-    ...{ section: `schema-settings${suffix}`, source: list(contents), target, subjectOf },
+    section: `schema-settings${suffix}`,
+    source: list(contents),
+    target,
+    subjectOf,
     isOutsideSource: suffix !== '',
     isUpToTarget({ from, to }, switched) {
       const { subject } = (to ?? from)!

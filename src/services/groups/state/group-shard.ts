@@ -420,7 +420,11 @@ export class GroupShard {
     return {
       errorCode: errorCode(isTold ? 'GROUP_ID_NOT_FOUND' : 'NONE'),
       errorMessage: isTold ? 'Cannot describe the group: no classic group has this ID' : null,
-      ...{ groupId, protocolType: '', protocolData: '', members: [], authorizedOperations },
+      groupId,
+      protocolType: '',
+      protocolData: '',
+      members: [],
+      authorizedOperations,
       groupState: isSimple ? 'Empty' : 'Dead',
     }
   }

@@ -98,8 +98,14 @@ export class KeyWatches {
     const newsCount = events.length + heldClaims.length + lostClaims.length + settledClaims.length
     return {
       response: {
-        ...{ revision, events, oldestRevision, newestRevision, heldClaims, lostClaims },
-        ...{ hasSession: isKept, settledClaims },
+        revision,
+        events,
+        oldestRevision,
+        newestRevision,
+        heldClaims,
+        lostClaims,
+        hasSession: isKept,
+        settledClaims,
       },
       hasNews: newsCount > 0 || valid.length < watches.length || revision < newestRevision || isRefused,
     }

@@ -32,7 +32,8 @@ export function readClaim({ protocols }: MemberClaim): ReadClaim | string {
   if (!isSubscriptionWithinBounds(topics))
     return `its subscription to ${topics.length} topics exceeds the size limit`
   return {
-    ...{ topics, rackId },
+    topics,
+    rackId,
     owned: subscriptions.flatMap(({ owned }) => owned),
     ownedGeneration: Math.max(...subscriptions.map(({ generation }) => generation)),
   }
@@ -47,7 +48,10 @@ export function withClaim(
 ): ConsumerMember {
   const updated: ConsumerMember = {
     ...base,
-    ...{ instanceId, rackId, clientId: claim.clientId, clientHost: claim.clientHost },
+    instanceId,
+    rackId,
+    clientId: claim.clientId,
+    clientHost: claim.clientHost,
     topicNames: [...new Set(topics)].sort(),
     pattern: null,
     rebalanceTimeoutMs: claim.rebalanceTimeoutMs,
@@ -72,7 +76,10 @@ function isSameAsSaid(member: ConsumerMember, claim: MemberClaim): boolean {
 export function claimOfMember(member: ConsumerMember & ClassicSpeaker): MemberClaim {
   const { clientId, clientHost, rebalanceTimeoutMs, classicMetadata } = member
   return {
-    ...{ clientId, clientHost, rebalanceTimeoutMs, sessionTimeoutMs: classicMetadata.sessionTimeoutMs },
+    clientId,
+    clientHost,
+    rebalanceTimeoutMs,
+    sessionTimeoutMs: classicMetadata.sessionTimeoutMs,
     protocols: new Map(classicMetadata.supportedProtocols.map(({ name, metadata }) => [name, metadata])),
   }
 }

@@ -151,11 +151,9 @@ export class ClassicMembers {
     }
     const input = {
       ...this.#host.ground(),
-      ...{
-        base,
-        replaced,
-        updated: withClaim(base, request.groupInstanceId ?? base.instanceId, claim, read),
-      },
+      base,
+      replaced,
+      updated: withClaim(base, request.groupInstanceId ?? base.instanceId, claim, read),
       owned: listPartitions(toAssignment(read.owned, this.#context.image())),
       isListening: true,
     }
@@ -184,7 +182,9 @@ export class ClassicMembers {
     const [protocolName] = claim.protocols.keys()
     const answer = {
       ...joinFault('NONE', after.memberId, apiVersion),
-      ...{ generationId: after.epoch, protocolType: CONSUMER_PROTOCOL_TYPE, protocolName: protocolName! },
+      generationId: after.epoch,
+      protocolType: CONSUMER_PROTOCOL_TYPE,
+      protocolName: protocolName!,
     }
     return whenCommitted(written.committed, answer, (error) => joinFault(error, after.memberId, apiVersion))
   }
@@ -212,7 +212,8 @@ export class ClassicMembers {
     deadlines.set(member.memberId, 'revocation', leftMs)
     const answer = {
       ...syncFault('NONE'),
-      ...{ protocolType: CONSUMER_PROTOCOL_TYPE, protocolName },
+      protocolType: CONSUMER_PROTOCOL_TYPE,
+      protocolName,
       assignment: writeAssignment(
         toNamed(member.assigned, this.#context.image()),
         member.classicMetadata.supportedProtocols[0]?.metadata,
@@ -231,7 +232,11 @@ export class ClassicMembers {
     if (ground.isRefreshDue) {
       const decision = decideStep({
         ...ground,
-        ...{ base: member, updated: member, replaced: null, owned: null, isListening: false },
+        base: member,
+        updated: member,
+        replaced: null,
+        owned: null,
+        isListening: false,
       })
       this.#host.apply(decision)?.committed.catch(() => {
         // Whoever waits for the log is told below; the next heartbeat tries again.
@@ -261,7 +266,9 @@ export class ClassicMembers {
       ? leaveAnswer(
           'NONE',
           answers.map(({ memberId, groupInstanceId, errorCode: code }) => ({
-            ...{ memberId, groupInstanceId, errorCode: code },
+            memberId,
+            groupInstanceId,
+            errorCode: code,
           })),
         )
       : leaveAnswer(answers[0]!.error, [])
