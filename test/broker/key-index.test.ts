@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { hashOfKey, KeyIndex } from '../../src/services/gateway/key-index.ts'
-import { RunCache } from '../../src/services/gateway/run-cache.ts'
+import { ChunkCache } from '../../src/services/gateway/chunk-cache.ts'
 import { seedFromEnv } from '../support/seed.ts'
 
 const LOG = Array.from({ length: 120 }, (_, offset) => ({
@@ -9,9 +9,9 @@ const LOG = Array.from({ length: 120 }, (_, offset) => ({
   key: offset % 7 === 0 ? null : `k${offset % 11}`,
 }))
 const at = (offset, epoch = 0) => ({ offset, epoch, isExact: true })
-const runOf = (start, end) => ({ start: at(start), end: at(end), events: LOG.slice(start, end), size: 0 })
+const chunkOf = (start, end) => ({ start: at(start), end: at(end), events: LOG.slice(start, end), size: 0 })
 
-it('skips no record of a key and all others that it has, within its budget, however runs overlap', () => {
+it('skips no record of a key and all others that it has, within its budget, however chunks overlap', () => {
   const ranges = fc.array(fc.tuple(fc.nat(99), fc.integer({ min: 1, max: 20 })), {
     maxLength: 30,
     size: 'max',
@@ -23,7 +23,7 @@ it('skips no record of a key and all others that it has, within its budget, howe
   const property = fc.property(ranges, keys, fc.constantFrom(2000, Infinity), (added, wanted, bytesMax) => {
     const [index, history, covered] = [new KeyIndex(bytesMax), Symbol(), new Set()]
     for (const [start, count] of added) {
-      index.add(history, runOf(start, start + count))
+      index.add(history, chunkOf(start, start + count))
       for (let offset = start; offset < start + count; offset++) covered.add(offset)
       expect(index.bytes).toBeLessThanOrEqual(bytesMax)
     }
@@ -42,13 +42,13 @@ it('skips no record of a key and all others that it has, within its budget, howe
   fc.assert(property, { seed: seedFromEnv('key index') })
 })
 
-it('caches runs for five seconds, and counts the buffers that they keep', () => {
-  const [cache, history] = [new RunCache(), Symbol()]
+it('caches chunks for five seconds, and counts the buffers that they keep', () => {
+  const [cache, history] = [new ChunkCache(), Symbol()]
   const cached = () => [0, 1, 2].filter((offset) => cache.find(history, at(offset), false) !== null)
   for (const offset of [0, 1, 2])
     cache.add(
       history,
-      { ...runOf(offset, offset + 1), events: [{ buffer: { byteLength: 12_000_000 } }] },
+      { ...chunkOf(offset, offset + 1), events: [{ buffer: { byteLength: 12_000_000 } }] },
       offset,
     )
   expect([cached(), cache.find(Symbol(), at(1), true)]).toEqual([[1, 2], null])

@@ -35,24 +35,24 @@ export class CatchUp {
       const position = stream.positionIn(feed)
       const next = feed.findNext(position, isVerified)
       if (next === 'live') break
-      const skipped = stream.keyHashes && feed.skipOthers(position, isVerified, stream.keyHashes)
+      const skipped = stream.keyHashes && feed.skipOtherKeys(position, isVerified, stream.keyHashes)
       const isAhead = position.offset > (feed.position?.offset ?? -1)
       isVerified = false
       if (stream.isFull(nowMs)) await stream.whenWritable()
       else if (skipped !== null || next !== null) {
-        if (skipped !== null) stream.advance(feed, skipped)
+        if (skipped !== null) stream.skipOtherKeys(feed, skipped)
         else stream.replay(feed, next!, 0)
         failingSinceMs = Infinity
         await outbox.flushed()
       } else if (isAhead && nowMs - readAtMs < POLL_MS) await feed.polled.wait()
       else if (nowMs - failingSinceMs > UNREADABLE_MS) stream.endUnreadable(feed)
-      else if (!this.#jumps(stream, feed, limit)) {
+      else if (!this.#skipAtScanLimit(stream, feed, limit)) {
         const nearby: Promise<unknown> | null =
           waitedAt === position ? null : this.reads.findNearby(stream, feed)
         waitedAt = position
         const result = await (nearby?.then(() => 'needless' as const) ?? this.reads.read(stream, feed, limit))
         if (result === 'needless') continue
-        if (typeof result !== 'string') stream.skip(feed, result)
+        if (typeof result !== 'string') stream.skipGap(feed, result)
         isVerified = result !== 'failed'
         failingSinceMs = isVerified ? Infinity : Math.min(failingSinceMs, nowMs)
         if (isVerified) readAtMs = clock.monotonicMs()
@@ -64,10 +64,10 @@ export class CatchUp {
   }
 
   /** Announces a gap if the stream has reached its scan limit. */
-  #jumps(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
-    const offsetBytes = this.reads.findOffsetBytes(feed)
-    const to = offsetBytes === null ? null : limit.findJump(stream, feed, offsetBytes)
-    if (to !== null) stream.skip(feed, { reason: 'scan-limit', to })
+  #skipAtScanLimit(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
+    const bytesPerOffset = this.reads.findBytesPerOffset(feed)
+    const to = bytesPerOffset === null ? null : limit.findJump(stream, feed, bytesPerOffset)
+    if (to !== null) stream.skipGap(feed, { reason: 'scan-limit', to })
     return to !== null
   }
 }

@@ -11,7 +11,7 @@ import type { ClientQuotas } from '../../broker/quotas/client-quotas.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
 import type { VerifiedToken } from '../../security/jwt.ts'
-import type { Caller } from './broker-links.ts'
+import type { Caller } from './broker-access.ts'
 import type { CatchUp } from './catch-up.ts'
 import { formatPosition, idPrefix } from './event-id.ts'
 import type { Position } from './event-id.ts'
@@ -20,7 +20,7 @@ import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import { formatNotice } from './record-event.ts'
 import type { NoticeType, RecordEvent } from './record-event.ts'
-import type { Run } from './runs.ts'
+import type { RecordChunk } from './record-chunks.ts'
 import type { TopicFeed } from './topic-feed.ts'
 import { Signal } from './waits.ts'
 
@@ -73,7 +73,7 @@ export class EventStream implements HttpSource {
   readonly #sink: HttpSink
   readonly #idPrefix: string
   /** Live streams with the same view get the same bytes. */
-  readonly #view: string
+  readonly #sharingKey: string
   /** Monotonic, like the other times. */
   readonly #expiresAtMs: number
   /** Null if empty. */
@@ -102,10 +102,10 @@ export class EventStream implements HttpSource {
     this.topics = topics
     this.keys = keys
     this.#idPrefix = idPrefix(names)
-    this.#view = keys === null && names.length === 1 ? '' : JSON.stringify([names, keys])
+    this.#sharingKey = keys === null && names.length === 1 ? '' : JSON.stringify([names, keys])
     this.openedAtMs = this.#sentAtMs = clock.monotonicMs()
     this.#expiresAtMs = this.openedAtMs + subscriber.login.expiresAtMs - clock.wallTimeMs()
-    this.#charge(0)
+    this.#chargeQuota(0)
   }
 
   get isBehind(): boolean {
@@ -138,20 +138,20 @@ export class EventStream implements HttpSource {
   /** Takes its events of the run that the feed is publishing. @param shared - The deliveries of this run, by view. */
   offer(
     feed: PartitionFeed,
-    run: Run,
+    chunk: RecordChunk,
     events: readonly RecordEvent[],
     shared: Map<string, Delivery>,
     nowMs: number,
   ): void {
     if (this.#behind?.has(feed) === true) return
     if (this.isFull(nowMs)) {
-      this.fallBehind(feed, run.start)
+      this.fallBehind(feed, chunk.start)
       return
     }
-    let delivery = this.#behind === null ? shared.get(this.#view) : undefined
+    let delivery = this.#behind === null ? shared.get(this.#sharingKey) : undefined
     if (delivery === undefined) {
-      delivery = this.#deliveryOf(feed, run, events)
-      if (this.#behind === null) shared.set(this.#view, delivery)
+      delivery = this.#deliveryOf(feed, chunk, events)
+      if (this.#behind === null) shared.set(this.#sharingKey, delivery)
     }
     this.#sentAtMs = nowMs
     this.#deliver(delivery, events)
@@ -169,31 +169,31 @@ export class EventStream implements HttpSource {
    *
    * @param share - Its part of the cost of reading the run, from 0 to 1. @returns The bytes of other keys that it is charged.
    */
-  replay(feed: PartitionFeed, run: Run, share: number): number {
+  replay(feed: PartitionFeed, chunk: RecordChunk, share: number): number {
     const { offset } = this.positionIn(feed)
     const events: RecordEvent[] = []
     let scannedBytes = 0
-    for (const event of run.events) {
+    for (const event of chunk.events) {
       if (event.offset < offset) continue
       if (this.keys === null || (event.key !== null && this.keys.includes(event.key))) events.push(event)
       else scannedBytes += share * event.size
     }
-    if (events.length > 0) this.#deliver(this.#deliveryOf(feed, run, events), events)
-    this.#behind!.set(feed, run.end)
+    if (events.length > 0) this.#deliver(this.#deliveryOf(feed, chunk, events), events)
+    this.#behind!.set(feed, chunk.end)
     this.scannedBytes += scannedBytes
-    this.#charge(Math.ceil(scannedBytes))
+    this.#chargeQuota(Math.ceil(scannedBytes))
     return scannedBytes
   }
 
   /** While behind: passes records of other keys. */
-  advance(feed: PartitionFeed, to: Position): void {
+  skipOtherKeys(feed: PartitionFeed, to: Position): void {
     this.#behind!.set(feed, to)
   }
 
   /** While behind: announces a gap, and continues after it. */
-  skip(feed: PartitionFeed, { reason, to }: Gap): void {
+  skipGap(feed: PartitionFeed, { reason, to }: Gap): void {
     if (feed.isClosed) return
-    const { topic, partition } = feed.place
+    const { topic, partition } = feed.topicPartition
     const from = this.positionIn(feed).offset
     this.#behind!.set(feed, to)
     this.notify('reset', { reason, topic, partition, from, to: to.offset })
@@ -227,11 +227,11 @@ export class EventStream implements HttpSource {
     this.notify('end', { reason, message: `Cannot continue the stream: ${cause}` })
     this.flush()
     this.#sink.end()
-    this.#leave()
+    this.#markEnded()
   }
 
-  endUnreadable({ place }: PartitionFeed): void {
-    this.end('unavailable', `this broker cannot read ${place.topic}-${place.partition}`)
+  endUnreadable({ topicPartition }: PartitionFeed): void {
+    this.end('unavailable', `this broker cannot read ${topicPartition.topic}-${topicPartition.partition}`)
   }
 
   abort(): void {
@@ -261,10 +261,10 @@ export class EventStream implements HttpSource {
 
   onClose(): void {
     this.#ports.outbox.unblock(this)
-    this.#leave()
+    this.#markEnded()
   }
 
-  #leave(): void {
+  #markEnded(): void {
     if (this.isEnded) return
     this.isEnded = true
     this.#queue = null
@@ -272,7 +272,11 @@ export class EventStream implements HttpSource {
     this.#ports.onEnded(this)
   }
 
-  #deliveryOf(feed: PartitionFeed, { end: { epoch } }: Run, events: readonly RecordEvent[]): Delivery {
+  #deliveryOf(
+    feed: PartitionFeed,
+    { end: { epoch } }: RecordChunk,
+    events: readonly RecordEvent[],
+  ): Delivery {
     const [before = '', after = ''] = this.#idLine(feed).split('*')
     const size = events.reduce((sum, event) => sum + event.size + before.length + after.length, 0)
     return new Delivery(size, () =>
@@ -285,12 +289,13 @@ export class EventStream implements HttpSource {
     )
   }
 
-  /** @param open - The feed whose position is left as `*`. */
-  #idLine(open?: PartitionFeed): string {
+  /** @param placeholderFeed - The feed whose position is left as `*`. */
+  #idLine(placeholderFeed?: PartitionFeed): string {
     let line = `id: ${this.#idPrefix}`
     for (const { id, partitions } of this.topics) {
       line += `~${id}`
-      for (const feed of partitions) line += feed === open ? '*' : formatPosition(this.positionIn(feed))
+      for (const feed of partitions)
+        line += feed === placeholderFeed ? '*' : formatPosition(this.positionIn(feed))
     }
     return `${line}\n`
   }
@@ -300,7 +305,7 @@ export class EventStream implements HttpSource {
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount
-    this.#charge(delivery.size)
+    this.#chargeQuota(delivery.size)
     this.#enqueue(delivery)
   }
 
@@ -317,7 +322,7 @@ export class EventStream implements HttpSource {
     }
   }
 
-  #charge(bytes: number): void {
+  #chargeQuota(bytes: number): void {
     const delayMs = this.#ports.quotas.chargeFetched(this.subscriber, bytes)
     if (delayMs > 0) this.#throttledUntilMs = this.#ports.clock.monotonicMs() + delayMs
   }

@@ -8,7 +8,7 @@ import type { HttpSink, HttpSource } from '../../env/network.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { ImageDelta } from '../../metadata/image-delta.ts'
 import { sourceTopicIdOf } from '../../metadata/mirrored-topics.ts'
-import type { BrokerLinks } from './broker-links.ts'
+import type { BrokerAccess } from './broker-access.ts'
 import { CatchUp } from './catch-up.ts'
 import { FIRST_POSITION, invalidId } from './event-id.ts'
 import type { TopicPosition } from './event-id.ts'
@@ -18,12 +18,12 @@ import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { KeyIndex } from './key-index.ts'
 import { LogSource, RETRY_MS } from './log-source.ts'
 import { Outbox } from './outbox.ts'
-import { RunCache } from './run-cache.ts'
+import { ChunkCache } from './chunk-cache.ts'
 import { TopicFeed } from './topic-feed.ts'
 
 /** Keeps an event ID below the 8 KiB that proxies allow for a header. */
 const PARTITIONS_MAX = 256
-const TOO_WIDE = `the topics have more than ${PARTITIONS_MAX} partitions together`
+const TOO_MANY_PARTITIONS = `the topics have more than ${PARTITIONS_MAX} partitions together`
 const TICK_MS = 1000
 /** How long a new stream waits for leaders. */
 const LOCATE_MS = 3000
@@ -43,7 +43,7 @@ export interface Selection {
 }
 
 export class EventStreams {
-  readonly #links: BrokerLinks
+  readonly #broker: BrokerAccess
   readonly #ports: StreamPorts
   readonly #streams = new Set<EventStream>()
   readonly #topics = new Map<string, TopicFeed>()
@@ -51,18 +51,18 @@ export class EventStreams {
   #cancelTick: Cancel | null = null
   #isClosed = false
 
-  constructor(links: BrokerLinks, onDefect: (error: Error) => void) {
-    const { clock, config, quotas } = links.services
+  constructor(broker: BrokerAccess, onDefect: (error: Error) => void) {
+    const { clock, config, quotas } = broker.services
     const ports = {
       clock,
       onDefect,
-      source: new LogSource(links),
+      source: new LogSource(broker),
       outbox: new Outbox(clock, onDefect),
       index: new KeyIndex(),
-      cache: new RunCache(),
+      cache: new ChunkCache(),
       recentBytesMax: () => Math.min(RECENT_BYTES_PER_FEED_MAX, RECENT_BYTES_MAX / this.#feedCount),
     }
-    this.#links = links
+    this.#broker = broker
     this.#ports = {
       ...ports,
       quotas,
@@ -74,22 +74,22 @@ export class EventStreams {
 
   /** @returns What starts the stream. @throws {GatewayError} */
   async prepare(subscriber: Subscriber, selection: Selection): Promise<(sink: HttpSink) => HttpSource> {
-    const { image } = this.#links.services
+    const { image } = this.#broker.services
     const { topics, from } = selection
     const denial = this.#findDenial(subscriber, topics)
     if (denial !== null) throw new GatewayError(40301, `Cannot open the stream: ${denial}`)
     // Earlier brokers do not serve a gateway's reads.
-    if (!this.#links.calls.isAlone && !isVersionFinalized(image(), VersionLevel.EVENT_STREAMS))
+    if (!this.#broker.calls.isAlone && !isVersionFinalized(image(), VersionLevel.EVENT_STREAMS))
       throw unavailable(upgradeRequired(image(), VersionLevel.EVENT_STREAMS))
     const mayBeStale = topics.some((name, index) => {
       const topic = image().topicsByName.get(name)
       if (typeof from === 'number') return topic === undefined
       const { id, positions } = from[index]!
-      return !this.#continues(name, id) || positions.length > (topic?.partitions.length ?? 0)
+      return !this.#isSameTopicOrCopy(name, id) || positions.length > (topic?.partitions.length ?? 0)
     })
-    if (mayBeStale && !(await this.#links.syncMetadata()))
+    if (mayBeStale && !(await this.#broker.syncMetadata()))
       throw unavailable('the controller does not respond')
-    if (this.#isTooWide(topics)) throw badRequest(`${TOO_WIDE}. Open several streams`)
+    if (this.#hasTooManyPartitions(topics)) throw badRequest(`${TOO_MANY_PARTITIONS}. Open several streams`)
     const starts =
       typeof from === 'number' ? await Promise.all(topics.map((name) => this.#locate(name, from))) : from
     if (starts.some((start) => this.#hasUnknownPartition(start)))
@@ -99,14 +99,14 @@ export class EventStreams {
 
   apply({ before, after, createdTopics, deletedTopics, changedTopics }: ImageDelta): void {
     if (before.acls !== after.acls || before.tokenRevocations !== after.tokenRevocations)
-      for (const stream of this.#streams) this.#check(stream)
+      for (const stream of this.#streams) this.#endIfInvalid(stream)
     const grown = changedTopics.flatMap((change) =>
       change.after.partitions.length > change.before.partitions.length ? change.after : [],
     )
     for (const { name } of [...deletedTopics, ...createdTopics, ...grown]) {
       const topic = this.#topics.get(name)
       if (topic === undefined) continue
-      for (const stream of topic.streams) this.#check(stream)
+      for (const stream of topic.streams) this.#endIfInvalid(stream)
       this.#update(topic, topic.streams.size > 0)
     }
   }
@@ -170,12 +170,12 @@ export class EventStreams {
   close(): void {
     this.#isClosed = true
     this.#cancelTick?.()
-    for (const stream of this.#streams) this.#check(stream)
+    for (const stream of this.#streams) this.#endIfInvalid(stream)
     for (const topic of this.#topics.values()) this.#update(topic, false)
   }
 
   async #locate(name: string, timestamp: number): Promise<TopicPosition> {
-    const { clock, image } = this.#links.services
+    const { clock, image } = this.#broker.services
     const deadlineMs = clock.monotonicMs() + LOCATE_MS
     while (clock.monotonicMs() < deadlineMs && !this.#isClosed) {
       const topic = image().topicsByName.get(name)
@@ -199,7 +199,7 @@ export class EventStreams {
       const { id, positions } = starts[index]!
       this.#update(topic, true)
       topic.add(stream)
-      const isContinued = this.#continues(topic.name, id)
+      const isContinued = this.#isSameTopicOrCopy(topic.name, id)
       if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
       // The source may have got more partitions after the copy was made.
@@ -208,7 +208,7 @@ export class EventStreams {
         if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)
       }
       for (const feed of topic.partitions) {
-        const position = isContinued ? positions[feed.place.partition] : undefined
+        const position = isContinued ? positions[feed.topicPartition.partition] : undefined
         stream.fallBehind(
           feed,
           position ?? FIRST_POSITION,
@@ -224,7 +224,7 @@ export class EventStreams {
           message: `Topic ${name} does not exist. The stream waits for it`,
         })
     // Rights and topics may have changed since `prepare` began.
-    this.#check(stream)
+    this.#endIfInvalid(stream)
     if (!this.#isClosed) this.#cancelTick ??= this.#ports.clock.after(TICK_MS, () => this.#tick())
     return stream
   }
@@ -239,16 +239,16 @@ export class EventStreams {
 
   #update(topic: TopicFeed, isFollowed: boolean): void {
     this.#feedCount -= topic.partitions.length
-    topic.update(isFollowed ? this.#links.services.image().topicsByName.get(topic.name) : undefined)
+    topic.update(isFollowed ? this.#broker.services.image().topicsByName.get(topic.name) : undefined)
     this.#feedCount += topic.partitions.length
     if (isFollowed) this.#topics.set(topic.name, topic)
     else this.#topics.delete(topic.name)
   }
 
   #tick(): void {
-    const { clock, config, isHeard } = this.#links.services
+    const { clock, config, isHeard } = this.#broker.services
     const nowMs = clock.monotonicMs()
-    const isIsolated = !this.#links.calls.isAlone && !isHeard()
+    const isIsolated = !this.#broker.calls.isAlone && !isHeard()
     this.#ports.outbox.abortBlocked(config.sendStallMs)
     for (const stream of this.#streams) {
       if (isIsolated && nowMs - stream.openedAtMs > ISOLATED_STREAM_MS)
@@ -256,28 +256,28 @@ export class EventStreams {
       else stream.tick(nowMs)
     }
     for (const topic of this.#topics.values())
-      if (topic.streams.size === 0 && nowMs - topic.leftAtMs > FEED_IDLE_MS) this.#update(topic, false)
+      if (topic.streams.size === 0 && nowMs - topic.lastRemovalMs > FEED_IDLE_MS) this.#update(topic, false)
     this.#ports.cache.trim(this.#topics.size === 0 ? Infinity : nowMs)
     this.#cancelTick = this.#topics.size === 0 ? null : clock.after(TICK_MS, () => this.#tick())
   }
 
-  #check(stream: EventStream): void {
+  #endIfInvalid(stream: EventStream): void {
     const names = stream.topics.map(({ name }) => name)
     const denial = this.#findDenial(stream.subscriber, names)
     if (denial !== null) stream.end('denied', denial)
     else if (this.#isClosed) stream.end('unavailable', 'the broker is stopping')
-    else if (this.#isTooWide(names)) stream.end('too-many-partitions', TOO_WIDE)
+    else if (this.#hasTooManyPartitions(names)) stream.end('too-many-partitions', TOO_MANY_PARTITIONS)
   }
 
   #findDenial(subscriber: Subscriber, topics: readonly string[]): string | null {
     if (subscriber.gate.isRevoked(subscriber.login)) return 'the token has been revoked'
-    const access = this.#links.services.authorizer.accessOf(subscriber, 'GET /events')
+    const access = this.#broker.services.authorizer.accessOf(subscriber, 'GET /events')
     const denied = topics.find((name) => access?.check('READ', 'TOPIC', name) === false)
     return denied === undefined ? null : `READ on topic ${denied} is required`
   }
 
-  #isTooWide(topics: readonly string[]): boolean {
-    const { topicsByName } = this.#links.services.image()
+  #hasTooManyPartitions(topics: readonly string[]): boolean {
+    const { topicsByName } = this.#broker.services.image()
     return (
       topics.reduce((count, name) => count + (topicsByName.get(name)?.partitions.length ?? 0), 0) >
       PARTITIONS_MAX
@@ -285,14 +285,16 @@ export class EventStreams {
   }
 
   /** Whether positions in the topic with this ID are valid in the topic that has the name now: itself, or its copy (MR9). */
-  #continues(name: string, id: string): boolean {
-    const image = this.#links.services.image()
+  #isSameTopicOrCopy(name: string, id: string): boolean {
+    const image = this.#broker.services.image()
     const topic = image.topicsByName.get(name)
     if (topic === undefined) return id === ''
     return id === topic.id || (id !== ZERO_UUID && id === sourceTopicIdOf(image, topic))
   }
 
   #hasUnknownPartition({ id, positions }: TopicPosition): boolean {
-    return positions.length > (this.#links.services.image().topicsById.get(id)?.partitions.length ?? Infinity)
+    return (
+      positions.length > (this.#broker.services.image().topicsById.get(id)?.partitions.length ?? Infinity)
+    )
   }
 }

@@ -11,8 +11,13 @@ import type { HttpRequest, HttpResponse } from '../../env/index.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { GatewayError, unavailable } from './gateway-error.ts'
 import type { Gateway } from './gateway.ts'
-import { asksForConsent, consentTo, isFromBrowser, isFromEventSender } from './handshake.ts'
-import { parseUrl } from './intake.ts'
+import {
+  isValidationRequest,
+  validationResponse,
+  isFromBrowser,
+  isFromCloudEventsSender,
+} from './handshake.ts'
+import { parseUrl } from './produce-options.ts'
 import { checkRecordParameters } from './produce-body.ts'
 import type { Reply } from './produce-outcome.ts'
 import { formatNotice } from './record-event.ts'
@@ -55,7 +60,7 @@ export async function respondAsGateway(
         40400,
         'Cannot serve the request: the HTTP gateway is off. Start the broker with --http-gateway',
       )
-    if (!isFromEventSender(request)) checkPage(request, gate)
+    if (!isFromCloudEventsSender(request)) checkOrigin(request, gate)
     response = await route(gateway, request, gate)
     gateway?.countResponse(response.status)
   } catch (error) {
@@ -70,7 +75,7 @@ export async function respondAsGateway(
   return { ...response, headers: { ...COMMON_HEADERS, ...cors, ...response.headers } }
 }
 
-function checkPage({ headers, hasAllowedOrigin, isFromForeignPage }: HttpRequest, gate: HttpGate): void {
+function checkOrigin({ headers, hasAllowedOrigin, isFromForeignPage }: HttpRequest, gate: HttpGate): void {
   // An image or a script has no Origin.
   const isCrossOrigin = headers.has('origin') || headers.get('sec-fetch-site')?.endsWith('-site') === true
   if (isCrossOrigin && hasAllowedOrigin !== true)
@@ -81,10 +86,10 @@ function checkPage({ headers, hasAllowedOrigin, isFromForeignPage }: HttpRequest
 
 async function route(gateway: Gateway | null, request: HttpRequest, gate: HttpGate): Promise<HttpResponse> {
   const { method, path } = request
-  if (method === 'OPTIONS' && methodOf(path) === 'POST' && asksForConsent(request)) {
+  if (method === 'OPTIONS' && methodOf(path) === 'POST' && isValidationRequest(request)) {
     // A mistake in the URL then fails the registration, and not each delivery.
     checkRecordParameters(parseUrl(request).query, PRODUCE_PATH.exec(path)![2])
-    return consentTo(request)
+    return validationResponse(request)
   }
   if (method === 'OPTIONS') return { status: 200, headers: PREFLIGHT_HEADERS, body: '' }
   if (method !== methodOf(path))
@@ -95,7 +100,7 @@ async function route(gateway: Gateway | null, request: HttpRequest, gate: HttpGa
   if (gateway === null) throw unavailable('the broker is starting')
   if (method === 'GET') {
     const stream = await gateway.follow(request, gate, STREAM_PATH.exec(path)![1])
-    return { status: 200, headers: STREAM_HEADERS, body: openingLines(request), stream }
+    return { status: 200, headers: STREAM_HEADERS, body: streamPreamble(request), stream }
   }
   const [, topic, partition] = PRODUCE_PATH.exec(path)!
   const reply = await gateway.produce(request, gate, topic!, partition)
@@ -113,7 +118,7 @@ function errorResponse(request: HttpRequest, { status, code, message }: GatewayE
   return {
     status: 200,
     headers: STREAM_HEADERS,
-    body: openingLines(request) + formatNotice('end', { reason: 'unavailable', message }),
+    body: streamPreamble(request) + formatNotice('end', { reason: 'unavailable', message }),
   }
 }
 
@@ -136,7 +141,7 @@ function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpRespon
  * The client's port is random enough for the delay, and is known before the broker serves. Its ID is repeated, because by the HTML
  * standard a first event without one would clear it.
  */
-function openingLines({ remote = '', headers }: HttpRequest): string {
+function streamPreamble({ remote = '', headers }: HttpRequest): string {
   const id = headers.get('last-event-id')
   return `retry: ${RETRY_MS_MIN + ((crc32c(toBytes(remote)) >>> 0) % RETRY_SPREAD_MS)}\n${id === undefined ? '' : `id: ${id}\n`}`
 }

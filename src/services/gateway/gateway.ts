@@ -7,8 +7,8 @@ import type { HttpGate } from '../../broker/network/http-gate.ts'
 import type { HttpRequest, HttpResponse, Random } from '../../env/index.ts'
 import { findTopicNameProblem } from '../../metadata/topic-name.ts'
 import { STREAM_KEYS_MAX } from '../../security/token-format.ts'
-import { CLIENT_ID } from './broker-links.ts'
-import type { BrokerLinks } from './broker-links.ts'
+import { CLIENT_ID } from './broker-access.ts'
+import type { BrokerAccess } from './broker-access.ts'
 import { parseEventId } from './event-id.ts'
 import type { Subscriber } from './event-stream.ts'
 import { EventStreams } from './event-streams.ts'
@@ -25,17 +25,17 @@ const DRAIN_MS = 3000
 
 export class Gateway {
   readonly streams: EventStreams
-  readonly #links: BrokerLinks
+  readonly #broker: BrokerAccess
   readonly #producer: HttpProducer
   /** Each resolves when the response of a write has left. */
   readonly #writes = new Set<Promise<void>>()
   readonly #countByStatus = new Map([[200, 0]])
   #isStopping = false
 
-  constructor(links: BrokerLinks, random: Random, onDefect: (error: Error) => void) {
-    this.#links = links
-    this.#producer = new HttpProducer(links, random)
-    this.streams = new EventStreams(links, onDefect)
+  constructor(broker: BrokerAccess, random: Random, onDefect: (error: Error) => void) {
+    this.#broker = broker
+    this.#producer = new HttpProducer(broker, random)
+    this.streams = new EventStreams(broker, onDefect)
   }
 
   /** @throws {GatewayError} */
@@ -81,7 +81,7 @@ export class Gateway {
       )
     const keys = selection.keys ?? scope?.keys ?? null
     if (keys?.some((key) => scope?.keys?.includes(key) === false) === true) {
-      this.#links.services.authorizer
+      this.#broker.services.authorizer
         .accessOf(subscriber, 'GET /events')
         ?.auditDenial('READ', 'TOPIC', selection.topics[0]!)
       throw new GatewayError(40301, 'Cannot open the stream: the token does not list every requested key')
@@ -112,7 +112,7 @@ export class Gateway {
   }
 
   async whenDrained(): Promise<void> {
-    await within(this.#links.services.clock, DRAIN_MS, Promise.all(this.#writes))
+    await within(this.#broker.services.clock, DRAIN_MS, Promise.all(this.#writes))
   }
 
   async #logIn(

@@ -49,12 +49,12 @@ export function isSlackNotice(fields: unknown): boolean {
 }
 
 /** Whether an OPTIONS request is the handshake of CloudEvents, and not a browser's preflight. */
-export function asksForConsent(request: HttpRequest): boolean {
-  return request.headers.has('webhook-request-origin') && namesCloudEvents(request)
+export function isValidationRequest(request: HttpRequest): boolean {
+  return request.headers.has('webhook-request-origin') && hasCloudEventsHandshake(request)
 }
 
 /** It needs no login, because it grants no right. The callback URL that a sender may offer is never called. @throws {GatewayError} */
-export function consentTo({ headers }: HttpRequest): HttpResponse {
+export function validationResponse({ headers }: HttpRequest): HttpResponse {
   const origin = headers.get('webhook-request-origin') ?? ''
   if (!HOST_NAME.test(origin)) throw badRequest('WebHook-Request-Origin must be a host name')
   return {
@@ -65,21 +65,21 @@ export function consentTo({ headers }: HttpRequest): HttpResponse {
 }
 
 /** A sender of CloudEvents puts its host name in `Origin`, which would otherwise mark the request as a page's. */
-export function isFromEventSender(request: HttpRequest): boolean {
+export function isFromCloudEventsSender(request: HttpRequest): boolean {
   const { method, headers } = request
   return (
     (method === 'POST' || method === 'OPTIONS') &&
     HOST_NAME.test(headers.get('origin') ?? '') &&
     !headers.has('sec-fetch-site') &&
-    namesCloudEvents(request)
+    hasCloudEventsHandshake(request)
   )
 }
 
 /** As `isFromPage`, except for a sender of CloudEvents. */
 export function isFromBrowser(request: HttpRequest): boolean {
-  return isFromPage(request) && !isFromEventSender(request)
+  return isFromPage(request) && !isFromCloudEventsSender(request)
 }
 
-function namesCloudEvents({ query }: HttpRequest): boolean {
+function hasCloudEventsHandshake({ query }: HttpRequest): boolean {
   return new URLSearchParams(query).get('handshake') === 'cloudevents'
 }

@@ -28,10 +28,10 @@ import { loadCodec } from '../../records/compression/codec-set.ts'
 import type { Codec } from '../../records/compression/codec.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { DEDUPLICATION_ID_HEADER, parseDuplicates } from '../../records/record-ids.ts'
-import type { BrokerLinks, Caller } from './broker-links.ts'
+import type { BrokerAccess, Caller } from './broker-access.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { findSlackChallenge } from './handshake.ts'
-import { intakeOf } from './intake.ts'
+import { parseProduceOptions } from './produce-options.ts'
 import { checkRecordParameters, parseRecords } from './produce-body.ts'
 import type { PostedRecord } from './produce-body.ts'
 import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
@@ -39,18 +39,18 @@ import type { Outcome, Reply } from './produce-outcome.ts'
 
 /** Holds the default `max.message.bytes` in base64. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
-const BODY_MS = 10_000
+const BODY_TIMEOUT_MS = 10_000
 /** The body, its records, their batch and its frame. */
 const BODY_COPIES = 4
 /** No attempt starts later. With the other waits, it stays below the listener's 40 s for an exchange. */
-const RETRIES_MS = 5000
+const RETRY_WINDOW_MS = 5000
 const RETRY_MS = 100
 /** A user who is over a quota waits this long at most, and otherwise gets a 429. */
 const THROTTLE_WAIT_MS = 1000
 const THROTTLED_USERS_MAX = 10_000
 
 /** A topic that would ignore one of these headers rejects the batch. */
-const CHECKS = new Map([
+const CHECK_BY_HEADER = new Map([
   [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
   [FENCING_TOKEN_HEADER, CHECKS_TOKEN],
   [KEY_CONDITION_HEADER, CHECKS_KEY],
@@ -64,13 +64,13 @@ interface Write {
 }
 
 export class HttpProducer {
-  readonly #links: BrokerLinks
+  readonly #broker: BrokerAccess
   readonly #random: Random
   /** Until when, by user. A Kafka connection would be muted, but an HTTP client just opens another. */
   readonly #throttled = new Map<string, number>()
 
-  constructor(links: BrokerLinks, random: Random) {
-    this.#links = links
+  constructor(broker: BrokerAccess, random: Random) {
+    this.#broker = broker
     this.#random = random
   }
 
@@ -81,30 +81,30 @@ export class HttpProducer {
     name: string,
     partition: string | undefined,
   ): Promise<Reply> {
-    const { authorizer, image, limits, partitions } = this.#links.services
+    const { authorizer, image, limits, partitions } = this.#broker.services
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
-    const intake = intakeOf(request)
+    const options = parseProduceOptions(request)
     // An earlier leader would reject it too, but name the wrong cause.
-    const { idHeaders, idFields, handshake } = intake.webhook
+    const { idHeaders, idFields, handshake } = options.webhook
     const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
     if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
       throw new GatewayError(42202, `Cannot use an ID: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`)
     if (Number(request.headers.get('content-length')) > BODY_BYTES_MAX) throw tooLarge()
     await this.#awaitQuota(caller)
     const user = limits.userOf(caller)
-    const gzip = intake.needsInflating ? await loadCodec('gzip') : null
+    const gzip = options.needsDecompression ? await loadCodec('gzip') : null
     const sent = await this.#readBody(request, caller)
-    const content = gzip === null ? sent : inflate(gzip, sent)
+    const content = gzip === null ? sent : decompress(gzip, sent)
     if (gzip !== null && limits.requests.usedBy(user) + content.length > limits.requests.shareOf(user))
-      throw overShare()
+      throw memoryShareExceeded()
     const bytes = Math.max(sent.length, content.length) * BODY_COPIES
     limits.requests.add(user, bytes)
     try {
       const challenge = handshake === 'slack' ? findSlackChallenge(content) : null
       if (challenge !== null) {
         // Slack must not accept a URL at which every event would fail.
-        const named = checkRecordParameters(intake.query, partition)
+        const named = checkRecordParameters(options.query, partition)
         checkPartition(await this.#getTopic(name), named ?? 0)
         if (hasId && partitions.topicConfig(name).deduplicationWindowMs === 0)
           throw new GatewayError(42202, NOT_DEDUPLICATED)
@@ -112,20 +112,20 @@ export class HttpProducer {
       }
       const records = parseRecords(
         request,
-        intake,
+        options,
         { sent, content },
         partition,
-        this.#links.services.clock.wallTimeMs(),
+        this.#broker.services.clock.wallTimeMs(),
       )
-      const writes = this.#place(records, await this.#getTopic(name))
+      const writes = this.#assignPartitions(records, await this.#getTopic(name))
       await this.#write(
         name,
-        writes.filter(({ record }) => record.repeats === null),
+        writes.filter(({ record }) => record.duplicateOf === null),
         caller,
       )
       return replyOf(
-        writes.map(({ record: { repeats }, outcome }) =>
-          repeats === null ? outcome : asDuplicate(writes[repeats]!.outcome),
+        writes.map(({ record: { duplicateOf }, outcome }) =>
+          duplicateOf === null ? outcome : asDuplicate(writes[duplicateOf]!.outcome),
         ),
         handshake !== 'cloudevents',
       )
@@ -135,7 +135,7 @@ export class HttpProducer {
   }
 
   async #readBody({ headers, readBody }: HttpRequest, caller: Caller): Promise<Uint8Array> {
-    const { clock, limits } = this.#links.services
+    const { clock, limits } = this.#broker.services
     const user = limits.userOf(caller)
     const held = { bytes: 0, canGrow: true }
     const reserve = (bytes: number): boolean => {
@@ -150,12 +150,15 @@ export class HttpProducer {
     try {
       const size = Number(headers.get('content-length') ?? 0)
       const body = reserve(size)
-        ? await within(clock, BODY_MS, readBody!(size || BODY_BYTES_MAX, reserve))
+        ? await within(clock, BODY_TIMEOUT_MS, readBody!(size || BODY_BYTES_MAX, reserve))
         : null
       if (body === undefined)
-        throw new GatewayError(40801, `Cannot read the request: its body did not arrive within ${BODY_MS} ms`)
+        throw new GatewayError(
+          40801,
+          `Cannot read the request: its body did not arrive within ${BODY_TIMEOUT_MS} ms`,
+        )
       if (body !== null) return body
-      throw held.canGrow ? tooLarge() : overShare()
+      throw held.canGrow ? tooLarge() : memoryShareExceeded()
     } finally {
       // After a timeout, the body still arrives.
       held.canGrow = false
@@ -164,7 +167,7 @@ export class HttpProducer {
   }
 
   async #awaitQuota({ principal }: Caller): Promise<void> {
-    const { clock } = this.#links.services
+    const { clock } = this.#broker.services
     const waitMs = Math.ceil((this.#throttled.get(principal.name) ?? -Infinity) - clock.monotonicMs())
     if (waitMs > THROTTLE_WAIT_MS)
       throw new GatewayError(42901, `Cannot produce: the user is over its quota. Retry in ${waitMs} ms`)
@@ -173,15 +176,15 @@ export class HttpProducer {
   }
 
   #throttle({ principal: { name } }: Caller, ms: number): void {
-    const untilMs = this.#links.services.clock.monotonicMs() + ms
+    const untilMs = this.#broker.services.clock.monotonicMs() + ms
     this.#throttled.set(name, Math.max(untilMs, this.#throttled.get(name) ?? untilMs))
     if (this.#throttled.size > THROTTLED_USERS_MAX)
       this.#throttled.delete(this.#throttled.keys().next().value!)
   }
 
   async #getTopic(name: string): Promise<TopicImage> {
-    const { image } = this.#links.services
-    if (!image().topicsByName.has(name) && !(await this.#links.syncMetadata()))
+    const { image } = this.#broker.services
+    if (!image().topicsByName.has(name) && !(await this.#broker.syncMetadata()))
       throw unavailable('the controller does not respond')
     const topic = image().topicsByName.get(name)
     if (topic === undefined)
@@ -189,22 +192,24 @@ export class HttpProducer {
     return topic
   }
 
-  #place(records: readonly PostedRecord[], topic: TopicImage): Write[] {
+  #assignPartitions(records: readonly PostedRecord[], topic: TopicImage): Write[] {
     const { name, partitions } = topic
     const led = [...partitions.keys()].filter((index) => partitions[index]!.leader !== null)
     const keyless = led[this.#random.below(Math.max(1, led.length))] ?? 0
     const outcome = unavailable("the partition's leader is unreachable")
     return records.map((record) => {
       const partition =
-        record.partition ?? keyPartitioner(name, record.key ?? record.placedBy, partitions.length) ?? keyless
+        record.partition ??
+        keyPartitioner(name, record.key ?? record.partitioningKey, partitions.length) ??
+        keyless
       checkPartition(topic, partition)
       return { record, partition, outcome }
     })
   }
 
   async #write(name: string, writes: readonly Write[], caller: Caller): Promise<void> {
-    const { clock, image } = this.#links.services
-    const deadlineMs = clock.monotonicMs() + RETRIES_MS
+    const { clock, image } = this.#broker.services
+    const deadlineMs = clock.monotonicMs() + RETRY_WINDOW_MS
     for (let left = writes; ;) {
       const partitions = image().topicsByName.get(name)?.partitions
       const byLeader = groupBy(left, ({ partition }) => partitions?.[partition]?.leader ?? null)
@@ -220,23 +225,23 @@ export class HttpProducer {
   }
 
   async #send(leader: number, name: string, writes: readonly Write[], caller: Caller): Promise<void> {
-    const timestamp = this.#links.services.clock.wallTimeMs()
+    const timestamp = this.#broker.services.clock.wallTimeMs()
     const batches = groupBy(writes, ({ partition }) => partition)
     const partitionData = [...batches].map(([index, batch]) => {
       const builder = new BatchBuilder(0)
       let requiredChecks = 0
       for (const { record } of batch) {
         builder.append({ ...record, timestamp })
-        for (const { key } of record.headers) requiredChecks |= CHECKS.get(key) ?? 0
+        for (const { key } of record.headers) requiredChecks |= CHECK_BY_HEADER.get(key) ?? 0
       }
       return { index, records: builder.seal(), requiredChecks }
     })
-    const result = await this.#links.produce(leader, [{ name, partitionData }], caller)
+    const result = await this.#broker.produce(leader, [{ name, partitionData }], caller)
     if (result === 'not sent') return
     if (result !== 'unknown') {
       if (result.muteMs > 0) this.#throttle(caller, result.muteMs)
       for (const response of result.response.responses[0]?.partitionResponses ?? []) {
-        settle(batches.get(response.index) ?? [], response)
+        setOutcomes(batches.get(response.index) ?? [], response)
         batches.delete(response.index)
       }
     }
@@ -253,7 +258,7 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
 }
 
 /** A batch with duplicates is rejected whole. Its other records keep their outcome, and so are sent again. */
-function settle(batch: readonly Write[], response: PartitionResponse): void {
+function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response
   const failure = response.errorCode === 0 ? null : failureOf(response)
   const duplicates = parseDuplicates(response)
@@ -269,7 +274,7 @@ function asDuplicate(original: Outcome): Outcome {
   return original instanceof GatewayError ? original : { ...original, duplicate: true }
 }
 
-function inflate(gzip: Codec, body: Uint8Array): Uint8Array {
+function decompress(gzip: Codec, body: Uint8Array): Uint8Array {
   try {
     return gzip.decompress(body, BODY_BYTES_MAX)
   } catch (error) {
@@ -282,7 +287,7 @@ function inflate(gzip: Codec, body: Uint8Array): Uint8Array {
   }
 }
 
-function overShare(): GatewayError {
+function memoryShareExceeded(): GatewayError {
   return new GatewayError(
     42902,
     "Cannot produce: the user's requests exceed its share of memory.in.flight.max.bytes. Retry later",

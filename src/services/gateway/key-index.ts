@@ -8,8 +8,8 @@
  * - Beyond the budget the oldest blocks are dropped, and their records are read again.
  */
 import type { Position } from './event-id.ts'
-import { isContinuedBy } from './runs.ts'
-import type { History, Run } from './runs.ts'
+import { containsPosition } from './record-chunks.ts'
+import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 
 /** About 3.5 million records. */
 const BYTES_MAX = 32 * 1024 * 1024
@@ -34,40 +34,41 @@ interface Block {
 export class KeyIndex {
   bytes = 0
   readonly #bytesMax: number
-  readonly #blocks = new Map<History, Block[]>()
+  readonly #blocks = new Map<LogGeneration, Block[]>()
   /** Oldest first. */
-  readonly #histories = new Map<Block, History>()
+  readonly #generationByBlock = new Map<Block, LogGeneration>()
 
   constructor(bytesMax = BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 
   /** Adds the parts of the run that no block has. */
-  add(history: History, run: Run): void {
-    if (run.end.offset - run.start.offset > BLOCK_OFFSETS_MAX) return
-    const blocks = this.#blocks.get(history) ?? []
-    this.#blocks.set(history, blocks)
-    for (let from = run.start; from.offset < run.end.offset;) {
+  add(generation: LogGeneration, chunk: RecordChunk): void {
+    if (chunk.end.offset - chunk.start.offset > BLOCK_OFFSETS_MAX) return
+    const blocks = this.#blocks.get(generation) ?? []
+    this.#blocks.set(generation, blocks)
+    for (let from = chunk.start; from.offset < chunk.end.offset;) {
       const index = indexAfter(blocks, from.offset)
       const nextOffset = blocks[index]?.start.offset ?? Infinity
       if (nextOffset <= from.offset) {
         from = blocks[index]!.end
         continue
       }
-      const end = nextOffset < run.end.offset ? { ...run.end, offset: nextOffset, isExact: false } : run.end
+      const end =
+        nextOffset < chunk.end.offset ? { ...chunk.end, offset: nextOffset, isExact: false } : chunk.end
       let block = blocks[index - 1]
       if (block === undefined || !canGrow(block, from, end)) {
         block = { start: from, end, count: 0, entries: new Int32Array(0) }
         blocks.splice(index, 0, block)
-        this.#histories.set(block, history)
+        this.#generationByBlock.set(block, generation)
         this.bytes += BLOCK_BYTES
       }
-      for (const { offset, key } of run.events)
+      for (const { offset, key } of chunk.events)
         if (key !== null && offset >= from.offset && offset < end.offset) this.#append(block, key, offset)
       from = block.end = end
     }
     while (this.bytes > this.#bytesMax) {
-      const [oldest, owner] = this.#histories.entries().next().value!
+      const [oldest, owner] = this.#generationByBlock.entries().next().value!
       const owned = this.#blocks.get(owner)!
       owned.splice(indexAfter(owned, oldest.start.offset), 1)
       this.#release(oldest)
@@ -79,12 +80,17 @@ export class KeyIndex {
    *
    * @param isVerified - As for `isContinuedBy`.
    */
-  skip(history: History, from: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
-    const blocks = this.#blocks.get(history) ?? []
+  skip(
+    generation: LogGeneration,
+    from: Position,
+    isVerified: boolean,
+    hashes: ReadonlySet<number>,
+  ): Position | null {
+    const blocks = this.#blocks.get(generation) ?? []
     const first = indexAfter(blocks, from.offset)
     let position = from
     for (const block of blocks.slice(first, first + SEARCHED_BLOCKS_MAX)) {
-      if (!isContinuedBy(block, position, isVerified && position === from)) break
+      if (!containsPosition(block, position, isVerified && position === from)) break
       const offset = findOffset(block, position.offset, hashes)
       if (offset === null) position = block.end
       else {
@@ -96,17 +102,17 @@ export class KeyIndex {
   }
 
   /** The first position from which everything up to `end` is indexed. */
-  findStart(history: History, end: Position): Position {
-    const blocks = this.#blocks.get(history) ?? []
+  findStart(generation: LogGeneration, end: Position): Position {
+    const blocks = this.#blocks.get(generation) ?? []
     let start = end
     for (let index = blocks.length - 1; blocks[index]?.end.offset === start.offset; index--)
       start = blocks[index]!.start
     return start
   }
 
-  forget(history: History): void {
-    for (const block of this.#blocks.get(history) ?? []) this.#release(block)
-    this.#blocks.delete(history)
+  forget(generation: LogGeneration): void {
+    for (const block of this.#blocks.get(generation) ?? []) this.#release(block)
+    this.#blocks.delete(generation)
   }
 
   #append(block: Block, key: string, offset: number): void {
@@ -122,7 +128,7 @@ export class KeyIndex {
   }
 
   #release(block: Block): void {
-    this.#histories.delete(block)
+    this.#generationByBlock.delete(block)
     this.bytes -= BLOCK_BYTES + block.entries.byteLength
   }
 }

@@ -10,12 +10,12 @@ import { mayBeReplaced } from '../../broker/partitions/may-be-replaced.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
-import { FIND_OFFSETS, READ_RECORDS } from './broker-links.ts'
-import type { BrokerLinks } from './broker-links.ts'
+import { FIND_OFFSETS, READ_RECORDS } from './broker-access.ts'
+import type { BrokerAccess } from './broker-access.ts'
 import type { Position } from './event-id.ts'
-import type { Place } from './record-event.ts'
-import { runsOf } from './runs.ts'
-import type { Fetched, Run } from './runs.ts'
+import type { TopicIdPartition } from './record-event.ts'
+import { chunksOf } from './record-chunks.ts'
+import type { FetchedRecords, RecordChunk } from './record-chunks.ts'
 import { SharedQueries } from './waits.ts'
 
 /** The pause after a failed read. */
@@ -34,44 +34,57 @@ export interface Gap {
 }
 
 export class LogSource {
-  readonly #links: BrokerLinks
+  readonly #broker: BrokerAccess
   readonly #codecs = new CodecSet({ canWrite: false })
   readonly #lookups = new SharedQueries<Position[] | null>()
-  readonly #startOffsets = new WeakMap<Place, number>()
-  readonly #doubtedSinceMs = new WeakMap<Position, number>()
+  readonly #startOffsets = new WeakMap<TopicIdPartition, number>()
+  readonly #unknownEpochSinceMs = new WeakMap<Position, number>()
   #warnedAtMs = -Infinity
 
-  constructor(links: BrokerLinks) {
-    this.#links = links
+  constructor(broker: BrokerAccess) {
+    this.#broker = broker
   }
 
-  /** Makes one read. @param take - Resolves to false to discard the remaining runs. */
+  /** Makes one read. @param onChunk - Resolves to false to discard the remaining runs. */
   async read(
-    place: Place,
+    topicPartition: TopicIdPartition,
     from: Position,
     waitMs: number,
-    take: (run: Run) => Promise<boolean>,
+    onChunk: (chunk: RecordChunk) => Promise<boolean>,
   ): Promise<Gap | 'read' | 'failed'> {
     try {
-      let result = this.#isInSyncFollower(place) ? await this.#fetch(place, from, waitMs, true) : null
-      if (result === null || 'reason' in result) result = await this.#fetch(place, from, waitMs, false)
+      let result = this.#isInSyncFollower(topicPartition)
+        ? await this.#fetch(topicPartition, from, waitMs, true)
+        : null
+      if (result === null || 'reason' in result)
+        result = await this.#fetch(topicPartition, from, waitMs, false)
       if (result !== null && 'reason' in result && result.reason === 'log-truncated')
-        result = (await this.#links.syncMetadata()) ? await this.#fetch(place, from, 0, false) : null
-      if (result !== null && 'reason' in result && this.#mayBeFromSuccessor(place, from)) return 'failed'
+        result = (await this.#broker.syncMetadata())
+          ? await this.#fetch(topicPartition, from, 0, false)
+          : null
+      if (result !== null && 'reason' in result && this.#mayBeFromNewerLeader(topicPartition, from))
+        return 'failed'
       if (result === null || 'reason' in result) return result ?? 'failed'
-      for await (const run of runsOf(place, from, result, this.#codecs)) if (!(await take(run))) break
+      for await (const chunk of chunksOf(topicPartition, from, result, this.#codecs))
+        if (!(await onChunk(chunk))) break
       return 'read'
     } catch (error) {
       if (!(error instanceof Error) || error instanceof AssertionError) throw error
-      this.#warn(place, error)
+      this.#warn(topicPartition, error)
       return 'failed'
     }
   }
 
   /** The log start offset, by the local replica and the last read. */
-  startOffsetOf(place: Place): number {
-    const replica = this.#links.services.partitions.lookupReplica(place.topic, place.partition)
-    return Math.max(this.#startOffsets.get(place) ?? 0, typeof replica === 'string' ? 0 : replica.startOffset)
+  startOffsetOf(topicPartition: TopicIdPartition): number {
+    const replica = this.#broker.services.partitions.lookupReplica(
+      topicPartition.topic,
+      topicPartition.partition,
+    )
+    return Math.max(
+      this.#startOffsets.get(topicPartition) ?? 0,
+      typeof replica === 'string' ? 0 : replica.startOffset,
+    )
   }
 
   /** The position of each partition at a time, `EARLIEST` or `LATEST`. Null if a leader does not respond. */
@@ -91,10 +104,10 @@ export class LogSource {
     indexes: readonly number[],
     timestamp: number,
   ): Promise<Position[] | null> {
-    const topic = this.#links.services.image().topicsById.get(topicId)
+    const topic = this.#broker.services.image().topicsById.get(topicId)
     if (topic === undefined) return null
     const positions: Position[] = []
-    const unknown: Pick<Place, 'topic' | 'partition'>[] = []
+    const unknown: Pick<TopicIdPartition, 'topic' | 'partition'>[] = []
     for (const partition of indexes) {
       const end = timestamp === LATEST ? this.#findLocalEnd(topic.name, partition) : null
       if (end === null) unknown.push({ topic: topic.name, partition })
@@ -102,7 +115,7 @@ export class LogSource {
     }
     if (unknown.length === 0) return positions
     const fields = { timestamp, isolationLevel: READ_COMMITTED, timeoutMs: LOOKUP_MS }
-    const found = await listOffsets(this.#links.calls, FIND_OFFSETS, unknown, fields)
+    const found = await listOffsets(this.#broker.calls, FIND_OFFSETS, unknown, fields)
     for (const { partition, offset, leaderEpoch } of found)
       positions[partition] = { offset, epoch: leaderEpoch, isExact: false }
     return found.length === unknown.length ? positions : null
@@ -110,7 +123,7 @@ export class LogSource {
 
   /** What ListOffsets would respond here. Its handler leaves 4 kB in the old generation, as much as a stream takes. */
   #findLocalEnd(topic: string, index: number): Position | null {
-    const { services } = this.#links
+    const { services } = this.#broker
     const partition = services.partitions.lookup(topic, index)
     if (typeof partition === 'string' || partition.isEndUncertain || mayBeReplaced(services, partition))
       return null
@@ -118,17 +131,17 @@ export class LogSource {
   }
 
   /** Whether the position has an epoch that is unknown here, and this broker may yet learn of it. */
-  #mayBeFromSuccessor({ topicId, partition }: Place, from: Position): boolean {
-    const { clock, image } = this.#links.services
+  #mayBeFromNewerLeader({ topicId, partition }: TopicIdPartition, from: Position): boolean {
+    const { clock, image } = this.#broker.services
     const leaderEpoch = image().topicsById.get(topicId)?.partitions[partition]?.leaderEpoch ?? Infinity
-    if (this.#links.calls.isAlone || from.epoch <= leaderEpoch) return false
-    const sinceMs = this.#doubtedSinceMs.get(from) ?? clock.monotonicMs()
-    this.#doubtedSinceMs.set(from, sinceMs)
+    if (this.#broker.calls.isAlone || from.epoch <= leaderEpoch) return false
+    const sinceMs = this.#unknownEpochSinceMs.get(from) ?? clock.monotonicMs()
+    this.#unknownEpochSinceMs.set(from, sinceMs)
     return clock.monotonicMs() - sinceMs < STALE_CONTROLLER_MS
   }
 
-  #isInSyncFollower({ topicId, partition }: Place): boolean {
-    const { image, config, isHeard } = this.#links.services
+  #isInSyncFollower({ topicId, partition }: TopicIdPartition): boolean {
+    const { image, config, isHeard } = this.#broker.services
     const state = image().topicsById.get(topicId)?.partitions[partition]
     return (
       state !== undefined && state.leader !== config.nodeId && state.isr.includes(config.nodeId) && isHeard()
@@ -136,13 +149,13 @@ export class LogSource {
   }
 
   async #fetch(
-    place: Place,
+    topicPartition: TopicIdPartition,
     from: Position,
     maxWaitMs: number,
     isLocal: boolean,
-  ): Promise<Fetched | Gap | null> {
-    const { image, config } = this.#links.services
-    const { topicId, partition } = place
+  ): Promise<FetchedRecords | Gap | null> {
+    const { image, config } = this.#broker.services
+    const { topicId, partition } = topicPartition
     const { leader = null, leaderEpoch = -1 } = image().topicsById.get(topicId)?.partitions[partition] ?? {}
     if (leader === null) return null
     const partitions = [
@@ -163,7 +176,7 @@ export class LogSource {
       rackId: isLocal ? ' ' : '',
       topics: [{ topicId, partitions }],
     }
-    const outcome = await this.#links.calls.toNode(isLocal ? config.nodeId : leader, READ_RECORDS, request)
+    const outcome = await this.#broker.calls.toNode(isLocal ? config.nodeId : leader, READ_RECORDS, request)
     const found = typeof outcome === 'string' ? undefined : outcome.responses[0]?.partitions[0]
     if (found === undefined) return null
     const { logStartOffset, lastStableOffset } = found
@@ -172,19 +185,19 @@ export class LogSource {
       return from.offset > found.highWatermark ? gap('log-truncated', lastStableOffset, leaderEpoch) : null
     }
     if (found.errorCode !== 0) return null
-    this.#startOffsets.set(place, logStartOffset)
+    this.#startOffsets.set(topicPartition, logStartOffset)
     const { epoch, endOffset } = found.divergingEpoch
     // The copy keeps no larger buffer alive.
     if (endOffset < 0)
       return { bytes: new Uint8Array(found.records ?? []), aborted: found.abortedTransactions ?? [] }
     // An epoch in which nothing was written is unknown to later leaders.
     if (!from.isExact && endOffset >= from.offset)
-      return this.#fetch(place, { ...from, epoch }, maxWaitMs, isLocal)
+      return this.#fetch(topicPartition, { ...from, epoch }, maxWaitMs, isLocal)
     return gap('log-truncated', Math.min(endOffset, from.offset), epoch)
   }
 
-  #warn({ topic, partition }: Place, error: Error): void {
-    const { clock, logger } = this.#links.services
+  #warn({ topic, partition }: TopicIdPartition, error: Error): void {
+    const { clock, logger } = this.#broker.services
     if (clock.monotonicMs() - this.#warnedAtMs < UNREADABLE_MS) return
     this.#warnedAtMs = clock.monotonicMs()
     logger.warn('Cannot read a partition for event streams; retrying at the same offset', {

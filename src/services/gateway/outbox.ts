@@ -19,12 +19,12 @@ interface Flushable {
   flush(): void
 }
 
-interface Blocked {
+interface BlockedStream {
   abort(): void
 }
 
 /** A buffer that sockets share, or the size of one socket's copy. */
-interface Unsent {
+interface UnsentBuffer {
   readonly length: number
 }
 
@@ -34,8 +34,8 @@ export class Outbox {
   readonly #onDefect: (error: Error) => void
   readonly #queue = new Deque<Flushable>()
   /** Oldest first. */
-  readonly #blocked = new Map<Blocked, { readonly sinceMs: number; readonly unsent: Unsent[] }>()
-  readonly #holderCounts = new Map<Unsent, number>()
+  readonly #blocked = new Map<BlockedStream, { readonly sinceMs: number; readonly unsent: UnsentBuffer[] }>()
+  readonly #holderCounts = new Map<UnsentBuffer, number>()
   #isRunning = false
 
   constructor(clock: Clock, onDefect: (error: Error) => void) {
@@ -53,7 +53,7 @@ export class Outbox {
     return new Promise((flush) => this.add({ flush }))
   }
 
-  block(stream: Blocked, unsent: Unsent): void {
+  block(stream: BlockedStream, unsent: UnsentBuffer): void {
     const entry = this.#blocked.get(stream) ?? { sinceMs: this.#clock.monotonicMs(), unsent: [] }
     this.#blocked.set(stream, entry)
     entry.unsent.push(unsent)
@@ -64,7 +64,7 @@ export class Outbox {
     if (this.blockedBytes > BLOCKED_BYTES_MAX) stream.abort()
   }
 
-  unblock(stream: Blocked): void {
+  unblock(stream: BlockedStream): void {
     for (const unsent of this.#blocked.get(stream)?.unsent ?? []) {
       const holderCount = this.#holderCounts.get(unsent)! - 1
       if (holderCount > 0) this.#holderCounts.set(unsent, holderCount)

@@ -9,12 +9,12 @@ import { SchemaFault } from '../../schemas/core/schema-fault.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { badRequest, GatewayError } from './gateway-error.ts'
 import { isSlackNotice } from './handshake.ts'
-import type { BodyFormat, Intake } from './intake.ts'
+import type { BodyFormat, ProduceOptions } from './produce-options.ts'
 import { findText, JSON_KEY_HEADER } from './record-event.ts'
 import { parseTime } from './request-input.ts'
 import { outlinedJson, scanJson, shallowJson } from './scan-json.ts'
-import { idOf, keptHeadersOf, RECEIVED_HEADER } from './webhook.ts'
-import type { Webhook } from './webhook.ts'
+import { deduplicationIdOf, keptHeadersOf, RECEIVED_HEADER } from './webhook.ts'
+import type { WebhookOptions } from './webhook.ts'
 
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200
@@ -33,9 +33,9 @@ export interface PostedRecord {
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
   /** Chooses the partition if there is no key. A request's ID keeps its records together, and so in order. */
-  readonly placedBy: Uint8Array | null
+  readonly partitioningKey: Uint8Array | null
   /** The index of an earlier record of the request with the same `idField`. */
-  readonly repeats: number | null
+  readonly duplicateOf: number | null
 }
 
 export interface Body {
@@ -47,13 +47,13 @@ export interface Body {
 /** @param partitionText - From the path. @throws {GatewayError} */
 export function parseRecords(
   request: HttpRequest,
-  intake: Intake,
+  options: ProduceOptions,
   body: Body,
   partitionText: string | undefined,
   nowMs: number,
 ): PostedRecord[] {
-  const { format, query, webhook, event } = intake
-  const requestId = requestIdOf(request, intake)
+  const { format, query, webhook, event } = options
+  const requestId = requestIdOf(request, options)
   const key = query.has('key') ? toBytes(query.get('key')!) : (event?.key ?? null)
   const kept = [
     ...(event?.headers ?? []),
@@ -62,7 +62,7 @@ export function parseRecords(
     ),
   ]
   const commonHeaders = [...query.getAll('header').map(parseHeader), ...kept]
-  const values = format === 'json' || format === 'binary' ? null : valuesOf(intake, body)
+  const values = format === 'json' || format === 'binary' ? null : valuesOf(options, body)
   const entries = values?.map(() => ({})) ?? parseEnvelope(body.content, format)
   const copiedBytes = kept.reduce(
     (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
@@ -82,12 +82,12 @@ export function parseRecords(
     const notBefore = entry['notBefore'] ?? query.get('notBefore')
     if (notBefore !== null)
       headers.push({ key: NOT_BEFORE_HEADER, value: toBytes(String(parseDueTime(notBefore))) })
-    let repeats: number | null = null
+    let duplicateOf: number | null = null
     const fields = values?.[index]!.fields
     if (webhook.idFields.length > 0 && !(webhook.handshake === 'slack' && isSlackNotice(fields))) {
-      const id = idOf(webhook, request, fields)
-      repeats = indexById.get(idText(id)) ?? null
-      indexById.set(idText(id), repeats ?? index)
+      const id = deduplicationIdOf(webhook, request, fields)
+      duplicateOf = indexById.get(idText(id)) ?? null
+      indexById.set(idText(id), duplicateOf ?? index)
       headers.push({ key: DEDUPLICATION_ID_HEADER, value: id })
     } else if (requestId !== null) {
       // No HTTP header has a line feed, so these IDs differ from those of every other request.
@@ -99,8 +99,9 @@ export function parseRecords(
       value: values === null ? encode(entry['value'], format, `${at}.value`) : values[index]!.bytes,
       partition: parsePartition(partitionText ?? entry['partition'] ?? query.get('partition')),
       headers,
-      placedBy: requestId ?? headers.find((header) => header.key === DEDUPLICATION_ID_HEADER)?.value ?? null,
-      repeats,
+      partitioningKey:
+        requestId ?? headers.find((header) => header.key === DEDUPLICATION_ID_HEADER)?.value ?? null,
+      duplicateOf,
     }
   })
 }
@@ -120,9 +121,9 @@ export function checkRecordParameters(
 }
 
 /** Null if there is none, or each record has its own. The URL's choice comes before `Idempotency-Key`. */
-function requestIdOf(request: HttpRequest, { webhook }: Intake): Uint8Array | null {
+function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Array | null {
   if (webhook.idFields.length > 0) return null
-  if (webhook.idHeaders.length > 0) return idOf(webhook, request, null)
+  if (webhook.idHeaders.length > 0) return deduplicationIdOf(webhook, request, null)
   const id = request.headers.get('idempotency-key')
   if (id !== undefined && !IDEMPOTENCY_KEY.test(id))
     throw badRequest('Idempotency-Key must have 1 to 250 printable ASCII characters')
@@ -145,7 +146,7 @@ function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[]
 
 /** The value of each record, and the fields in which `idField` looks. */
 function valuesOf(
-  { format, type, webhook, event, keepsEncoding }: Intake,
+  { format, type, webhook, event, keepsEncoding }: ProduceOptions,
   { sent, content }: Body,
 ): { readonly bytes: Uint8Array | null; readonly fields?: unknown }[] {
   const needsFields = webhook.idFields.length > 0
@@ -202,7 +203,7 @@ function textOf(body: Uint8Array): string {
 }
 
 /** Checks the text, and builds only the levels that `idField` can reach. */
-function parseFields(text: string, { idFields }: Webhook, what?: string): unknown {
+function parseFields(text: string, { idFields }: WebhookOptions, what?: string): unknown {
   const depth = Math.max(0, ...idFields.map((path) => path.split('.').length))
   return readJson(() => (depth === 0 ? scanJson(text) : parseExactly(shallowJson(text, depth))), what)
 }

@@ -48,8 +48,8 @@ export function unknownOutcome(cause: string): GatewayError {
   )
 }
 
-/** @param reportsParts - False for a sender that may take a 207 for a success, and so would not repeat the failed records. */
-export function replyOf(outcomes: readonly Outcome[], reportsParts: boolean): Reply {
+/** @param allowsPartialSuccess - False for a sender that may take a 207 for a success, and so would not repeat the failed records. */
+export function replyOf(outcomes: readonly Outcome[], allowsPartialSuccess: boolean): Reply {
   const offsets = outcomes.map((outcome) =>
     outcome instanceof GatewayError
       ? // The REST Proxy's codes: 2 is retriable, 1 is not.
@@ -67,7 +67,7 @@ export function replyOf(outcomes: readonly Outcome[], reportsParts: boolean): Re
   const worst = failures.find(({ status }) => status === 504) ?? failures[0]
   if (worst === undefined) return { status: 200, json }
   const status = worst.status !== 504 && failures.length < outcomes.length ? 207 : worst.status
-  if (status === 207 && !reportsParts) {
+  if (status === 207 && !allowsPartialSuccess) {
     const message = `Cannot write every event, so send the batch again: ${worst.message}`
     return { status: 504, json: { error_code: 50401, message, ...json } }
   }

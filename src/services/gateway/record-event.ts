@@ -21,7 +21,7 @@ const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
  */
 export const JSON_KEY_HEADER = { key: 'millrace-key-format', value: new TextEncoder().encode('json') }
 
-export interface Place {
+export interface TopicIdPartition {
   readonly topic: string
   readonly topicId: string
   readonly partition: number
@@ -32,12 +32,12 @@ export class RecordEvent {
   /** Null if it is absent or not UTF-8. */
   readonly key: string | null
   readonly size: number
-  readonly #place: Place
+  readonly #topicPartition: TopicIdPartition
   readonly #record: RecordView
   #text: string | null = null
 
-  constructor(place: Place, record: RecordView) {
-    this.#place = place
+  constructor(topicPartition: TopicIdPartition, record: RecordView) {
+    this.#topicPartition = topicPartition
     this.#record = record
     this.offset = record.offset
     this.key = findKey(record)
@@ -59,7 +59,7 @@ export class RecordEvent {
   }
 
   #format(): string {
-    const { topic, partition } = this.#place
+    const { topic, partition } = this.#topicPartition
     const { offset, timestamp, key, value } = this.#record
     if (this.isTooLarge)
       return formatNotice('reset', {

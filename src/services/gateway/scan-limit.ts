@@ -19,8 +19,8 @@ export class ScanLimit {
     this.#bytesMax = bytesMax
   }
 
-  /** Call before each read. @param offsetBytes - The size of an offset in the last read. @returns Where to continue instead, or null. */
-  findJump(stream: EventStream, feed: PartitionFeed, offsetBytes: number): Position | null {
+  /** Call before each read. @param bytesPerOffset - The size of an offset in the last read. @returns Where to continue instead, or null. */
+  findJump(stream: EventStream, feed: PartitionFeed, bytesPerOffset: number): Position | null {
     const { offset } = stream.positionIn(feed)
     const isOver =
       this.#allowanceBytes === null
@@ -34,7 +34,7 @@ export class ScanLimit {
     const indexStart = feed.findIndexStart()
     const end = indexStart.offset > offset ? indexStart : feed.position!
     // Half of the allowance is left for records that are larger than the last ones.
-    const count = Math.floor(this.#allowanceBytes / 2 / offsetBytes)
+    const count = Math.floor(this.#allowanceBytes / 2 / bytesPerOffset)
     if (end.offset - count <= offset) return null
     return count === 0 ? end : { offset: end.offset - count, epoch: -1, isExact: false }
   }

@@ -4,7 +4,7 @@
  * @see docs/development/gateway-design.md
  */
 import type { ServiceDefinition } from '../../broker/service.ts'
-import { BrokerLinks, FIND_OFFSETS, FORWARD_PRODUCE, READ_RECORDS } from './broker-links.ts'
+import { BrokerAccess, FIND_OFFSETS, FORWARD_PRODUCE, READ_RECORDS } from './broker-access.ts'
 import { isGatewayPath, respondAsGateway } from './gateway-endpoint.ts'
 import { Gateway } from './gateway.ts'
 
@@ -31,7 +31,7 @@ export const gatewayService: ServiceDefinition<GatewayParts, unknown, never> = {
       metrics: () => http.gateway?.metrics() ?? [],
       connect(services) {
         if (node.config.isGatewayEnabled)
-          http.gateway = new Gateway(new BrokerLinks(services, node), env.random, node.onDefect)
+          http.gateway = new Gateway(new BrokerAccess(services, node), env.random, node.onDefect)
       },
       apply: (delta) => http.gateway?.streams.apply(delta),
       drain: () => http.gateway?.stop(),

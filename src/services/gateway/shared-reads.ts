@@ -18,7 +18,7 @@ export type ReadResult = Gap | 'read' | 'failed' | 'needless'
 
 interface Read {
   readonly from: Position
-  readonly members: Map<EventStream, ScanLimit>
+  readonly streams: Map<EventStream, ScanLimit>
   /** No stream can join afterwards. */
   hasDelivered: boolean
 }
@@ -42,14 +42,14 @@ export class SharedReads {
   }
 
   /** The size of an offset in the last read of this partition. Null before the first. */
-  findOffsetBytes(feed: PartitionFeed): number | null {
-    const { last } = this.#of(feed)
+  findBytesPerOffset(feed: PartitionFeed): number | null {
+    const { last } = this.#readsOf(feed)
     return last && last.bytes / last.offsetCount
   }
 
   /** A read that the stream cannot join, but that will probably cache the records at its position. */
   findNearby(stream: EventStream, feed: PartitionFeed): Promise<unknown> | null {
-    const { pending, last } = this.#of(feed)
+    const { pending, last } = this.#readsOf(feed)
     const position = stream.positionIn(feed)
     let nearby: Promise<unknown> | null = null
     for (const [read, result] of pending) {
@@ -61,20 +61,20 @@ export class SharedReads {
   }
 
   read(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): Promise<ReadResult> {
-    const { pending } = this.#of(feed)
+    const { pending } = this.#readsOf(feed)
     const from = stream.positionIn(feed)
     for (const [read, result] of pending) {
       if (!canJoin(read, from)) continue
-      read.members.set(stream, limit)
+      read.streams.set(stream, limit)
       return result
     }
-    const read = { from, members: new Map([[stream, limit]]), hasDelivered: false }
-    const result = this.#inTurn(() => this.#run(read, feed)).finally(() => pending.delete(read))
+    const read = { from, streams: new Map([[stream, limit]]), hasDelivered: false }
+    const result = this.#withReadSlot(() => this.#run(read, feed)).finally(() => pending.delete(read))
     pending.set(read, result)
     return result
   }
 
-  async #inTurn(run: () => Promise<ReadResult>): Promise<ReadResult> {
+  async #withReadSlot(run: () => Promise<ReadResult>): Promise<ReadResult> {
     if (this.#freeCount-- <= 0) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {
       return await run()
@@ -86,30 +86,31 @@ export class SharedReads {
 
   async #run(read: Read, feed: PartitionFeed): Promise<ReadResult> {
     const { clock, source, outbox } = this.#ports
-    const { from, members } = read
+    const { from, streams } = read
     const needsRead = ({ isEnded, keyHashes }: EventStream): boolean =>
-      !isEnded && (keyHashes === null || feed.skipOthers(from, false, keyHashes) === null)
-    if (feed.findNext(from, false) !== null || ![...members.keys()].some(needsRead)) return 'needless'
+      !isEnded && (keyHashes === null || feed.skipOtherKeys(from, false, keyHashes) === null)
+    if (feed.findNext(from, false) !== null || ![...streams.keys()].some(needsRead)) return 'needless'
     this.readCount++
-    const keep = feed.beginRead()
+    const cacheChunk = feed.beginRead()
     let [bytes, endOffset] = [0, from.offset]
-    const result = await source.read(feed.place, from, 0, async (run) => {
+    const result = await source.read(feed.topicPartition, from, 0, async (chunk) => {
       read.hasDelivered = true
-      bytes += run.size
-      endOffset = run.end.offset
-      keep(run)
+      bytes += chunk.size
+      endOffset = chunk.end.offset
+      cacheChunk(chunk)
       const nowMs = clock.monotonicMs()
-      for (const stream of members.keys()) if (stream.isEnded || stream.isFull(nowMs)) members.delete(stream)
-      if (feed.isClosed || members.size === 0) return false
-      for (const [stream, limit] of members) limit.scannedBytes += stream.replay(feed, run, 1 / members.size)
+      for (const stream of streams.keys()) if (stream.isEnded || stream.isFull(nowMs)) streams.delete(stream)
+      if (feed.isClosed || streams.size === 0) return false
+      for (const [stream, limit] of streams)
+        limit.scannedBytes += stream.replay(feed, chunk, 1 / streams.size)
       await outbox.flushed()
       return true
     })
-    if (bytes > 0) this.#of(feed).last = { offsetCount: endOffset - from.offset, bytes }
+    if (bytes > 0) this.#readsOf(feed).last = { offsetCount: endOffset - from.offset, bytes }
     return result
   }
 
-  #of(feed: PartitionFeed): FeedReads {
+  #readsOf(feed: PartitionFeed): FeedReads {
     let reads = this.#byFeed.get(feed)
     if (reads === undefined) this.#byFeed.set(feed, (reads = { pending: new Map(), last: null }))
     return reads

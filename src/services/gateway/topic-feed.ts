@@ -3,18 +3,18 @@ import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { FIRST_POSITION } from './event-id.ts'
 import type { Delivery, EventStream } from './event-stream.ts'
 import { PartitionFeed } from './partition-feed.ts'
-import type { Audience, FeedPorts } from './partition-feed.ts'
+import type { FeedListener, FeedPorts } from './partition-feed.ts'
 import type { RecordEvent } from './record-event.ts'
-import type { Run } from './runs.ts'
+import type { RecordChunk } from './record-chunks.ts'
 
-export class TopicFeed implements Audience {
+export class TopicFeed implements FeedListener {
   readonly name: string
   readonly streams = new Set<EventStream>()
   /** Empty while the topic does not exist. */
   id = ''
   readonly partitions: PartitionFeed[] = []
   /** When a stream last left. Monotonic. */
-  leftAtMs = 0
+  lastRemovalMs = 0
   readonly #ports: FeedPorts
   readonly #unfiltered = new Set<EventStream>()
   readonly #byKey = new Map<string | null, Set<EventStream>>()
@@ -32,7 +32,7 @@ export class TopicFeed implements Audience {
   }
 
   remove(stream: EventStream): void {
-    this.leftAtMs = this.#ports.clock.monotonicMs()
+    this.lastRemovalMs = this.#ports.clock.monotonicMs()
     this.streams.delete(stream)
     this.#unfiltered.delete(stream)
     for (const key of stream.keys ?? []) {
@@ -57,23 +57,23 @@ export class TopicFeed implements Audience {
     }
   }
 
-  publish(feed: PartitionFeed, run: Run): void {
-    if (run.events.length === 0) return
+  publish(feed: PartitionFeed, chunk: RecordChunk): void {
+    if (chunk.events.length === 0) return
     const nowMs = this.#ports.clock.monotonicMs()
     const shared = new Map<string, Delivery>()
-    for (const stream of this.#unfiltered) stream.offer(feed, run, run.events, shared, nowMs)
+    for (const stream of this.#unfiltered) stream.offer(feed, chunk, chunk.events, shared, nowMs)
     const matches = new Map<EventStream, RecordEvent[]>()
-    for (const event of run.events) {
+    for (const event of chunk.events) {
       for (const stream of this.#byKey.get(event.key) ?? []) {
         const events = matches.get(stream)
         if (events === undefined) matches.set(stream, [event])
         else events.push(event)
       }
     }
-    for (const [stream, events] of matches) stream.offer(feed, run, events, shared, nowMs)
+    for (const [stream, events] of matches) stream.offer(feed, chunk, events, shared, nowMs)
   }
 
-  detach(feed: PartitionFeed): void {
+  onGap(feed: PartitionFeed): void {
     for (const stream of this.streams) stream.fallBehind(feed, feed.position!)
   }
 

@@ -25,7 +25,7 @@ const ID_BYTES_MAX = 250
 /** Between the parts of an ID. No part has one, so different parts make different IDs. */
 const LINE_FEED = 0x0a
 
-export interface Webhook {
+export interface WebhookOptions {
   /** In lower case. */
   readonly keptHeaders: readonly string[]
   readonly idHeaders: readonly string[]
@@ -34,7 +34,7 @@ export interface Webhook {
 }
 
 /** @throws {GatewayError} */
-export function parseWebhook(query: URLSearchParams): Webhook {
+export function parseWebhook(query: URLSearchParams): WebhookOptions {
   const idFields = query.getAll('idField')
   if (idFields.includes('')) throw badRequest('idField must be a field name, such as id or data.id')
   return {
@@ -46,7 +46,7 @@ export function parseWebhook(query: URLSearchParams): Webhook {
 }
 
 export function keptHeadersOf(
-  { keptHeaders }: Webhook,
+  { keptHeaders }: WebhookOptions,
   { headers }: HttpRequest,
   nowMs: number,
 ): RecordHeader[] {
@@ -57,8 +57,8 @@ export function keptHeadersOf(
 }
 
 /** @param fields - Parsed JSON, or a form's fields. @throws {GatewayError} */
-export function idOf(
-  { idHeaders, idFields }: Webhook,
+export function deduplicationIdOf(
+  { idHeaders, idFields }: WebhookOptions,
   { headers }: HttpRequest,
   fields: unknown,
 ): Uint8Array {

@@ -1,6 +1,6 @@
 /** The HTTP gateway on simulated brokers. GATEWAY_SEEDS sets the number of random runs. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { BrokerLinks } from '../../../src/services/gateway/broker-links.ts'
+import { BrokerAccess } from '../../../src/services/gateway/broker-access.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 import { post, SimPage } from '../support/sim-page.ts'
@@ -296,7 +296,7 @@ it('HG2: a leader that still takes itself for the controller reports no truncati
   post(cluster, cluster.host(others[0]), 'b', 'k', '1')
   await settle(3000, page.read().connect(cluster.host(others[0])))
   // Until it notices that it has lost the quorum, a controller confirms its own metadata.
-  const sync = vi.spyOn(BrokerLinks.prototype, 'syncMetadata').mockResolvedValue(true)
+  const sync = vi.spyOn(BrokerAccess.prototype, 'syncMetadata').mockResolvedValue(true)
   onTestFinished(() => sync.mockRestore())
   await settle(3000, page.connect(cluster.host(leaderId)))
   expect(sync).toHaveBeenCalled()

@@ -24,16 +24,16 @@ import { SharedQueries } from './waits.ts'
 export const CLIENT_ID = 'millrace-http'
 const READER = { name: '(gateway)' }
 const PRODUCE_VERSION = 12
-const COMMIT_MS = 10_000
+const PRODUCE_TIMEOUT_MS = 10_000
 /** For a response, beyond the time that its request may wait. */
-const RESPONSE_MS = 3000
+const RESPONSE_TIMEOUT_MS = 3000
 const SYNC_MS = 2000
 
 export const READ_RECORDS: PeerCall<'Fetch'> = {
   api: 'Fetch',
   connection: 'forward',
   level: VersionLevel.EVENT_STREAMS,
-  timeoutMs: RESPONSE_MS,
+  timeoutMs: RESPONSE_TIMEOUT_MS,
   version: 13,
   waitMs: ({ maxWaitMs }) => maxWaitMs,
   handle: (services, request, from) => fetchApi.handle(services, request, internalContext(from, READER)),
@@ -43,7 +43,7 @@ export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
   api: 'ListOffsets',
   connection: 'forward',
   level: VersionLevel.EVENT_STREAMS,
-  timeoutMs: RESPONSE_MS,
+  timeoutMs: RESPONSE_TIMEOUT_MS,
   version: 10,
   handle: handleListOffsets,
 }
@@ -53,7 +53,7 @@ export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',
   connection: 'forward',
   level: VersionLevel.INITIAL,
-  timeoutMs: COMMIT_MS + RESPONSE_MS,
+  timeoutMs: PRODUCE_TIMEOUT_MS + RESPONSE_TIMEOUT_MS,
   version: PRINCIPAL_SINCE_VERSION,
   timesOutLocally: true,
   handle: answerForwarded,
@@ -63,7 +63,7 @@ export interface Caller extends Requester {
   readonly listenerName: string
 }
 
-export class BrokerLinks {
+export class BrokerAccess {
   readonly services: BrokerServices
   readonly calls: Calls
   readonly #follower: NodeParts['follower']
@@ -89,7 +89,7 @@ export class BrokerLinks {
     topicData: RequestInputOf<'Produce'>['topicData'],
     { principal, listenerName, clientHost, clientId }: Caller,
   ): Promise<{ readonly response: ResponseOf<'Produce'>; readonly muteMs: number } | 'not sent' | 'unknown'> {
-    const request = { acks: -1, timeoutMs: COMMIT_MS, topicData }
+    const request = { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, topicData }
     const outcome = await this.calls.toNode(nodeId, FORWARD_PRODUCE, {
       ...principalFields(principal),
       listenerName,

@@ -13,13 +13,13 @@ import { splitBatches } from '../../records/fetched-batches.ts'
 import { readRecords, RecordIterator } from '../../records/record-reader.ts'
 import type { Position } from './event-id.ts'
 import { RecordEvent } from './record-event.ts'
-import type { Place } from './record-event.ts'
+import type { TopicIdPartition } from './record-event.ts'
 
 /** A run ends with the record that takes it to this size. */
-const RUN_BYTES = 32 * 1024
+const CHUNK_BYTES = 32 * 1024
 
 /** All committed records from `start` to `end`. They have the epoch of `end`. */
-export interface Run {
+export interface RecordChunk {
   readonly start: Position
   readonly end: Position
   readonly events: readonly RecordEvent[]
@@ -27,9 +27,9 @@ export interface Run {
 }
 
 /** The identity of a partition's log between two gaps of its feed. What was read under another may have been truncated. */
-export type History = symbol
+export type LogGeneration = symbol
 
-export interface Fetched {
+export interface FetchedRecords {
   readonly bytes: Uint8Array
   readonly aborted: readonly { readonly producerId: number; readonly firstOffset: number }[]
 }
@@ -39,8 +39,8 @@ export interface Fetched {
  *
  * @param isVerified - The log has just confirmed the position. Otherwise its epoch must match, since it may precede a truncation.
  */
-export function isContinuedBy(
-  { start, end }: Pick<Run, 'start' | 'end'>,
+export function containsPosition(
+  { start, end }: Pick<RecordChunk, 'start' | 'end'>,
   { offset, epoch }: Position,
   isVerified: boolean,
 ): boolean {
@@ -49,25 +49,25 @@ export function isContinuedBy(
 }
 
 /** Decompresses one batch at a time. @throws {RecordError} */
-export async function* runsOf(
-  place: Place,
+export async function* chunksOf(
+  topicPartition: TopicIdPartition,
   from: Position,
-  fetched: Fetched,
+  fetched: FetchedRecords,
   codecs: CodecSet,
-): AsyncGenerator<Run> {
+): AsyncGenerator<RecordChunk> {
   const upcoming = fetched.aborted.toSorted((a, b) => b.firstOffset - a.firstOffset)
   const aborting = new Set<number>()
-  let run = { start: from, end: from, events: [] as RecordEvent[], size: 0 }
-  const take = (): Run => {
-    const full = run
-    run = { start: full.end, end: full.end, events: [], size: 0 }
+  let chunk = { start: from, end: from, events: [] as RecordEvent[], size: 0 }
+  const finishChunk = (): RecordChunk => {
+    const full = chunk
+    chunk = { start: full.end, end: full.end, events: [], size: 0 }
     return full
   }
   for (const batch of splitBatches(fetched.bytes)) {
     const attributes = attributesAt(batch, 0)
     const endOffset = lastOffsetAt(batch, 0) + 1
     const epoch = leaderEpochAt(batch, 0)
-    if (epoch !== run.end.epoch && run.end !== run.start) yield take()
+    if (epoch !== chunk.end.epoch && chunk.end !== chunk.start) yield finishChunk()
     while ((upcoming.at(-1)?.firstOffset ?? Infinity) < endOffset) aborting.add(upcoming.pop()!.producerId)
     if (readMarkerAt(batch, 0)?.verdict === 'abort') aborting.delete(producerIdAt(batch, 0))
     const isAborted = isTransactional(attributes) && aborting.has(producerIdAt(batch, 0))
@@ -77,15 +77,15 @@ export async function* runsOf(
       const cursor = readRecords(batch, codecs)
       cursor.skipTo(from.offset)
       for (const record of new RecordIterator(cursor)) {
-        const event = new RecordEvent(place, record)
-        run.events.push(event)
-        run.size += event.size
-        if (run.size < RUN_BYTES) continue
-        run.end = { offset: record.offset + 1, epoch, isExact: true }
-        yield take()
+        const event = new RecordEvent(topicPartition, record)
+        chunk.events.push(event)
+        chunk.size += event.size
+        if (chunk.size < CHUNK_BYTES) continue
+        chunk.end = { offset: record.offset + 1, epoch, isExact: true }
+        yield finishChunk()
       }
     }
-    if (endOffset > run.end.offset) run.end = { offset: endOffset, epoch, isExact: true }
+    if (endOffset > chunk.end.offset) chunk.end = { offset: endOffset, epoch, isExact: true }
   }
-  if (run.end !== run.start) yield run
+  if (chunk.end !== chunk.start) yield chunk
 }

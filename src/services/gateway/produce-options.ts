@@ -5,7 +5,7 @@ import type { CloudEvent } from './cloud-event.ts'
 import { badRequest, GatewayError } from './gateway-error.ts'
 import { parseQuery } from './request-input.ts'
 import { parseWebhook } from './webhook.ts'
-import type { Webhook } from './webhook.ts'
+import type { WebhookOptions } from './webhook.ts'
 
 /**
  * `json` and `binary` are the REST Proxy's. `plain` is one JSON value, `lines` one on each line, `batch` an array of CloudEvents,
@@ -13,21 +13,21 @@ import type { Webhook } from './webhook.ts'
  */
 export type BodyFormat = 'plain' | 'lines' | 'batch' | 'raw' | 'json' | 'binary'
 
-export interface Intake {
+export interface ProduceOptions {
   readonly format: BodyFormat
   readonly query: URLSearchParams
-  readonly webhook: Webhook
+  readonly webhook: WebhookOptions
   readonly event: CloudEvent | null
   /** Without its parameters, in lower case. */
   readonly type: string
   /** The body is gzip, and its content is needed: as the value, or for the ID. */
-  readonly needsInflating: boolean
+  readonly needsDecompression: boolean
   /** The value is the body as it was sent, compressed or not. */
   readonly keepsEncoding: boolean
 }
 
 /** @throws {GatewayError} */
-export function intakeOf(request: HttpRequest): Intake {
+export function parseProduceOptions(request: HttpRequest): ProduceOptions {
   const { headers } = request
   const { query, webhook } = parseUrl(request)
   const type = (headers.get('content-type') ?? '').split(';')[0]!.trim().toLowerCase()
@@ -50,17 +50,17 @@ export function intakeOf(request: HttpRequest): Intake {
   const encoding = (headers.get('content-encoding') ?? 'identity').toLowerCase()
   const keepsEncoding = webhook.keptHeaders.includes('content-encoding')
   if (keepsEncoding && format !== 'raw') throw badRequest('keep=content-encoding needs body=raw')
-  const needsInflating = encoding !== 'identity' && (!keepsEncoding || hasIdField)
-  if (needsInflating && encoding !== 'gzip' && encoding !== 'x-gzip')
+  const needsDecompression = encoding !== 'identity' && (!keepsEncoding || hasIdField)
+  if (needsDecompression && encoding !== 'gzip' && encoding !== 'x-gzip')
     throw new GatewayError(
       41501,
       'Cannot read the request: Content-Encoding must be gzip. To store another as it is, add body=raw&keep=content-encoding to the URL',
     )
-  return { format, query, webhook, event, type, needsInflating, keepsEncoding }
+  return { format, query, webhook, event, type, needsDecompression, keepsEncoding }
 }
 
 /** @throws {GatewayError} */
-export function parseUrl(request: HttpRequest): Pick<Intake, 'query' | 'webhook'> {
+export function parseUrl(request: HttpRequest): Pick<ProduceOptions, 'query' | 'webhook'> {
   const query = parseQuery(
     // Twilio appends this to the URL. A worker can compute it from the body.
     (request.query ?? '').replace(/&bodySHA256=[\da-f]{64}$/, ''),
