@@ -1,6 +1,9 @@
 /**
- * The gateway's calls to brokers. A write is forwarded as a request of its caller. A read is shared by many users, so it is made as
- * the broker, and each stream is authorized and charged by itself.
+ * The gateway's requests to this broker and to other brokers: Produce, Fetch and ListOffsets.
+ *
+ * A Produce is forwarded with the principal of the HTTP client, so the leader authorizes it as that user's
+ * request. A Fetch serves the streams of many users, so it is sent with the broker's own rights. The gateway
+ * authorizes each stream, and charges its quota, separately.
  */
 import { within } from '../../base/wait.ts'
 import type { Requester } from '../../broker/authorization/authorizer.ts'
@@ -20,12 +23,12 @@ import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
 import { SharedQueries } from './waits.ts'
 
-/** For quotas and the audit log. */
+/** The client ID that quotas and the audit log use for all requests of the gateway. */
 export const CLIENT_ID = 'millrace-http'
 const READER = { name: '(gateway)' }
 const PRODUCE_VERSION = 12
 const PRODUCE_TIMEOUT_MS = 10_000
-/** For a response, beyond the time that its request may wait. */
+/** The time allowed for a broker's response, in addition to the time that the request itself may wait. */
 const RESPONSE_TIMEOUT_MS = 3000
 const SYNC_MS = 2000
 
@@ -48,7 +51,10 @@ export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
   handle: handleListOffsets,
 }
 
-/** It needs no finalized level: a broker that would ignore the principal does not support this version. */
+/**
+ * Forwards a Produce to a partition's leader, with the HTTP client's principal. The call needs no finalized
+ * feature level: a broker that is too old to apply the principal does not support this version of Forward.
+ */
 export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',
   connection: 'forward',
@@ -75,7 +81,11 @@ export class BrokerAccess {
     this.#follower = follower
   }
 
-  /** Whether the metadata now has all that was committed before the call. */
+  /**
+   * Waits until this broker has applied all metadata that was committed before the call.
+   *
+   * @returns False if that could not be confirmed within `SYNC_MS`.
+   */
   async syncMetadata(): Promise<boolean> {
     const { clock, controller } = this.services
     const sync = (): Promise<boolean | undefined> =>
@@ -83,7 +93,12 @@ export class BrokerAccess {
     return this.calls.isAlone || (await this.#syncs.run('', sync)) === true
   }
 
-  /** Appends with acks=all. */
+  /**
+   * Sends a Produce with acks=all to a broker.
+   *
+   * @returns The response, with the quota's throttle time in `muteMs`. `not sent` means that nothing was
+   *   written. `unknown` means that the records may have been written.
+   */
   async produce(
     nodeId: number,
     topicData: RequestInputOf<'Produce'>['topicData'],

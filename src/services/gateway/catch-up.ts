@@ -1,4 +1,7 @@
-/** Brings one stream up to the feed of one partition: by the key index and the runs in memory if it can, and otherwise from the log. */
+/**
+ * The loop that brings a lagging event stream up to the live position in one partition. The loop uses the key
+ * index and the record chunks in memory where it can, and otherwise reads the log.
+ */
 import { sleep } from '../../base/wait.ts'
 import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
@@ -19,16 +22,23 @@ export class CatchUp {
     this.#scanBytesMax = scanBytesMax
   }
 
-  /** Reads the state of the stream and the feed again after each wait. @param isFresh - The position has just been looked up. */
+  /**
+   * Sends the stream the records that it lacks in the feed's partition, and then marks the stream as live
+   * there. The stream and the feed can change during a wait, so each iteration reads their state again.
+   *
+   * @param isFresh - True if the stream's position was just looked up in the log, and so needs no check for
+   *   truncation.
+   */
   async run(stream: EventStream, feed: PartitionFeed, isFresh: boolean): Promise<void> {
     const { clock, outbox } = this.#ports
     const limit = new ScanLimit(this.#scanBytesMax)
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
     let failingSinceMs = Infinity
-    // It waits for another's read only once at each position, since that may be of no use to it.
+    // The position at which this stream last waited for another stream's read. The stream waits only once at
+    // each position, because the other read may not return the records that this stream needs.
     let waitedAt: Position | null = null
-    // The caller may be in the middle of moving the feed.
+    // Start in a later microtask, because the caller may be about to update the feed's position.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()
@@ -63,7 +73,12 @@ export class CatchUp {
     stream.goLive(feed)
   }
 
-  /** Announces a gap if the stream has reached its scan limit. */
+  /**
+   * If the stream has reached its scan limit, moves it forward and sends the client a `reset` event for the
+   * skipped offsets.
+   *
+   * @returns Whether the stream was moved.
+   */
   #skipAtScanLimit(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
     const bytesPerOffset = this.reads.findBytesPerOffset(feed)
     const to = bytesPerOffset === null ? null : limit.findJump(stream, feed, bytesPerOffset)

@@ -1,28 +1,38 @@
-/** The runs that streams have just read from the logs. A stream that follows closely takes them, and so joins the one ahead. Data plane. */
+/**
+ * A short-lived cache of the record chunks that lagging streams have read from the logs. A stream that is
+ * slightly behind another one takes its chunks from the cache, and so catches up with it. The two streams
+ * then share their reads. Data plane.
+ */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
 import { containsPosition } from './record-chunks.ts'
 import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 
 const BYTES_MAX = 32 * 1024 * 1024
-/** A search is linear. */
+/** The most chunks in the cache. The number is limited because a lookup is a linear search. */
 const CHUNKS_MAX = 1024
-/** Longer than the spread of reconnections. It also limits how long a record is served after compaction has removed it. */
+/**
+ * How long a chunk stays in the cache. It is longer than the period over which clients spread their
+ * reconnections. It also limits how long a record is still served after compaction has removed it.
+ */
 const AGE_MS_MAX = 5000
-/** The objects of a record, beyond what its size counts. */
+/** The estimated memory of one record's objects, in addition to `RecordEvent.size`. */
 const EVENT_BYTES = 300
 
 interface Entry {
   readonly generation: LogGeneration
   readonly bytes: number
-  /** Monotonic. */
+  /** When the chunk was added, on the monotonic clock. */
   readonly atMs: number
 }
 
 export class ChunkCache {
   readonly #chunks = new Map<LogGeneration, RecordChunk[]>()
   readonly #entries = new Deque<Entry>()
-  /** Records are views of their fetch or their decompressed batch, which counts once and whole. */
+  /**
+   * The buffers that already count toward the cache's size. A record is a view into a fetch response or a
+   * decompressed batch, so that whole buffer is counted, once.
+   */
   readonly #counted = new WeakSet<ArrayBufferLike>()
   #bytes = 0
 
@@ -41,7 +51,12 @@ export class ChunkCache {
     this.trim(nowMs)
   }
 
-  /** @param isVerified - As for `isContinuedBy`. */
+  /**
+   * Finds a cached chunk that contains the position, or returns null.
+   *
+   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
+   *   must match the chunk's.
+   */
   find(generation: LogGeneration, position: Position, isVerified: boolean): RecordChunk | null {
     return (
       this.#chunks.get(generation)?.findLast((chunk) => containsPosition(chunk, position, isVerified)) ?? null

@@ -1,5 +1,5 @@
 /**
- * Carries a CloudEvent from HTTP to a record.
+ * Converts the attributes of a CloudEvent in an HTTP request to the headers and the key of a Kafka record.
  *
  * @see CloudEvents 1.0, HTTP Protocol Binding section 3, and Kafka Protocol Binding section 3.
  */
@@ -11,21 +11,30 @@ const HTTP_PREFIX = 'ce-'
 const KAFKA_PREFIX = 'ce_'
 
 export interface CloudEvent {
-  /** The attributes are in the headers, and the body is the data, of any type. */
+  /**
+   * True in the binary content mode of CloudEvents: the attributes are HTTP headers, and the body is the
+   * event's data, of any media type.
+   */
   readonly isBinary: boolean
   readonly headers: readonly RecordHeader[]
-  /** The extension `partitionkey`. */
+  /** The record key, taken from the CloudEvents extension attribute `partitionkey`. */
   readonly key: Uint8Array | null
 }
 
-/** Each event of a batch is stored as if it had come alone, in structured mode. */
+/**
+ * The record headers for each event of a CloudEvents batch. Each event is stored as if it had been posted
+ * alone, in structured content mode.
+ */
 export const BATCHED_EVENT: CloudEvent = {
   isBinary: false,
   headers: [{ key: 'content-type', value: headerBytes('application/cloudevents+json') }],
   key: null,
 }
 
-/** @returns Null for any other request. */
+/**
+ * Reads the CloudEvent attributes from the request's headers. Returns null if the request is not a
+ * CloudEvent.
+ */
 export function findCloudEvent({ headers }: HttpRequest): CloudEvent | null {
   const type = headers.get('content-type')
   const stored: RecordHeader[] = type === undefined ? [] : [{ key: 'content-type', value: headerBytes(type) }]
@@ -38,7 +47,10 @@ export function findCloudEvent({ headers }: HttpRequest): CloudEvent | null {
   return { isBinary: true, headers: stored, key }
 }
 
-/** Removes quotes, and then one round of percent-encoding. Several SDKs do not encode, so a lone percent sign stays. */
+/**
+ * Decodes the value of a `ce-` header: removes the quotes, and then one round of percent-encoding. A percent
+ * sign without two hex digits is kept, because several SDKs do not encode their values.
+ */
 function decode(value: string): Uint8Array {
   const unquoted = /^"((?:[^"\\]|\\.)*)"$/.exec(value)?.[1]?.replace(/\\(.)/g, '$1') ?? value
   return headerBytes(

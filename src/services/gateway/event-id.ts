@@ -1,5 +1,6 @@
 /**
- * The ID of an event: all that another broker needs to resume a stream. It grants nothing, so it is not signed.
+ * The format of the ID of a server-sent event. The ID holds the stream's position in every partition, so a
+ * client can resume the stream on any broker. The ID grants no access, so it is not signed.
  *
  *   id       := "1" checksum ("~" topic)*        CRC-32C of the sorted topic names, in base 36; one topic for each name
  *   topic    := "" | topicId ("." position)*     empty while the topic does not exist; one position for each partition
@@ -9,22 +10,32 @@ import { crc32c } from '../../bytes/crc32c.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'
 import { GatewayError } from './gateway-error.ts'
 
+/** A reader's position in one partition. */
 export interface Position {
   /** The next offset to read. */
   readonly offset: number
-  /** The leader epoch of the record before it, by which a truncation is detected (KIP-320); -1 if unknown. */
+  /**
+   * The leader epoch of the record before `offset`, or -1 if unknown. A fetch sends this epoch to detect that
+   * the log was truncated (KIP-320).
+   */
   readonly epoch: number
-  /** False if that record was not read: its epoch may then be lower. */
+  /**
+   * Whether `epoch` was read from the record before `offset`. If false, that record's real epoch may be
+   * lower.
+   */
   readonly isExact: boolean
 }
 
 export interface TopicPosition {
-  /** Empty if the topic does not exist. */
+  /** The topic ID. Empty if the topic does not exist. */
   readonly id: string
   readonly positions: readonly Position[]
 }
 
-/** Of a partition that was created after the stream began. If its first records are gone, that is a gap. */
+/**
+ * The position at which a stream starts in a partition that was created after the stream began. If the
+ * partition's first records are already deleted, the client gets a `reset` event for them.
+ */
 export const FIRST_POSITION: Position = { offset: 0, epoch: -1, isExact: false }
 
 const TOPIC = /^([\w-]{22}(\.\d{1,16}[_-]\d{1,10})+)?$/
@@ -37,7 +48,11 @@ export function formatPosition({ offset, epoch, isExact }: Position): string {
   return `.${offset}${isExact ? '_' : '-'}${epoch + 1}`
 }
 
-/** @throws {GatewayError} */
+/**
+ * Parses an event ID into the positions in each of the stream's topics.
+ *
+ * @throws {GatewayError} If the ID is malformed, or belongs to a stream of other topics.
+ */
 export function parseEventId(text: string, topics: readonly string[]): TopicPosition[] {
   const [prefix, ...parts] = text.split('~')
   if (parts.length === 0 || !parts.every((part) => TOPIC.test(part))) throw invalidId('is malformed')

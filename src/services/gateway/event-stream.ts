@@ -1,10 +1,15 @@
 /**
- * One connection that follows topics. In each partition it is live, and has the feed's position, or behind, with a position of
- * its own and a `CatchUp` loop. Data plane.
+ * One HTTP response that sends the records of some topics to a client as server-sent events. Data plane.
+ *
+ * In each partition the stream is either live or behind. A live stream gets new records from the partition's
+ * shared reader (`PartitionFeed`), and uses the reader's position. A stream that is behind has its own
+ * position, which a `CatchUp` loop advances.
  *
  * Invariants:
- * - An ID covers exactly the records that were queued up to it, so the connection may break after any event.
- * - A full stream gets no records: it falls behind instead.
+ * - An event's ID covers exactly the records that were queued up to that event. The client can therefore
+ *   resume after any event.
+ * - A stream that cannot accept more data (`isFull`) gets no records. It falls behind instead, and catches up
+ *   later.
  */
 import type { HttpGate } from '../../broker/network/http-gate.ts'
 import type { ClientQuotas } from '../../broker/quotas/client-quotas.ts'
@@ -24,7 +29,10 @@ import type { RecordChunk } from './record-chunks.ts'
 import type { TopicFeed } from './topic-feed.ts'
 import { Signal } from './waits.ts'
 
-/** Below the 30 s after which some proxies close a quiet connection. */
+/**
+ * The idle time after which a stream sends a keep-alive. It is below the 30 s after which some proxies close
+ * an idle connection.
+ */
 const KEEP_ALIVE_MS = 25_000
 const QUEUED_BYTES_MAX = 128 * 1024
 const encoder = new TextEncoder()
@@ -43,7 +51,10 @@ export interface Subscriber extends Caller {
   readonly gate: HttpGate
 }
 
-/** Text that is encoded when the first socket needs it. */
+/**
+ * A piece of event text to send. It is formatted and encoded once, when the first socket needs the bytes, and
+ * several streams can share it.
+ */
 export class Delivery {
   readonly size: number
   readonly #format: () => string
@@ -61,24 +72,33 @@ export class Delivery {
 
 export class EventStream implements HttpSource {
   readonly subscriber: Subscriber
-  /** Sorted by name. */
+  /** The topics that the stream follows, sorted by name. */
   readonly topics: readonly TopicFeed[]
-  /** Null: every record. */
+  /** The record keys that the client subscribed to. Null means all records. */
   readonly keys: readonly string[] | null
   readonly openedAtMs: number
   isEnded = false
-  /** Its part of the other keys' records that were read from the log, since it was last live everywhere. */
+  /**
+   * The bytes of records with other keys that were read from the log for this stream. Streams that share a
+   * read split its bytes. The count returns to 0 when the stream is live in all partitions.
+   */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
-  /** Live streams with the same view get the same bytes. */
+  /**
+   * A string that identifies the stream's topics and keys. Live streams with an equal string send identical
+   * bytes, so they share one `Delivery`.
+   */
   readonly #sharingKey: string
-  /** Monotonic, like the other times. */
+  /** When the client's credentials expire. Like all times in this class, it is on the monotonic clock. */
   readonly #expiresAtMs: number
-  /** Null if empty. */
+  /**
+   * The stream's own position in each partition in which it is behind. Null if the stream is live in all
+   * partitions.
+   */
   #behind: Map<PartitionFeed, Position> | null = null
-  /** Kept only while it is behind. */
+  /** The cached value of `keyHashes`. It is kept only while the stream is behind. */
   #keyHashes: ReadonlySet<number> | null = null
   #queue: Delivery[] | null = null
   #queuedBytes = 0
@@ -112,7 +132,7 @@ export class EventStream implements HttpSource {
     return this.#behind !== null
   }
 
-  /** For the key index. Null: every record. */
+  /** The hashes of the stream's keys, for lookups in the key index. Null if the stream takes all records. */
   get keyHashes(): ReadonlySet<number> | null {
     return (this.#keyHashes ??= this.keys && new Set(this.keys.map(hashOfKey)))
   }
@@ -121,6 +141,10 @@ export class EventStream implements HttpSource {
     return this.#behind?.get(feed) ?? feed.position!
   }
 
+  /**
+   * Whether the stream accepts no records now: its socket or its queue is full, its quota is used up, or its
+   * credentials have expired.
+   */
   isFull(nowMs: number): boolean {
     return (
       this.#isBlocked ||
@@ -130,12 +154,18 @@ export class EventStream implements HttpSource {
     )
   }
 
-  /** Resolves when `isFull` may have changed, at the latest with the next `tick`. */
+  /** Resolves when the result of `isFull` may have changed, and at the latest on the next call of `tick`. */
   whenWritable(): Promise<void> {
     return (this.#writable ??= new Signal()).wait()
   }
 
-  /** Takes its events of the run that the feed is publishing. @param shared - The deliveries of this run, by view. */
+  /**
+   * Queues the stream's events from a chunk of new records. A stream that is full falls behind instead. A
+   * stream that is already behind in this partition ignores the chunk.
+   *
+   * @param events - The chunk's records that match the stream's keys.
+   * @param shared - The deliveries that other streams have built from this chunk, by `#sharingKey`.
+   */
   offer(
     feed: PartitionFeed,
     chunk: RecordChunk,
@@ -157,6 +187,7 @@ export class EventStream implements HttpSource {
     this.#deliver(delivery, events)
   }
 
+  /** Gives the stream its own position in the feed's partition, and starts the loop that catches up. */
   fallBehind(feed: PartitionFeed, position: Position, isFresh = false): void {
     if (this.#behind?.has(feed) === true) return
     this.#behind ??= new Map()
@@ -165,9 +196,11 @@ export class EventStream implements HttpSource {
   }
 
   /**
-   * While behind: takes the run that contains its position.
+   * Queues the matching records of the chunk that contains the stream's position, and moves the position to
+   * the chunk's end. Call it only while the stream is behind in this partition.
    *
-   * @param share - Its part of the cost of reading the run, from 0 to 1. @returns The bytes of other keys that it is charged.
+   * @param share - The fraction of the cost of reading the chunk that this stream pays, from 0 to 1.
+   * @returns The bytes of records with other keys that were charged to this stream.
    */
   replay(feed: PartitionFeed, chunk: RecordChunk, share: number): number {
     const { offset } = this.positionIn(feed)
@@ -185,12 +218,18 @@ export class EventStream implements HttpSource {
     return scannedBytes
   }
 
-  /** While behind: passes records of other keys. */
+  /**
+   * Moves the stream's position past records that have none of its keys. Call it only while the stream is
+   * behind in this partition.
+   */
   skipOtherKeys(feed: PartitionFeed, to: Position): void {
     this.#behind!.set(feed, to)
   }
 
-  /** While behind: announces a gap, and continues after it. */
+  /**
+   * Sends the client a `reset` event for offsets that it will not get, and moves the stream's position to
+   * `to`. Call it only while the stream is behind in this partition.
+   */
   skipGap(feed: PartitionFeed, { reason, to }: Gap): void {
     if (feed.isClosed) return
     const { topic, partition } = feed.topicPartition
@@ -206,7 +245,12 @@ export class EventStream implements HttpSource {
     this.scannedBytes = 0
   }
 
-  /** @param hasId - False keeps the client's position, so that it gets the notice again if the connection breaks here. */
+  /**
+   * Sends a control event, such as `ready` or `reset`.
+   *
+   * @param hasId - False omits the event ID, so the client keeps its previous position. If the connection
+   *   breaks right after this event, the client then gets the event again.
+   */
   notify(type: NoticeType, data: object, hasId = true): void {
     if (this.isEnded) return
     if (type === 'reset') this.#ports.counts.resets++
@@ -289,7 +333,11 @@ export class EventStream implements HttpSource {
     )
   }
 
-  /** @param placeholderFeed - The feed whose position is left as `*`. */
+  /**
+   * Formats the `id:` line with the stream's position in every partition.
+   *
+   * @param placeholderFeed - The partition whose position is written as `*`, for the caller to fill in.
+   */
   #idLine(placeholderFeed?: PartitionFeed): string {
     let line = `id: ${this.#idPrefix}`
     for (const { id, partitions } of this.topics) {
@@ -301,7 +349,8 @@ export class EventStream implements HttpSource {
   }
 
   #deliver(delivery: Delivery, events: readonly RecordEvent[]): void {
-    // Such a record ends its run.
+    // An oversized record is sent as a `reset` event. Only the last record can be oversized, because such a
+    // record ends its chunk.
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount

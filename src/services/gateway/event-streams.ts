@@ -1,4 +1,7 @@
-/** All event streams of a broker: finds where one starts, connects it to the feeds, and ends it when its rights do. */
+/**
+ * Manages all event streams of a broker. It finds the start position of a new stream, and attaches the stream
+ * to the readers of its topics. It ends a stream whose client is no longer authorized.
+ */
 import { singleFamily } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 import { sleep } from '../../base/wait.ts'
@@ -21,24 +24,36 @@ import { Outbox } from './outbox.ts'
 import { ChunkCache } from './chunk-cache.ts'
 import { TopicFeed } from './topic-feed.ts'
 
-/** Keeps an event ID below the 8 KiB that proxies allow for a header. */
+/**
+ * The most partitions that one stream can follow. An event ID lists every partition, and must stay below the
+ * 8 KiB that proxies allow for a header.
+ */
 const PARTITIONS_MAX = 256
 const TOO_MANY_PARTITIONS = `the topics have more than ${PARTITIONS_MAX} partitions together`
 const TICK_MS = 1000
-/** How long a new stream waits for leaders. */
+/** How long a new stream waits for the partition leaders to return its start offsets. */
 const LOCATE_MS = 3000
-/** A feed outlives its last stream, so that a reconnection finds the recent runs. */
+/**
+ * How long a topic's readers keep running after its last stream has ended. A client that reconnects in this
+ * time finds the recent records still in memory.
+ */
 const FEED_IDLE_MS = 5000
-/** A broker that has lost the controller may have stale ACLs and leaders, so it makes its pages reconnect this often. */
+/**
+ * The maximum age of a stream while this broker has no session with the controller. The broker's ACLs and
+ * leaders may then be stale, so it makes its clients reconnect.
+ */
 const ISOLATED_STREAM_MS = 5000
 const RECENT_BYTES_MAX = 32 * 1024 * 1024
 const RECENT_BYTES_PER_FEED_MAX = 2 * 1024 * 1024
 
 export interface Selection {
-  /** Sorted, without duplicates. */
+  /** The topic names, sorted and without duplicates. */
   readonly topics: readonly string[]
   readonly keys: readonly string[] | null
-  /** A time as in ListOffsets, or the positions of an event ID. */
+  /**
+   * Where the stream starts: a timestamp as in ListOffsets (including `EARLIEST` and `LATEST`), or the
+   * positions from an event ID.
+   */
   readonly from: number | readonly TopicPosition[]
 }
 
@@ -72,13 +87,19 @@ export class EventStreams {
     }
   }
 
-  /** @returns What starts the stream. @throws {GatewayError} */
+  /**
+   * Authorizes a new stream and finds its start positions.
+   *
+   * @returns A function that starts the stream on the HTTP response.
+   * @throws {GatewayError} If the stream cannot be opened.
+   */
   async prepare(subscriber: Subscriber, selection: Selection): Promise<(sink: HttpSink) => HttpSource> {
     const { image } = this.#broker.services
     const { topics, from } = selection
     const denial = this.#findDenial(subscriber, topics)
     if (denial !== null) throw new GatewayError(40301, `Cannot open the stream: ${denial}`)
-    // Earlier brokers do not serve a gateway's reads.
+    // Brokers of older releases do not serve the gateway's fetches, so the whole cluster must be upgraded
+    // first.
     if (!this.#broker.calls.isAlone && !isVersionFinalized(image(), VersionLevel.EVENT_STREAMS))
       throw unavailable(upgradeRequired(image(), VersionLevel.EVENT_STREAMS))
     const mayBeStale = topics.some((name, index) => {
@@ -202,7 +223,9 @@ export class EventStreams {
       const isContinued = this.#isSameTopicOrCopy(topic.name, id)
       if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
-      // The source may have got more partitions after the copy was made.
+      // The event ID can list more partitions than this topic has, if the topic is a mirrored copy and its
+      // source gained partitions later. The client gets a `reset` event for each such partition that it had
+      // read from.
       for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
         const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
         if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)
@@ -223,7 +246,7 @@ export class EventStreams {
           topic: name,
           message: `Topic ${name} does not exist. The stream waits for it`,
         })
-    // Rights and topics may have changed since `prepare` began.
+    // Check the stream again, because ACLs and topics may have changed since `prepare` began.
     this.#endIfInvalid(stream)
     if (!this.#isClosed) this.#cancelTick ??= this.#ports.clock.after(TICK_MS, () => this.#tick())
     return stream
@@ -284,7 +307,10 @@ export class EventStreams {
     )
   }
 
-  /** Whether positions in the topic with this ID are valid in the topic that has the name now: itself, or its copy (MR9). */
+  /**
+   * Whether positions from the topic with ID `id` are valid in the topic that is now called `name`. They are
+   * valid if it is the same topic, or a mirrored copy of that topic (docs/development/faults.md MR9).
+   */
   #isSameTopicOrCopy(name: string, id: string): boolean {
     const image = this.#broker.services.image()
     const topic = image.topicsByName.get(name)

@@ -1,8 +1,9 @@
 /**
- * The routes of the gateway, and its rules for web pages.
+ * The gateway's HTTP routes, and its cross-origin rules for browsers.
  *
- * Invariant: a page of an origin outside `websocket.origins` can neither read nor write. After DNS rebinding a page has the
- * broker's own origin, so without SASL the host name must be the broker's too. With SASL, a page needs a token.
+ * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. DNS rebinding
+ * can give an attacker's page the broker's own origin. So on a listener without SASL, the request's host name
+ * must also be one of the broker's names. On a listener with SASL, a page needs a token.
  */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
@@ -25,7 +26,10 @@ import { formatNotice } from './record-event.ts'
 const STREAM_PATH = /^(?:\/topics\/([^/]+))?\/events$/
 const PRODUCE_PATH = /^\/topics\/([^/]+)(?:\/partitions\/([^/]+))?\/?$/
 const RETRY_MS_MIN = 250
-/** Spreads the reconnections of 10,000 pages to the default `max.connection.creation.rate`. */
+/**
+ * The range over which the clients' reconnection delays are spread. It keeps the reconnections of 10,000
+ * clients within the default `max.connection.creation.rate`.
+ */
 const RETRY_SPREAD_MS = 2000
 
 const COMMON_HEADERS = {
@@ -36,7 +40,7 @@ const COMMON_HEADERS = {
 const STREAM_HEADERS = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
 const PREFLIGHT_HEADERS = {
   'access-control-allow-methods': 'GET, POST',
-  // Tracing libraries and polyfills add headers of their own.
+  // The `*` allows the extra request headers that tracing libraries and EventSource polyfills add.
   'access-control-allow-headers':
     'authorization, cache-control, content-type, idempotency-key, last-event-id, *',
   'access-control-max-age': '600',
@@ -46,7 +50,11 @@ export function isGatewayPath(path: string): boolean {
   return STREAM_PATH.test(path) || PRODUCE_PATH.test(path)
 }
 
-/** @param gateway - Null while the broker starts. */
+/**
+ * Handles one HTTP request to a gateway path, and turns a `GatewayError` into an error response.
+ *
+ * @param gateway - Null while the broker is starting.
+ */
 export async function respondAsGateway(
   gateway: Gateway | null,
   config: BrokerConfig,
@@ -76,7 +84,7 @@ export async function respondAsGateway(
 }
 
 function checkOrigin({ headers, hasAllowedOrigin, isFromForeignPage }: HttpRequest, gate: HttpGate): void {
-  // An image or a script has no Origin.
+  // A browser sends no Origin header when it loads an image or a script, so Sec-Fetch-Site is checked too.
   const isCrossOrigin = headers.has('origin') || headers.get('sec-fetch-site')?.endsWith('-site') === true
   if (isCrossOrigin && hasAllowedOrigin !== true)
     throw new GatewayError(40303, 'Cannot serve this web page: add its origin to websocket.origins')
@@ -87,7 +95,8 @@ function checkOrigin({ headers, hasAllowedOrigin, isFromForeignPage }: HttpReque
 async function route(gateway: Gateway | null, request: HttpRequest, gate: HttpGate): Promise<HttpResponse> {
   const { method, path } = request
   if (method === 'OPTIONS' && methodOf(path) === 'POST' && isValidationRequest(request)) {
-    // A mistake in the URL then fails the registration, and not each delivery.
+    // Validate the URL's parameters now. A mistake then fails the registration of the webhook, instead of
+    // every later delivery.
     checkRecordParameters(parseUrl(request).query, PRODUCE_PATH.exec(path)![2])
     return validationResponse(request)
   }
@@ -114,7 +123,8 @@ function methodOf(path: string): string {
 function errorResponse(request: HttpRequest, { status, code, message }: GatewayError): HttpResponse {
   if (status !== 503 || request.method !== 'GET')
     return jsonResponse(request, { status, json: { error_code: code, message } })
-  // EventSource never reconnects after an error status.
+  // EventSource never reconnects after an error status. So a temporary failure is sent as status 200 with an
+  // `end` event.
   return {
     status: 200,
     headers: STREAM_HEADERS,
@@ -138,8 +148,11 @@ function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpRespon
 }
 
 /**
- * The client's port is random enough for the delay, and is known before the broker serves. Its ID is repeated, because by the HTML
- * standard a first event without one would clear it.
+ * The first lines of an event stream: the reconnection delay (`retry:`), and the client's last event ID.
+ *
+ * The delay is a hash of the client's address and port. That is random enough, and is available while the
+ * broker is still starting. The last event ID is repeated because, by the HTML standard, a first event
+ * without an ID would clear it in the client.
  */
 function streamPreamble({ remote = '', headers }: HttpRequest): string {
   const id = headers.get('last-event-id')

@@ -1,7 +1,10 @@
-/** A request that the gateway rejects. Its message never quotes a value of the query, which may be a token. */
+/**
+ * The error for a request that the gateway rejects. The message never quotes a value from the query string,
+ * because the value may be a token.
+ */
 export class GatewayError extends Error {
   override readonly name = 'GatewayError'
-  /** As in the REST Proxy: the HTTP status and two more digits. */
+  /** The error code, in the format of the Confluent REST Proxy: the HTTP status followed by two more digits. */
   readonly code: number
 
   constructor(code: number, message: string) {

@@ -1,4 +1,7 @@
-/** The gateway of a broker that serves: logs a request in, and passes it to the producer or the event streams. */
+/**
+ * The gateway of a running broker. It authenticates each HTTP request, and passes it to `HttpProducer` or
+ * `EventStreams`.
+ */
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
 import { within } from '../../base/wait.ts'
@@ -27,7 +30,7 @@ export class Gateway {
   readonly streams: EventStreams
   readonly #broker: BrokerAccess
   readonly #producer: HttpProducer
-  /** Each resolves when the response of a write has left. */
+  /** One promise for each POST in progress. It resolves when the response has been sent. */
   readonly #writes = new Set<Promise<void>>()
   readonly #countByStatus = new Map([[200, 0]])
   #isStopping = false
@@ -38,7 +41,11 @@ export class Gateway {
     this.streams = new EventStreams(broker, onDefect)
   }
 
-  /** @throws {GatewayError} */
+  /**
+   * Handles a POST: authenticates the client, and writes the body's records to the topic.
+   *
+   * @throws {GatewayError} If the request is rejected.
+   */
   async produce(
     request: HttpRequest,
     gate: HttpGate,
@@ -56,7 +63,12 @@ export class Gateway {
     return { ...reply, keepsAlive: !isVisitor && !this.#isStopping }
   }
 
-  /** @param topic - From the path. @throws {GatewayError} */
+  /**
+   * Handles a GET: authenticates the client, and prepares its event stream.
+   *
+   * @param topic - The topic in the URL's path, if the path has one.
+   * @throws {GatewayError} If the request is rejected.
+   */
   async follow(
     request: HttpRequest,
     gate: HttpGate,
@@ -66,14 +78,15 @@ export class Gateway {
     const selection = parseSelection(request, query, topic)
     const token = query.get('token')
     const authorization = token === null ? request.headers.get('authorization') : `Bearer ${token}`
-    // A page that relies on the token's keys would get every user's records.
+    // Without SASL the token would be ignored. A page that expects the token to limit it to certain record
+    // keys would then get every user's records.
     if (!gate.usesSasl && isBearer(authorization))
       throw badRequest(
         'this listener has no SASL, so it cannot check or apply a token. Use a SASL listener, as with --secure, or send no token',
       )
     const subscriber = await this.#logIn(request, gate, authorization, true)
     const { scope } = subscriber.principal
-    // URLs end up in the logs of proxies.
+    // A token in the URL must be read-only, because proxies write URLs to their logs.
     if (token !== null && scope?.operations.every((name) => name === 'READ' || name === 'DESCRIBE') !== true)
       throw new GatewayError(
         40302,
@@ -121,7 +134,8 @@ export class Gateway {
     authorization: string | undefined,
     enforcesKeys: boolean,
   ): Promise<Subscriber> {
-    // A browser adds a remembered password by itself, but never a token.
+    // A browser must use a bearer token. It adds a remembered password to requests automatically, but never a
+    // token.
     if (gate.usesSasl && isFromBrowser(request) && !isBearer(authorization))
       throw new GatewayError(40101, 'Cannot log in: a web page needs a token')
     const login = await gate.logIn(authorization, enforcesKeys)
@@ -147,6 +161,7 @@ function isBearer(authorization = ''): boolean {
   return /^bearer /i.test(authorization)
 }
 
+/** Counts the connection against the listener's limits for visitors (docs/reference/limits.md), or rejects it. */
 function admitVisitor(request: HttpRequest, { gate, principal }: Subscriber): void {
   const limit = gate.admitVisitor(principal, request.whenSent!)
   if (limit !== null) throw unavailable(`${limit} is reached`)
@@ -166,7 +181,8 @@ function parseSelection(
   const start = query.get('from') ?? 'now'
   const time =
     start === 'now' ? LATEST : start === 'beginning' ? EARLIEST : parseTime('from', start, 'beginning, now, ')
-  // EventSource repeats its URL, so the header is the newer one. Some polyfills append to the URL instead.
+  // The Last-Event-ID header takes precedence, because EventSource reconnects with its original URL. Some
+  // polyfills append `lastEventId` to the URL instead, so the last such parameter is the newest.
   const id = headers.get('last-event-id') ?? query.getAll('lastEventId').at(-1) ?? ''
   return { topics, keys: keys.length === 0 ? null : keys, from: id === '' ? time : parseEventId(id, topics) }
 }

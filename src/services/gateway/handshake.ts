@@ -1,9 +1,12 @@
 /**
- * The requests by which a sender of webhooks checks a URL before it delivers. The URL names the sender's kind in `handshake`.
+ * Webhook handshakes: the requests with which Slack or a CloudEvents sender validates a URL before it
+ * delivers events. The URL's `handshake` parameter selects the protocol.
  *
  * Invariants:
  * - A handshake writes no record.
- * - No request that a browser can send counts as a sender's. A page cannot set `Origin`, and a browser puts a scheme or `null` there.
+ * - A request from a browser is never mistaken for one from a CloudEvents sender. Such a sender puts a bare
+ *   host name in `Origin`. A page cannot set that header, and a browser puts a URL with a scheme, or `null`,
+ *   in it.
  *
  * @see Slack's Events API, `url_verification`, and CloudEvents 1.0, HTTP Web Hooks for Event Delivery, section 4.
  */
@@ -19,14 +22,23 @@ export type Handshake = 'slack' | 'cloudevents'
 const HOST_NAME = /^(?!null$)[\w-]+(\.[\w-]+)*\.?$/i
 const SLACK_VERIFICATION = 'url_verification'
 
-/** @throws {GatewayError} */
+/**
+ * Reads the URL's `handshake` parameter. Returns null if it is absent.
+ *
+ * @throws {GatewayError} If the value is unknown.
+ */
 export function parseHandshake(query: URLSearchParams): Handshake | null {
   const name = query.get('handshake')
   if (name === null || name === 'slack' || name === 'cloudevents') return name
   throw badRequest('handshake must be slack or cloudevents')
 }
 
-/** The text that Slack expects back, or null for any other body. @throws {GatewayError} */
+/**
+ * Returns the challenge of a Slack `url_verification` request, which the response must echo. Returns null for
+ * any other body.
+ *
+ * @throws {GatewayError} If the verification request has no challenge.
+ */
 export function findSlackChallenge(body: Uint8Array): string | null {
   const text = findText(body)
   if (text?.includes(SLACK_VERIFICATION) !== true) return null
@@ -34,7 +46,8 @@ export function findSlackChallenge(body: Uint8Array): string | null {
   try {
     json = JSON.parse(shallowJson(text, 1))
   } catch (error) {
-    // The body's format decides whether it has to be JSON.
+    // A body that is not JSON is not a challenge. The later parsing of the records decides whether it is an
+    // error.
     if (error instanceof SyntaxError) return null
     throw error
   }
@@ -43,17 +56,25 @@ export function findSlackChallenge(body: Uint8Array): string | null {
   return json['challenge']
 }
 
-/** Slack's notice that it is dropping events. Unlike an event, it has no ID. */
+/**
+ * Whether the body is Slack's notice that it is dropping events because of its rate limit. Unlike a Slack
+ * event, the notice has no ID.
+ */
 export function isSlackNotice(fields: unknown): boolean {
   return isObject(fields) && fields['type'] === 'app_rate_limited'
 }
 
-/** Whether an OPTIONS request is the handshake of CloudEvents, and not a browser's preflight. */
+/** Whether an OPTIONS request is a CloudEvents validation request, and not a browser's CORS preflight. */
 export function isValidationRequest(request: HttpRequest): boolean {
   return request.headers.has('webhook-request-origin') && hasCloudEventsHandshake(request)
 }
 
-/** It needs no login, because it grants no right. The callback URL that a sender may offer is never called. @throws {GatewayError} */
+/**
+ * The response that accepts a CloudEvents validation request. The request needs no authentication, because
+ * the response grants no access. The gateway never calls the callback URL that a sender may offer.
+ *
+ * @throws {GatewayError} If `WebHook-Request-Origin` is not a host name.
+ */
 export function validationResponse({ headers }: HttpRequest): HttpResponse {
   const origin = headers.get('webhook-request-origin') ?? ''
   if (!HOST_NAME.test(origin)) throw badRequest('WebHook-Request-Origin must be a host name')
@@ -64,7 +85,10 @@ export function validationResponse({ headers }: HttpRequest): HttpResponse {
   }
 }
 
-/** A sender of CloudEvents puts its host name in `Origin`, which would otherwise mark the request as a page's. */
+/**
+ * Whether the request comes from a CloudEvents sender. Such a sender puts its host name in `Origin`, so
+ * without this check it would be treated as a web page.
+ */
 export function isFromCloudEventsSender(request: HttpRequest): boolean {
   const { method, headers } = request
   return (
@@ -75,7 +99,10 @@ export function isFromCloudEventsSender(request: HttpRequest): boolean {
   )
 }
 
-/** As `isFromPage`, except for a sender of CloudEvents. */
+/**
+ * Whether the request comes from a web page. A CloudEvents sender does not count, although it sends an
+ * `Origin` header.
+ */
 export function isFromBrowser(request: HttpRequest): boolean {
   return isFromPage(request) && !isFromCloudEventsSender(request)
 }

@@ -2,9 +2,10 @@
  * Writes the records of a POST with acks=all, as one batch for each partition.
  *
  * Invariants:
- * - A body is read only after the caller is authorized, and only into memory that is reserved.
- * - Decompression stops at the limit of a body.
- * - A batch is sent again only if it is certain that it was not written.
+ * - The body is read only after the client is authorized, and only into memory that is reserved from the
+ *   user's budget.
+ * - Decompression stops at the size limit of a body, `BODY_BYTES_MAX`.
+ * - A batch is retried only if the earlier attempt certainly did not write it.
  */
 import { groupBy } from '../../base/group-by.ts'
 import { sleep, within } from '../../base/wait.ts'
@@ -37,19 +38,31 @@ import type { PostedRecord } from './produce-body.ts'
 import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
 import type { Outcome, Reply } from './produce-outcome.ts'
 
-/** Holds the default `max.message.bytes` in base64. */
+/** The size limit of a request body. It fits a record of the default `max.message.bytes` in base64. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 const BODY_TIMEOUT_MS = 10_000
-/** The body, its records, their batch and its frame. */
+/**
+ * A request is charged this multiple of its body's size. The data is in memory four times: as the body, the
+ * parsed records, the record batch and the Produce frame.
+ */
 const BODY_COPIES = 4
-/** No attempt starts later. With the other waits, it stays below the listener's 40 s for an exchange. */
+/**
+ * How long after the first attempt a write may still be retried. Together with the request's other timeouts,
+ * this stays below the 40 s that the listener allows for an HTTP request.
+ */
 const RETRY_WINDOW_MS = 5000
 const RETRY_MS = 100
-/** A user who is over a quota waits this long at most, and otherwise gets a 429. */
+/**
+ * The longest time that a request waits for its user's quota throttle to end. If the throttle lasts longer,
+ * the request gets status 429.
+ */
 const THROTTLE_WAIT_MS = 1000
 const THROTTLED_USERS_MAX = 10_000
 
-/** A topic that would ignore one of these headers rejects the batch. */
+/**
+ * The broker-side check that each of these record headers needs. The Produce request lists the checks as
+ * required, so a topic that would ignore the header rejects the batch instead.
+ */
 const CHECK_BY_HEADER = new Map([
   [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
   [FENCING_TOKEN_HEADER, CHECKS_TOKEN],
@@ -66,7 +79,10 @@ interface Write {
 export class HttpProducer {
   readonly #broker: BrokerAccess
   readonly #random: Random
-  /** Until when, by user. A Kafka connection would be muted, but an HTTP client just opens another. */
+  /**
+   * The monotonic time until which each user is throttled. Kafka throttles by muting the connection. That
+   * does not work here, because an HTTP client would just open another connection.
+   */
   readonly #throttled = new Map<string, number>()
 
   constructor(broker: BrokerAccess, random: Random) {
@@ -74,7 +90,11 @@ export class HttpProducer {
     this.#random = random
   }
 
-  /** @throws {GatewayError} If nothing was written. */
+  /**
+   * Authorizes a POST, reads its body and writes its records. The reply has the outcome of each record.
+   *
+   * @throws {GatewayError} If the request is rejected before anything is written.
+   */
   async produce(
     request: HttpRequest,
     caller: Caller,
@@ -85,7 +105,8 @@ export class HttpProducer {
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
     const options = parseProduceOptions(request)
-    // An earlier leader would reject it too, but name the wrong cause.
+    // Deduplication IDs need a feature level. A leader of an older release would also reject the batch, but
+    // with a misleading error.
     const { idHeaders, idFields, handshake } = options.webhook
     const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
     if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
@@ -103,7 +124,8 @@ export class HttpProducer {
     try {
       const challenge = handshake === 'slack' ? findSlackChallenge(content) : null
       if (challenge !== null) {
-        // Slack must not accept a URL at which every event would fail.
+        // Validate the URL before echoing the challenge, so that Slack does not register a URL at which every
+        // event would fail.
         const named = checkRecordParameters(options.query, partition)
         checkPartition(await this.#getTopic(name), named ?? 0)
         if (hasId && partitions.topicConfig(name).deduplicationWindowMs === 0)
@@ -160,7 +182,7 @@ export class HttpProducer {
       if (body !== null) return body
       throw held.canGrow ? tooLarge() : memoryShareExceeded()
     } finally {
-      // After a timeout, the body still arrives.
+      // The body may keep arriving after a timeout, and must not reserve more memory then.
       held.canGrow = false
       limits.requests.add(user, -held.bytes)
     }
@@ -207,6 +229,7 @@ export class HttpProducer {
     })
   }
 
+  /** Sends the records to their leaders, and retries those that were certainly not written (status 503). */
   async #write(name: string, writes: readonly Write[], caller: Caller): Promise<void> {
     const { clock, image } = this.#broker.services
     const deadlineMs = clock.monotonicMs() + RETRY_WINDOW_MS
@@ -257,7 +280,11 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
     throw new GatewayError(40402, `Cannot produce: topic ${name} has no partition ${partition}`)
 }
 
-/** A batch with duplicates is rejected whole. Its other records keep their outcome, and so are sent again. */
+/**
+ * Sets the outcome of each record of a batch from the leader's response. The leader rejects the whole batch
+ * if it contains duplicates. The other records of such a batch keep their initial outcome, status 503, so
+ * they are retried.
+ */
 function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response
   const failure = response.errorCode === 0 ? null : failureOf(response)

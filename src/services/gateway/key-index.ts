@@ -1,33 +1,39 @@
 /**
- * Where the keys are in the parts of the logs that this broker has read for streams, so that a stream skips the records of other keys
- * without reading them. It is in memory, and is never copied. Data plane: one entry for each record with a key.
+ * An index of the record keys in the parts of the logs that this broker has read for event streams. A stream
+ * that subscribes to certain keys uses it to skip other records without reading them. The index exists only
+ * in this broker's memory. Data plane: one entry for each record with a key.
  *
  * Invariants:
- * - The blocks of a history are sorted and disjoint, and each has every key between its start and its end. A hash that collides
- *   costs a read.
- * - Beyond the budget the oldest blocks are dropped, and their records are read again.
+ * - The index consists of blocks, each of which covers a range of offsets. The blocks of one log generation
+ *   are sorted and do not overlap. A block has the hash of every key in its range, so a hash collision only
+ *   causes a needless read.
+ * - When the index exceeds its memory limit, the oldest blocks are dropped. Their records must then be read
+ *   from the log again.
  */
 import type { Position } from './event-id.ts'
 import { containsPosition } from './record-chunks.ts'
 import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 
-/** About 3.5 million records. */
+/** The memory limit of the index. It holds about 3.5 million records. */
 const BYTES_MAX = 32 * 1024 * 1024
-/** A block takes no further run once it has this many entries. */
+/** A block accepts no further chunk of records once it has this many entries. */
 const BLOCK_ENTRIES = 4096
-/** Its objects, beside the entries. */
+/** The estimated memory of a block's objects, not counting its entries. */
 const BLOCK_BYTES = 600
-/** So that the distance from a block's start fits an entry. */
+/**
+ * The most offsets that one block can span. An entry stores its offset relative to the block's start, as an
+ * int32.
+ */
 const BLOCK_OFFSETS_MAX = 2 ** 31 - 1
-/** Keeps one search to a fraction of a millisecond. */
+/** The most blocks that one call of `skip` searches. This keeps the call to a fraction of a millisecond. */
 const SEARCHED_BLOCKS_MAX = 16
 
-/** Its records have the epoch of `end`. */
+/** The index of one range of offsets. All records in the range have the leader epoch `end.epoch`. */
 interface Block {
   readonly start: Position
   end: Position
   count: number
-  /** The hash of each key, and the distance of its offset from the start. */
+  /** Two numbers for each record: the hash of its key, and its offset relative to `start`. */
   entries: Int32Array
 }
 
@@ -35,14 +41,14 @@ export class KeyIndex {
   bytes = 0
   readonly #bytesMax: number
   readonly #blocks = new Map<LogGeneration, Block[]>()
-  /** Oldest first. */
+  /** The log generation of every block, oldest block first. This is the order of eviction. */
   readonly #generationByBlock = new Map<Block, LogGeneration>()
 
   constructor(bytesMax = BYTES_MAX) {
     this.#bytesMax = bytesMax
   }
 
-  /** Adds the parts of the run that no block has. */
+  /** Indexes the records of a chunk, except those that an existing block already covers. */
   add(generation: LogGeneration, chunk: RecordChunk): void {
     if (chunk.end.offset - chunk.start.offset > BLOCK_OFFSETS_MAX) return
     const blocks = this.#blocks.get(generation) ?? []
@@ -76,9 +82,12 @@ export class KeyIndex {
   }
 
   /**
-   * A later position up to which no record has one of the keys. Null if the next record may have one, or is not indexed.
+   * Finds how far a stream can skip from `from` without missing a record that has one of its keys.
    *
-   * @param isVerified - As for `isContinuedBy`.
+   * @param isVerified - True if a read of the log has just confirmed `from`. Otherwise its leader epoch must
+   *   match the index.
+   * @returns The position to continue at. Null if the next record may have one of the keys, or is not
+   *   indexed.
    */
   skip(
     generation: LogGeneration,
@@ -101,7 +110,7 @@ export class KeyIndex {
     return position === from ? null : position
   }
 
-  /** The first position from which everything up to `end` is indexed. */
+  /** Returns the earliest position from which all records up to `end` are indexed. */
   findStart(generation: LogGeneration, end: Position): Position {
     const blocks = this.#blocks.get(generation) ?? []
     let start = end
@@ -133,14 +142,14 @@ export class KeyIndex {
   }
 }
 
-/** FNV-1a. */
+/** The 32-bit FNV-1a hash of a key. */
 export function hashOfKey(key: string): number {
   let hash = 0x811c9dc5 | 0
   for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193)
   return hash
 }
 
-/** Of the first block that ends after the offset. */
+/** Returns the index of the first block that ends after `offset`, by binary search. */
 function indexAfter(blocks: readonly Block[], offset: number): number {
   let [low, high] = [0, blocks.length]
   while (low < high) {
@@ -165,7 +174,8 @@ function findOffset(
   fromOffset: number,
   hashes: ReadonlySet<number>,
 ): number | null {
-  // Most streams have one key, and a comparison is ten times faster than the set.
+  // A single hash is compared directly. Most streams have one key, and a comparison is ten times faster than
+  // a lookup in the set.
   const [only] = hashes.size === 1 ? hashes : []
   for (let at = 0; at < 2 * count; at += 2) {
     const isMatch = only === undefined ? hashes.has(entries[at]!) : entries[at] === only

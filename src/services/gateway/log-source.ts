@@ -1,8 +1,10 @@
 /**
- * Reads committed records from this broker's replica while that is in sync, and otherwise from the leader.
+ * Fetches committed records for event streams. It reads this broker's replica while that replica is in sync,
+ * and otherwise reads from the leader.
  *
- * Invariant: only the leader reports a gap, and a truncation only after the metadata has confirmed that it still leads. A follower
- * or a replaced leader may just lack records that the stream got elsewhere.
+ * Invariant: deleted or truncated records (a `Gap`) are reported only if the leader's response shows them. A
+ * truncation also requires current metadata, which confirms that the broker is still the leader. A follower
+ * or a replaced leader may simply lack records that the client has received from another broker.
  */
 import { AssertionError } from '../../base/assert.ts'
 import { LATEST, listOffsets } from '../../broker/calls/leader-offsets.ts'
@@ -20,14 +22,21 @@ import { SharedQueries } from './waits.ts'
 
 /** The pause after a failed read. */
 export const RETRY_MS = 100
-/** Streams of a partition that stays unreadable for this long are ended, since another broker may be able to read it. */
+/**
+ * The streams of a partition are ended when it has been unreadable for this long. Their clients then
+ * reconnect, perhaps to a broker that can read the partition.
+ */
 export const UNREADABLE_MS = 15_000
 const READ_COMMITTED = 1
 const FETCH_BYTES = 256 * 1024
 const LOOKUP_MS = 2000
-/** A controller that has lost its quorum confirms its own old metadata until it resigns, which takes 3 s. */
+/**
+ * How long this broker's metadata may be stale although the controller has confirmed it. A controller that
+ * has lost its quorum keeps confirming its old metadata until it resigns, which takes 3 s.
+ */
 const STALE_CONTROLLER_MS = 5000
 
+/** Offsets that a stream cannot deliver. The stream continues at `to`. */
 export interface Gap {
   readonly reason: 'records-deleted' | 'log-truncated' | 'scan-limit'
   readonly to: Position
@@ -45,7 +54,12 @@ export class LogSource {
     this.#broker = broker
   }
 
-  /** Makes one read. @param onChunk - Resolves to false to discard the remaining runs. */
+  /**
+   * Fetches once from `from`, and passes the records to `onChunk` in chunks.
+   *
+   * @param onChunk - Resolves to false to discard the remaining chunks.
+   * @returns `read`, `failed`, or a `Gap` if the records at `from` were deleted or truncated.
+   */
   async read(
     topicPartition: TopicIdPartition,
     from: Position,
@@ -75,7 +89,10 @@ export class LogSource {
     }
   }
 
-  /** The log start offset, by the local replica and the last read. */
+  /**
+   * The highest known log start offset of the partition, from the local replica and from the last fetch
+   * response.
+   */
   startOffsetOf(topicPartition: TopicIdPartition): number {
     const replica = this.#broker.services.partitions.lookupReplica(
       topicPartition.topic,
@@ -87,18 +104,26 @@ export class LogSource {
     )
   }
 
-  /** The position of each partition at a time, `EARLIEST` or `LATEST`. Null if a leader does not respond. */
+  /**
+   * Looks up the position in each partition of a topic for a timestamp, `EARLIEST` or `LATEST`. Returns null
+   * if a leader does not respond.
+   */
   locate(topic: TopicImage, timestamp: number): Promise<Position[] | null> {
     const indexes = [...topic.partitions.keys()]
     return this.#lookups.run(`${topic.id} ${indexes.length} ${timestamp}`, async () => {
-      // The end comes first: a record that is written between the two lookups must not be skipped.
+      // A partition with no record at or after the timestamp starts at its end offset. The end offsets are
+      // looked up first, so that a record that is written between the two lookups is not skipped.
       const ends = timestamp < 0 ? [] : await this.listOffsets(topic.id, indexes, LATEST)
       const found = ends && (await this.listOffsets(topic.id, indexes, timestamp))
       return found?.map((position, index) => (position.offset < 0 ? ends![index]! : position)) ?? null
     })
   }
 
-  /** @returns Positions by partition index. */
+  /**
+   * Looks up the offsets of some partitions, as ListOffsets does.
+   *
+   * @returns The positions, indexed by partition. Null if the lookup failed for any partition.
+   */
   async listOffsets(
     topicId: string,
     indexes: readonly number[],
@@ -121,7 +146,11 @@ export class LogSource {
     return found.length === unknown.length ? positions : null
   }
 
-  /** What ListOffsets would respond here. Its handler leaves 4 kB in the old generation, as much as a stream takes. */
+  /**
+   * The partition's last stable offset if this broker is certainly its leader, and otherwise null. This
+   * avoids the ListOffsets handler, which leaves 4 kB of garbage in V8's old generation. That is as much
+   * memory as a whole stream needs.
+   */
   #findLocalEnd(topic: string, index: number): Position | null {
     const { services } = this.#broker
     const partition = services.partitions.lookup(topic, index)
@@ -130,7 +159,10 @@ export class LogSource {
     return { offset: partition.lastStableOffset, epoch: partition.leaderEpoch, isExact: false }
   }
 
-  /** Whether the position has an epoch that is unknown here, and this broker may yet learn of it. */
+  /**
+   * Whether the position may come from a newer leader that this broker's metadata does not show yet. That is
+   * assumed for up to `STALE_CONTROLLER_MS` if the position's leader epoch is above the partition's.
+   */
   #mayBeFromNewerLeader({ topicId, partition }: TopicIdPartition, from: Position): boolean {
     const { clock, image } = this.#broker.services
     const leaderEpoch = image().topicsById.get(topicId)?.partitions[partition]?.leaderEpoch ?? Infinity
@@ -167,7 +199,8 @@ export class LogSource {
         partitionMaxBytes: FETCH_BYTES,
       },
     ]
-    // A follower serves a fetch that names any rack.
+    // A follower serves a consumer's fetch only if the fetch names a rack. Any rack will do, so a local fetch
+    // sends a space.
     const request = {
       maxWaitMs,
       minBytes: 1,
@@ -187,10 +220,11 @@ export class LogSource {
     if (found.errorCode !== 0) return null
     this.#startOffsets.set(topicPartition, logStartOffset)
     const { epoch, endOffset } = found.divergingEpoch
-    // The copy keeps no larger buffer alive.
+    // Copy the records, so that they do not keep the response's larger buffer in memory.
     if (endOffset < 0)
       return { bytes: new Uint8Array(found.records ?? []), aborted: found.abortedTransactions ?? [] }
-    // An epoch in which nothing was written is unknown to later leaders.
+    // An inexact position may name a leader epoch in which nothing was written, and later leaders do not know
+    // such an epoch. That is no truncation, so fetch again with the epoch that the response names.
     if (!from.isExact && endOffset >= from.offset)
       return this.#fetch(topicPartition, { ...from, epoch }, maxWaitMs, isLocal)
     return gap('log-truncated', Math.min(endOffset, from.offset), epoch)

@@ -1,18 +1,28 @@
 /**
- * Writes what is queued for event streams: once for each socket and pass, and for a few milliseconds in each turn. Data plane.
+ * Writes the queued events of all streams to their sockets. Everything that one stream has queued goes out in
+ * one write. Writing takes at most a few milliseconds in each turn of the event loop. Data plane.
  *
- * Invariant: a pass never waits for a socket, so a slow page delays no other.
+ * Invariant: the outbox never waits for a socket, so a slow client does not delay other clients.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Clock } from '../../env/index.ts'
 import { nextTurn } from './waits.ts'
 
 const TURN_MS = 4
-/** Reading the clock for each socket would cost a hundredth of a write. */
+/**
+ * The number of socket writes between two readings of the clock. Reading the clock for every write would add
+ * a hundredth to its cost.
+ */
 const WRITES_PER_CHECK = 16
-/** Over all sockets that do not take more. */
+/**
+ * The limit on the unsent bytes of all blocked sockets together. A socket is blocked while its send buffer is
+ * full.
+ */
 const BLOCKED_BYTES_MAX = 256 * 1024 * 1024
-/** Beyond that limit a socket keeps its bytes for this long. Otherwise pages could evict each other before any has read a large record. */
+/**
+ * When `BLOCKED_BYTES_MAX` is exceeded, the streams that have been blocked for at least this long are aborted
+ * first. Without a minimum age, clients could evict each other before any of them has read a large record.
+ */
 const EVICTION_AGE_MS = 2000
 
 interface Flushable {
@@ -23,7 +33,10 @@ interface BlockedStream {
   abort(): void
 }
 
-/** A buffer that sockets share, or the size of one socket's copy. */
+/**
+ * Bytes that a blocked socket has not sent. It is either a buffer that several sockets share, which counts
+ * once, or just the size of one socket's own copy.
+ */
 interface UnsentBuffer {
   readonly length: number
 }
@@ -33,7 +46,7 @@ export class Outbox {
   readonly #clock: Clock
   readonly #onDefect: (error: Error) => void
   readonly #queue = new Deque<Flushable>()
-  /** Oldest first. */
+  /** The streams whose socket is blocked, in the order in which they became blocked. */
   readonly #blocked = new Map<BlockedStream, { readonly sinceMs: number; readonly unsent: UnsentBuffer[] }>()
   readonly #holderCounts = new Map<UnsentBuffer, number>()
   #isRunning = false
@@ -48,7 +61,10 @@ export class Outbox {
     if (!this.#isRunning) this.#run().catch(this.#onDefect)
   }
 
-  /** Resolves, in a later turn, when all that is queued now has been written. */
+  /**
+   * Resolves in a later turn of the event loop, when everything that is queued now has been written to the
+   * sockets.
+   */
   flushed(): Promise<void> {
     return new Promise((flush) => this.add({ flush }))
   }

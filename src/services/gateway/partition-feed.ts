@@ -1,10 +1,14 @@
 /**
- * The one reader of a partition on this broker, and what is known about the partition without another read. Data plane.
+ * A feed: the single reader that follows the end of one partition for all event streams on this broker. It
+ * also keeps recent records in memory, so that a lagging stream can often catch up without reading the log.
+ * Data plane.
  *
  * Invariants:
- * - `position` moves in the turn in which the audience gets the run, so it is also the position of every live stream.
- * - The recent runs are contiguous, and end at `position`.
- * - Only runs below `position` are indexed or cached. A truncation there is a gap for the feed, which then starts a new history.
+ * - `position` advances in the same turn of the event loop in which the listener gets a chunk of records. It
+ *   is therefore also the position of every live stream.
+ * - The recent chunks are contiguous, and end at `position`.
+ * - Only chunks below `position` are indexed or cached. The feed's next fetch detects any truncation of those
+ *   offsets. The feed then starts a new log generation, which invalidates the indexed and cached chunks.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
@@ -20,7 +24,10 @@ import { containsPosition } from './record-chunks.ts'
 import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 import { Signal } from './waits.ts'
 
-/** Also how long it can take to leave a replica that has dropped out of sync. */
+/**
+ * The maximum wait of the feed's fetch. It is also the longest time that the feed keeps reading from a local
+ * replica that has left the ISR.
+ */
 export const POLL_MS = 2000
 const RECENT_CHUNKS_MAX = 1024
 
@@ -30,23 +37,24 @@ export interface FeedPorts {
   readonly outbox: Outbox
   readonly index: KeyIndex
   readonly cache: ChunkCache
-  /** For one feed. */
+  /** The memory limit for the recent chunks of one feed. */
   readonly recentBytesMax: () => number
   readonly onDefect: (error: Error) => void
 }
 
+/** Receives a feed's new records and failures. `TopicFeed` implements it. */
 export interface FeedListener {
   publish(feed: PartitionFeed, chunk: RecordChunk): void
-  /** The feed is about to jump. */
+  /** Called before the feed moves its position because records were deleted or truncated. */
   onGap(feed: PartitionFeed): void
   onUnreadable(feed: PartitionFeed): void
 }
 
 export class PartitionFeed {
   readonly topicPartition: TopicIdPartition
-  /** After each read, and when the feed closes. */
+  /** Notified after each fetch of the feed, and when the feed closes. */
   readonly polled = new Signal()
-  /** Null until the end of the partition is known. */
+  /** The position of the feed's next fetch. Null until the partition's end offset has been looked up. */
   position: Position | null = null
   isClosed = false
   readonly #ports: FeedPorts
@@ -62,7 +70,13 @@ export class PartitionFeed {
     this.#follow().catch(ports.onDefect)
   }
 
-  /** What follows a position: a run in memory, nothing (`live`), or null if only the log can tell. @param isVerified - As for `isContinuedBy`. */
+  /**
+   * Finds the records that follow a position, without reading the log.
+   *
+   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
+   *   must match.
+   * @returns A chunk from memory, `live` if the position is the feed's own, or null if the log must be read.
+   */
   findNext(position: Position, isVerified: boolean): RecordChunk | 'live' | null {
     const { offset, epoch } = position
     if (offset === this.position?.offset) return isVerified || epoch === this.position.epoch ? 'live' : null
@@ -72,19 +86,30 @@ export class PartitionFeed {
     return this.#ports.cache.find(this.#generation, position, isVerified)
   }
 
-  /** As `KeyIndex.skip`. */
+  /**
+   * Uses the key index to skip records that have none of the keys in `hashes`. Returns the position to
+   * continue at, or null if nothing can be skipped. See `KeyIndex.skip`.
+   */
   skipOtherKeys(position: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
     return this.#isDeleted(position)
       ? null
       : this.#ports.index.skip(this.#generation, position, isVerified, hashes)
   }
 
-  /** From here on, a search for a key needs no scan. Call once `position` is known. */
+  /**
+   * Returns the earliest position from which the key index covers all records up to the feed's position. Call
+   * it only when `position` is not null.
+   */
   findIndexStart(): Position {
     return this.#ports.index.findStart(this.#generation, this.position!)
   }
 
-  /** Call before a stream reads the log. @returns What keeps each of its runs for the other streams. */
+  /**
+   * Call this before a lagging stream reads the log.
+   *
+   * @returns A function that adds a chunk from that read to the key index and the cache, for other streams to
+   *   use. The function ignores a chunk that a truncation may have made stale.
+   */
   beginRead(): (chunk: RecordChunk) => void {
     const { index, cache, clock } = this.#ports
     const [generation, endOffset] = [this.#generation, this.position?.offset ?? 0]
@@ -127,7 +152,8 @@ export class PartitionFeed {
       this.#publish(chunk),
     )
     if (typeof result === 'string' || this.isClosed) return result === 'read'
-    // Each stream then finds the gap by itself, as after a reconnection.
+    // The records at the feed's position were deleted or truncated. All streams fall behind, and each then
+    // detects the gap with its own read, as it would after a reconnection.
     this.#listener.onGap(this)
     this.#trim(-1)
     this.#endGeneration()
@@ -152,7 +178,10 @@ export class PartitionFeed {
     this.#generation = Symbol()
   }
 
-  /** Deleted records must be neither served nor skipped from memory. */
+  /**
+   * Whether the position is below the log start offset. The client must then get a `reset` event, so the
+   * chunks and the key index in memory must not be used.
+   */
   #isDeleted({ offset }: Position): boolean {
     return offset < this.#ports.source.startOffsetOf(this.topicPartition)
   }

@@ -1,4 +1,4 @@
-/** Reads the records of a POST, in the format that its `Intake` names. */
+/** Parses the body of a POST into records, in the format that its `ProduceOptions` specify. */
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpRequest } from '../../env/index.ts'
 import { NOT_BEFORE_HEADER, TIME_MS_MIN } from '../../records/not-before.ts'
@@ -18,11 +18,20 @@ import type { WebhookOptions } from './webhook.ts'
 
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200
-/** All that the binary format nests: the body, `records`, a record and its `headers`. */
+/**
+ * The nesting that the REST Proxy's binary format allows, as opening brackets: the body, its `records` array,
+ * a record, and the record's `headers`.
+ */
 const BINARY_OUTLINE = '{[{{'
-/** Of the query and the kept headers, which are copied into every record, times the number of records. */
+/**
+ * The limit on the bytes that a request adds to its records by copying. The query parameters and the stored
+ * HTTP headers are copied into every record, so their size counts once for each record.
+ */
 const COPIED_BYTES_MAX = 2 * 1024 * 1024
-/** Leaves space for the record's index in an ID. */
+/**
+ * A valid Idempotency-Key. The limit of 250 characters leaves space to append the record's index to its
+ * deduplication ID.
+ */
 const IDEMPOTENCY_KEY = /^[ -~]{1,250}$/
 const FIELDS = ['key', 'value', 'partition', 'headers', 'notBefore']
 const SCHEMA_FIELDS = ['key_schema', 'key_schema_id', 'value_schema', 'value_schema_id']
@@ -32,19 +41,31 @@ export interface PostedRecord {
   readonly value: Uint8Array | null
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
-  /** Chooses the partition if there is no key. A request's ID keeps its records together, and so in order. */
+  /**
+   * The bytes that are hashed to choose the partition if the record has no key: the request's deduplication
+   * ID, or else the record's. The request's ID puts all its records in one partition, which keeps them in
+   * order.
+   */
   readonly partitioningKey: Uint8Array | null
-  /** The index of an earlier record of the request with the same `idField`. */
+  /**
+   * The index of an earlier record in the same request that has the same ID from `idField`. Null if there is
+   * none.
+   */
   readonly duplicateOf: number | null
 }
 
 export interface Body {
   readonly sent: Uint8Array
-  /** Decompressed, if the intake needs that. */
+  /** The body after decompression. It equals `sent` if no decompression was needed. */
   readonly content: Uint8Array
 }
 
-/** @param partitionText - From the path. @throws {GatewayError} */
+/**
+ * Parses a request body into records, and adds the key and the headers that the URL specifies.
+ *
+ * @param partitionText - The partition in the URL's path, if the path has one.
+ * @throws {GatewayError} If the body or a parameter is invalid.
+ */
 export function parseRecords(
   request: HttpRequest,
   options: ProduceOptions,
@@ -90,7 +111,8 @@ export function parseRecords(
       indexById.set(idText(id), duplicateOf ?? index)
       headers.push({ key: DEDUPLICATION_ID_HEADER, value: id })
     } else if (requestId !== null) {
-      // No HTTP header has a line feed, so these IDs differ from those of every other request.
+      // Each record after the first gets the request's ID, a line feed and its index. An HTTP header cannot
+      // contain a line feed, so the result never equals the ID of another request.
       const value = index === 0 ? requestId : joinBytes([requestId, toBytes(`\n${index}`)])
       headers.push({ key: DEDUPLICATION_ID_HEADER, value })
     }
@@ -107,9 +129,11 @@ export function parseRecords(
 }
 
 /**
- * For a handshake, which has no records: checks what the URL would give each of them.
+ * Validates the URL parameters that apply to every record. A webhook handshake needs this separately, because
+ * it has no records to parse.
  *
- * @returns The partition that the URL names. @throws {GatewayError}
+ * @returns The partition that the URL specifies, or null.
+ * @throws {GatewayError} If a parameter is invalid.
  */
 export function checkRecordParameters(
   query: URLSearchParams,
@@ -120,7 +144,10 @@ export function checkRecordParameters(
   return parsePartition(partitionText ?? query.get('partition'))
 }
 
-/** Null if there is none, or each record has its own. The URL's choice comes before `Idempotency-Key`. */
+/**
+ * The deduplication ID of the whole request. The headers that `idHeader` names take precedence over
+ * `Idempotency-Key`. Null if the request has no ID, or if `idField` gives each record its own.
+ */
 function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Array | null {
   if (webhook.idFields.length > 0) return null
   if (webhook.idHeaders.length > 0) return deduplicationIdOf(webhook, request, null)
@@ -132,7 +159,8 @@ function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Ar
 
 function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[] {
   const text = textOf(body)
-  // Only embedded JSON is serialized again, and must then keep every digit.
+  // The `json` format serializes its keys and values again, so its numbers must be parsed without losing
+  // digits. The `binary` format can use `JSON.parse`.
   const json = readJson(() =>
     format === 'json' ? parseExactly(text) : JSON.parse(outlinedJson(text, BINARY_OUTLINE)),
   )
@@ -144,7 +172,10 @@ function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[]
   return entries
 }
 
-/** The value of each record, and the fields in which `idField` looks. */
+/**
+ * Splits the body into record values. Each value comes with its parsed fields, in which `idField` looks up
+ * the deduplication ID.
+ */
 function valuesOf(
   { format, type, webhook, event, keepsEncoding }: ProduceOptions,
   { sent, content }: Body,
@@ -157,12 +188,13 @@ function valuesOf(
       fields: needsFields ? parseFields(text, webhook, `event ${index + 1}`) : undefined,
     }))
   if (format === 'raw') {
-    // A CloudEvent without data has no value.
+    // A CloudEvent without data becomes a record with a null value.
     const bytes = event?.isBinary === true && content.length === 0 ? null : keepsEncoding ? sent : content
     if (!needsFields) return [{ bytes }]
     if (type.startsWith('multipart/')) throw badRequest('idField cannot read a multipart body. Use idHeader')
     const text = textOf(content).replace(/^\uFEFF/, '')
-    // Some senders label JSON as a form. No form starts with a brace, which it would encode.
+    // Some senders label JSON as form data. A real form never starts with a brace, because it would
+    // percent-encode it.
     const isForm = type === 'application/x-www-form-urlencoded' && !text.startsWith('{')
     return [
       { bytes, fields: isForm ? Object.fromEntries(new URLSearchParams(text)) : parseFields(text, webhook) },
@@ -178,7 +210,7 @@ function valuesOf(
   )
 }
 
-/** The text of each event, as it was sent. CloudEvents allows an empty batch. */
+/** Splits a CloudEvents batch into the original text of each event. CloudEvents allows an empty batch. */
 function splitBatch(text: string): string[] {
   const malformed = (): GatewayError => invalid(`a batch must be an array of at most ${RECORDS_MAX} objects`)
   if (!text.trimStart().startsWith('[')) throw malformed()
@@ -202,7 +234,7 @@ function textOf(body: Uint8Array): string {
   return text
 }
 
-/** Checks the text, and builds only the levels that `idField` can reach. */
+/** Validates JSON text, and parses it only as deep as the paths in `idField` reach. */
 function parseFields(text: string, { idFields }: WebhookOptions, what?: string): unknown {
   const depth = Math.max(0, ...idFields.map((path) => path.split('.').length))
   return readJson(() => (depth === 0 ? scanJson(text) : parseExactly(shallowJson(text, depth))), what)
@@ -225,7 +257,7 @@ function readJson(read: () => unknown, what = 'the body'): unknown {
 function encode(value: unknown, format: BodyFormat, at: string): Uint8Array | null {
   if (value === undefined || value === null) return null
   if (format === 'json') return toBytes(stringifyJson(value))
-  // `atob` skips spaces, and would turn a sentence into garbage.
+  // Reject spaces, because `atob` ignores them and would decode a plain sentence to garbage.
   if (typeof value !== 'string' || value.includes(' ')) throw invalid(`${at} must be a base64 string`)
   try {
     const text = atob(value)

@@ -1,4 +1,7 @@
-/** Decides from the URL and the headers of a POST how its body becomes records, before the body is read. */
+/**
+ * Parses the URL and the headers of a POST into the options that determine how its body becomes records. This
+ * happens before the body is read.
+ */
 import type { HttpRequest } from '../../env/index.ts'
 import { BATCHED_EVENT, findCloudEvent } from './cloud-event.ts'
 import type { CloudEvent } from './cloud-event.ts'
@@ -8,8 +11,12 @@ import { parseWebhook } from './webhook.ts'
 import type { WebhookOptions } from './webhook.ts'
 
 /**
- * `json` and `binary` are the REST Proxy's. `plain` is one JSON value, `lines` one on each line, `batch` an array of CloudEvents,
- * and `raw` any bytes.
+ * The format of a request body:
+ * - `json` and `binary`: the formats of the Confluent REST Proxy, with an array of records.
+ * - `plain`: one JSON value.
+ * - `lines`: one JSON value on each line.
+ * - `batch`: a JSON array of CloudEvents.
+ * - `raw`: any bytes, stored as one record.
  */
 export type BodyFormat = 'plain' | 'lines' | 'batch' | 'raw' | 'json' | 'binary'
 
@@ -18,15 +25,22 @@ export interface ProduceOptions {
   readonly query: URLSearchParams
   readonly webhook: WebhookOptions
   readonly event: CloudEvent | null
-  /** Without its parameters, in lower case. */
+  /** The media type from Content-Type, in lower case and without parameters. */
   readonly type: string
-  /** The body is gzip, and its content is needed: as the value, or for the ID. */
+  /**
+   * Whether the body must be decompressed with gzip, either to store its content or to read the deduplication
+   * ID from it.
+   */
   readonly needsDecompression: boolean
-  /** The value is the body as it was sent, compressed or not. */
+  /** Whether the record's value is the body exactly as it was sent, even if it is compressed. */
   readonly keepsEncoding: boolean
 }
 
-/** @throws {GatewayError} */
+/**
+ * Parses the query parameters and headers of a POST.
+ *
+ * @throws {GatewayError} If they are invalid or contradict each other.
+ */
 export function parseProduceOptions(request: HttpRequest): ProduceOptions {
   const { headers } = request
   const { query, webhook } = parseUrl(request)
@@ -59,10 +73,15 @@ export function parseProduceOptions(request: HttpRequest): ProduceOptions {
   return { format, query, webhook, event, type, needsDecompression, keepsEncoding }
 }
 
-/** @throws {GatewayError} */
+/**
+ * Parses the query string of a produce URL.
+ *
+ * @throws {GatewayError} If a parameter is unknown or invalid.
+ */
 export function parseUrl(request: HttpRequest): Pick<ProduceOptions, 'query' | 'webhook'> {
   const query = parseQuery(
-    // Twilio appends this to the URL. A worker can compute it from the body.
+    // Ignore the `bodySHA256` parameter that Twilio appends to the URL. A consumer can compute the hash from
+    // the record's value.
     (request.query ?? '').replace(/&bodySHA256=[\da-f]{64}$/, ''),
     ['key', 'partition', 'notBefore', 'body', 'handshake'],
     ['header', 'keep', 'idHeader', 'idField'],
@@ -72,7 +91,10 @@ export function parseUrl(request: HttpRequest): Pick<ProduceOptions, 'query' | '
   return { query, webhook }
 }
 
-/** A form cannot send any of these types, so only a URL that asks for it takes one. */
+/**
+ * Maps a media type to a body format. An HTML form cannot send any of these types, so a form's body is
+ * accepted only if the URL has `body=raw`.
+ */
 function formatOf(type: string): BodyFormat {
   if (/^application\/vnd\.kafka\.json\.v[12]\+json$/.test(type)) return 'json'
   if (/^application\/vnd\.kafka(\.binary)?\.v[12]\+json$/.test(type)) return 'binary'

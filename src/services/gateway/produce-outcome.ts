@@ -1,7 +1,8 @@
 /**
- * What became of a posted record, and the HTTP response for all of them.
+ * The outcome of each record of a POST, and the HTTP response that reports all outcomes.
  *
- * Invariant: after any status but 200, 207 and 504, no record of the request is in the log or can still reach it.
+ * Invariant: if the status is not 200, 207 or 504, no record of the request is in the log, and none can be
+ * appended later.
  */
 import type { PartitionResponse } from '../../broker/produce/pending-produce.ts'
 import { errorByCode } from '../../protocol/errors.ts'
@@ -23,7 +24,10 @@ const UNCERTAIN: readonly ErrorName[] = [
   'KAFKA_STORAGE_ERROR',
   'UNKNOWN_SERVER_ERROR',
 ]
-/** A leader returns these before an append and after it. Only afterwards does the response have a log start offset. */
+/**
+ * Errors that a leader can return both before and after it has appended the batch. The response has a log
+ * start offset only if the batch was appended, and the outcome is then unknown.
+ */
 const UNCERTAIN_AFTER_APPEND: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'UNKNOWN_TOPIC_OR_PARTITION']
 const CODES: Partial<Record<ErrorName, number>> = {
   TOPIC_AUTHORIZATION_FAILED: 40301,
@@ -48,11 +52,16 @@ export function unknownOutcome(cause: string): GatewayError {
   )
 }
 
-/** @param allowsPartialSuccess - False for a sender that may take a 207 for a success, and so would not repeat the failed records. */
+/**
+ * Builds the HTTP response from the outcomes of all records.
+ *
+ * @param allowsPartialSuccess - False replaces status 207 with 504. A webhook sender may treat 207 as a
+ *   success, and would then not resend the failed records.
+ */
 export function replyOf(outcomes: readonly Outcome[], allowsPartialSuccess: boolean): Reply {
   const offsets = outcomes.map((outcome) =>
     outcome instanceof GatewayError
-      ? // The REST Proxy's codes: 2 is retriable, 1 is not.
+      ? // `error_code` is as in the REST Proxy: 2 is retriable, 1 is not.
         {
           partition: null,
           offset: null,

@@ -1,4 +1,7 @@
-/** Splits fetched batches into runs of committed records, the unit in which streams get them. Data plane. */
+/**
+ * Splits fetched record batches into chunks of committed records. A chunk is the unit in which the gateway
+ * sends, caches and indexes records. Data plane.
+ */
 import {
   attributesAt,
   isControl,
@@ -15,10 +18,13 @@ import type { Position } from './event-id.ts'
 import { RecordEvent } from './record-event.ts'
 import type { TopicIdPartition } from './record-event.ts'
 
-/** A run ends with the record that takes it to this size. */
+/** The target size of a chunk. A chunk ends with the record that makes it reach this size. */
 const CHUNK_BYTES = 32 * 1024
 
-/** All committed records from `start` to `end`. They have the epoch of `end`. */
+/**
+ * All committed records of one partition from `start` up to `end`. They all have the leader epoch
+ * `end.epoch`.
+ */
 export interface RecordChunk {
   readonly start: Position
   readonly end: Position
@@ -26,7 +32,11 @@ export interface RecordChunk {
   readonly size: number
 }
 
-/** The identity of a partition's log between two gaps of its feed. What was read under another may have been truncated. */
+/**
+ * A token for one version of a partition's log. A `PartitionFeed` creates a new token whenever it finds that
+ * the records at its position were deleted or truncated. Records that were read under an older token may no
+ * longer be in the log.
+ */
 export type LogGeneration = symbol
 
 export interface FetchedRecords {
@@ -35,9 +45,10 @@ export interface FetchedRecords {
 }
 
 /**
- * Whether the records after a position are in this range.
+ * Whether a range of records contains the next record at a position.
  *
- * @param isVerified - The log has just confirmed the position. Otherwise its epoch must match, since it may precede a truncation.
+ * @param isVerified - True if a read of the log has just confirmed the position. Otherwise the position's
+ *   leader epoch must match the range's, because the position may date from before a truncation.
  */
 export function containsPosition(
   { start, end }: Pick<RecordChunk, 'start' | 'end'>,
@@ -48,7 +59,12 @@ export function containsPosition(
   return isVerified || epoch === (offset === start.offset ? start : end).epoch
 }
 
-/** Decompresses one batch at a time. @throws {RecordError} */
+/**
+ * Yields the committed records of a fetch response in chunks, without control batches and aborted
+ * transactions. Only one batch is decompressed at a time.
+ *
+ * @throws {RecordError} If a batch cannot be decoded.
+ */
 export async function* chunksOf(
   topicPartition: TopicIdPartition,
   from: Position,

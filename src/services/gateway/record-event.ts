@@ -1,23 +1,32 @@
 /**
- * A record as a server-sent event, formatted at most once. Data plane.
+ * Formats a Kafka record as a server-sent event. Each record is formatted at most once, however many streams
+ * send it. Data plane.
  *
- * Invariant: data is one line of JSON, which escapes CR and LF, so a record cannot add a field or an event.
+ * Invariant: the event's data is one line of JSON, in which CR and LF are escaped. A record's content
+ * therefore cannot inject a field or an event into the stream.
  */
 import type { RecordView } from '../../records/record-reader.ts'
 
-/** A compressed batch can hold a record of 100 MiB, which JSON would make up to six times as large. */
+/**
+ * The size above which a record is replaced by a `reset` event. A compressed batch can hold a record of 100
+ * MiB, and JSON escaping would make it up to six times as large.
+ */
 const RECORD_BYTES_MAX = 4 * 1024 * 1024
-/** Charged for a record and for each header, beside their bytes. */
+/** The overhead that is added to the size of each record and of each header. */
 const ITEM_BYTES = 100
-/** A multiple of 3 that fits an argument list. */
+/**
+ * The number of bytes that are encoded to base64 at a time. It is a multiple of 3, so that no padding appears
+ * between slices, and small enough to pass as function arguments.
+ */
 const BASE64_SLICE_BYTES = 6144
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 
 /**
- * The REST Proxy's JSON format stores a string key with its quotes. With this header, streams see the string. Without it they must
- * not: `"bob"` could be the key of another user than `bob`.
+ * The record header that marks a key as a JSON string. The REST Proxy's JSON format stores a string key with
+ * its quotes, and streams remove the quotes if the record has this header. Without the header the quotes must
+ * stay, because the keys `"bob"` and `bob` could belong to different users.
  */
 export const JSON_KEY_HEADER = { key: 'millrace-key-format', value: new TextEncoder().encode('json') }
 
@@ -29,7 +38,7 @@ export interface TopicIdPartition {
 
 export class RecordEvent {
   readonly offset: number
-  /** Null if it is absent or not UTF-8. */
+  /** The record's key as text. Null if the record has no key, or the key is not UTF-8. */
   readonly key: string | null
   readonly size: number
   readonly #topicPartition: TopicIdPartition
@@ -48,12 +57,12 @@ export class RecordEvent {
     return this.size > RECORD_BYTES_MAX
   }
 
-  /** What its bytes keep in memory. */
+  /** The underlying buffer that this record keeps in memory. */
   get buffer(): ArrayBufferLike | undefined {
     return (this.#record.value ?? this.#record.key)?.buffer
   }
 
-  /** All that follows the line of the ID. */
+  /** The text of the event, without its `id:` line. */
   get text(): string {
     return (this.#text ??= this.#format())
   }
@@ -92,11 +101,12 @@ export function formatNotice(type: NoticeType, data: object): string {
   return `event: ${type}\ndata: ${JSON.stringify(data)}\n\n`
 }
 
-/** Null unless the bytes are valid UTF-8. */
+/** Decodes UTF-8. Returns null if the bytes are not valid UTF-8. */
 export function findText(bytes: Uint8Array): string | null {
   const text = decoder.decode(bytes)
   if (!text.includes('\ufffd')) return text
-  // An exception is slow, and without this byte the replacement character cannot be the writer's own.
+  // The text has U+FFFD, which either replaces invalid bytes or was in the input. Its UTF-8 encoding starts
+  // with 0xEF, so input without that byte is invalid. This check avoids the strict decoder's slow exception.
   if (!bytes.includes(0xef)) return null
   try {
     return strictDecoder.decode(bytes)

@@ -1,9 +1,12 @@
-/** Checks of the values that produce requests and event streams have in common. */
+/** Parsing and validation of the request values that both produce requests and event streams use. */
 import { badRequest } from './gateway-error.ts'
 
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/
 
-/** A misspelled `key` would otherwise select every record. */
+/**
+ * Parses a query string, and rejects unknown or wrongly repeated parameters. If unknown parameters were
+ * ignored, a misspelled `key` would subscribe a stream to every record.
+ */
 export function parseQuery(
   text: string,
   single: readonly string[],
@@ -23,7 +26,7 @@ export function parseQuery(
   return query
 }
 
-/** @returns Milliseconds since the Unix epoch. */
+/** Parses a time that is given in milliseconds or in ISO 8601. Returns milliseconds since the Unix epoch. */
 export function parseTime(name: string, value: unknown, alternatives = ''): number {
   const text = typeof value === 'string' || typeof value === 'number' ? String(value) : ''
   const ms = /^\d{1,15}$/.test(text) ? Number(text) : isIsoTime(text) ? Date.parse(text) : NaN
@@ -33,12 +36,15 @@ export function parseTime(name: string, value: unknown, alternatives = ''): numb
   )
 }
 
-/** `Date.parse` takes February 30 for a day in March. */
+/**
+ * Whether the text is an ISO 8601 time on a day that exists. `Date.parse` alone would accept February 30 as a
+ * day in March.
+ */
 function isIsoTime(text: string): boolean {
   return ISO_TIME.test(text) && new Date(text.slice(0, 10)).getUTCDate() === Number(text.slice(8, 10))
 }
 
-/** The bytes of an HTTP header's value, which arrives with one character for each. */
+/** Converts an HTTP header value back to its bytes. The HTTP server delivers each byte as one character. */
 export function headerBytes(value: string): Uint8Array {
   return Uint8Array.from(value, (character) => character.charCodeAt(0))
 }

@@ -1,8 +1,10 @@
 /**
- * Checks JSON without building its values. It accepts exactly what `JSON.parse` accepts, at any depth.
+ * Validates JSON text without building its values. It accepts exactly what `JSON.parse` accepts, at any
+ * depth.
  *
- * `JSON.parse` allocates an array for every two bytes of `[[[…]]]`, and 1 kB of gzip holds half a million of those. A limit on the depth
- * would reject valid bodies. This takes one step for each token, and one byte for each level.
+ * `JSON.parse` allocates an array for every two bytes of `[[[…]]]`, and 1 kB of gzip can hold half a million
+ * such arrays. A limit on the depth would reject valid bodies. This scanner needs only one step for each
+ * token, and one byte for each level of nesting.
  *
  * @see RFC 8259
  */
@@ -23,16 +25,19 @@ const CLOSE_OBJECT = 0x7d
 const NO_LEVEL = -1
 
 /**
- * @param selects - Asked at the start of each value outside a selected one. `depth` arrays and objects are around it.
- * @param onValue - Called with the range of each selected value.
- * @throws {SyntaxError} Its message quotes nothing of the text.
+ * Validates JSON text, and reports where the selected values are.
+ *
+ * @param selects - Called at the start of each value that is not inside a selected value. Returns whether to
+ *   select the value. `depth` is the number of arrays and objects around it.
+ * @param onValue - Called with the start and end position of each selected value.
+ * @throws {SyntaxError} If the text is not JSON. The message quotes nothing from the text.
  */
 export function scanJson(
   text: string,
   selects: (depth: number, start: number) => boolean = () => true,
   onValue?: (start: number, end: number) => void,
 ): void {
-  /** The closing bracket of each open level. */
+  /** A stack with the expected closing bracket of each open array or object. */
   let closers = new Uint8Array(32)
   let level = 0
   let selectedLevel = NO_LEVEL
@@ -56,7 +61,7 @@ export function scanJson(
       position++
     } else position = first === QUOTE ? skipString(text, position) : skipScalar(text, position)
 
-    // A value has ended, and with each closing bracket another one does.
+    // A value has just ended. Each closing bracket that follows ends an enclosing array or object too.
     for (;;) {
       if (level === selectedLevel) {
         selectedLevel = NO_LEVEL
@@ -76,16 +81,22 @@ export function scanJson(
   }
 }
 
-/** The text with `null` for each array or object that has `depth` others around it, and so is cheap to parse. @throws {SyntaxError} */
+/**
+ * Replaces each array or object that is nested inside `depth` others with `null`. The resulting text is cheap
+ * to parse.
+ *
+ * @throws {SyntaxError} If the text is not JSON.
+ */
 export function shallowJson(text: string, depth: number): string {
   return replaceContainers(text, 'null', (level) => level === depth)
 }
 
 /**
- * The text with `false` for each array or object that does not fit the outline. Unlike `null`, that cannot pass for an absent value.
+ * Replaces each array or object that does not match the expected nesting with `false`. Unlike `null`, `false`
+ * cannot be mistaken for an absent value.
  *
- * @param outline - The opening bracket of each level, such as `{[` for an object of arrays.
- * @throws {SyntaxError}
+ * @param outline - The expected opening bracket at each level, such as `{[` for an object of arrays.
+ * @throws {SyntaxError} If the text is not JSON.
  */
 export function outlinedJson(text: string, outline: string): string {
   return replaceContainers(
@@ -126,7 +137,7 @@ function skipSpace(text: string, start: number): number {
   return position
 }
 
-/** Also skips the colon. */
+/** Skips the name of an object member, and the colon after it. */
 function skipName(text: string, start: number): number {
   if (text.charCodeAt(start) !== QUOTE) throw expected('a name in quotes', start)
   const position = skipSpace(text, skipString(text, start))
@@ -134,7 +145,10 @@ function skipName(text: string, start: number): number {
   return skipSpace(text, position + 1)
 }
 
-/** One pattern for the whole string would take stack for each escape. */
+/**
+ * Skips a string, one escape sequence at a time. A single regular expression for the whole string would use
+ * stack space for each escape.
+ */
 function skipString(text: string, start: number): number {
   for (let position = start + 1; ;) {
     position = skip(UNESCAPED, text, position, 'text')
@@ -143,7 +157,10 @@ function skipString(text: string, start: number): number {
   }
 }
 
-/** A call of the pattern costs more than the digits of a plain integer. */
+/**
+ * Skips a number, `true`, `false` or `null`. A plain integer is scanned in a loop, which is cheaper than
+ * calling the regular expression.
+ */
 function skipScalar(text: string, start: number): number {
   let position = start
   let code = text.charCodeAt(position)

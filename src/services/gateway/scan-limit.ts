@@ -1,25 +1,36 @@
 /**
- * Limits how many bytes of other keys one stream reads to catch up in one partition. At `http.gateway.scan.max.bytes` it leaves out the
- * middle, because a page needs its newest records most.
+ * Limits how much of one partition a stream with keys scans while it catches up. Only the bytes of records
+ * with other keys count. At `http.gateway.scan.max.bytes`, the stream skips ahead to the newest records,
+ * because a client needs those most.
  *
- * Invariant: each further allowance is half of the last, so a stream reads at most three times the limit, plus the reads in progress.
+ * Invariant: a stream scans at most three times the limit, plus the reads in progress. After the first skip,
+ * its allowance in this partition is the limit divided by the number of its partitions. Each later allowance
+ * is half of the previous one.
  */
 import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
 import type { PartitionFeed } from './partition-feed.ts'
 
 export class ScanLimit {
-  /** Since the last allowance began. */
+  /** The bytes of records with other keys that were scanned since the current allowance was granted. */
   scannedBytes = 0
   readonly #bytesMax: number
-  /** Null until the stream has reached the limit. */
+  /**
+   * The bytes that the stream may scan before it skips ahead again. Null until the stream first reaches the
+   * limit.
+   */
   #allowanceBytes: number | null = null
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
 
-  /** Call before each read. @param bytesPerOffset - The size of an offset in the last read. @returns Where to continue instead, or null. */
+  /**
+   * Decides whether the stream must skip ahead. Call it before each read of the log.
+   *
+   * @param bytesPerOffset - The average number of bytes per offset in the last read.
+   * @returns The position to skip to, or null to continue at the current position.
+   */
   findJump(stream: EventStream, feed: PartitionFeed, bytesPerOffset: number): Position | null {
     const { offset } = stream.positionIn(feed)
     const isOver =
@@ -33,7 +44,8 @@ export class ScanLimit {
     this.scannedBytes = 0
     const indexStart = feed.findIndexStart()
     const end = indexStart.offset > offset ? indexStart : feed.position!
-    // Half of the allowance is left for records that are larger than the last ones.
+    // The number of offsets that the stream may still scan. It uses only half of the allowance, in case the
+    // next records are larger than the last ones.
     const count = Math.floor(this.#allowanceBytes / 2 / bytesPerOffset)
     if (end.offset - count <= offset) return null
     return count === 0 ? end : { offset: end.offset - count, epoch: -1, isExact: false }

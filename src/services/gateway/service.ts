@@ -1,5 +1,13 @@
 /**
- * The HTTP gateway: produce by POST, and topics as server-sent events. It stores nothing.
+ * The HTTP gateway, as a service of the broker. Clients produce records with POST, and consume topics as
+ * server-sent events. The gateway stores nothing.
+ *
+ * The event streams use these terms:
+ * - A stream (`EventStream`) is one client's HTTP response.
+ * - A feed (`PartitionFeed`) is the one reader that follows a partition's end for all streams.
+ * - In each partition a stream is live (at the feed's position) or behind (catching up from its own position).
+ * - A chunk (`RecordChunk`) is a range of committed records, about 32 KiB, that is sent and cached as a unit.
+ * - A gap (`Gap`) is a range of offsets that a stream cannot deliver. The client gets a `reset` event for it.
  *
  * @see docs/development/gateway-design.md
  */
@@ -9,7 +17,10 @@ import { isGatewayPath, respondAsGateway } from './gateway-endpoint.ts'
 import { Gateway } from './gateway.ts'
 
 interface GatewayParts {
-  /** Null until `connect`. A broker whose gateway is off still serves the reads of the others. */
+  /**
+   * Holds the gateway, which is null until `connect` and stays null if the gateway is disabled. Such a broker
+   * still serves the fetches of other brokers' gateways.
+   */
   readonly http: { gateway: Gateway | null }
 }
 

@@ -1,7 +1,9 @@
 /**
- * Reads the log for streams that are behind. Streams at one position share a read, and each is charged its part. Data plane.
+ * Reads the log for event streams that are catching up. Streams at the same position share one read, and
+ * split its cost. Data plane.
  *
- * Invariant: a stream that cannot take a run leaves the read, so it gets no later run of it, and delays no other stream.
+ * Invariant: a stream that is too full to accept a chunk of records is removed from the read. It then gets no
+ * later chunk of that read, and does not delay the other streams.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -10,23 +12,32 @@ import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import type { ScanLimit } from './scan-limit.ts'
 
-/** Each holds one fetch in memory, and never waits for a page. */
+/**
+ * The most reads that run at once. Each read holds one fetch response in memory, and never waits for a
+ * client.
+ */
 const READS_MAX = 8
 
-/** `needless`: while it waited for its turn, other reads have brought what it was for. */
+/**
+ * The result of a shared read. `needless` means that the log was not read: while the read was queued, other
+ * reads cached or indexed the records, or its streams ended.
+ */
 export type ReadResult = Gap | 'read' | 'failed' | 'needless'
 
 interface Read {
   readonly from: Position
   readonly streams: Map<EventStream, ScanLimit>
-  /** No stream can join afterwards. */
+  /** Whether the read has delivered its first chunk. No stream can join the read after that. */
   hasDelivered: boolean
 }
 
 interface FeedReads {
-  /** Those that run or wait for their turn. */
+  /** The partition's reads that are running or queued, each with the promise of its result. */
   readonly pending: Map<Read, Promise<ReadResult>>
-  /** The extent of the last read that had records, as an estimate of the next. */
+  /**
+   * The number of offsets and bytes in the partition's last non-empty read. It serves as an estimate for the
+   * next read.
+   */
   last: { readonly offsetCount: number; readonly bytes: number } | null
 }
 
@@ -41,13 +52,20 @@ export class SharedReads {
     this.#ports = ports
   }
 
-  /** The size of an offset in the last read of this partition. Null before the first. */
+  /**
+   * The average number of bytes per offset in the partition's last non-empty read. Null if there was none
+   * yet.
+   */
   findBytesPerOffset(feed: PartitionFeed): number | null {
     const { last } = this.#readsOf(feed)
     return last && last.bytes / last.offsetCount
   }
 
-  /** A read that the stream cannot join, but that will probably cache the records at its position. */
+  /**
+   * Finds a pending read that the stream cannot join, but that will probably cache the records at the
+   * stream's position. Returns a promise for the end of that read. Returns null if there is no such read, or
+   * if the stream can join one.
+   */
   findNearby(stream: EventStream, feed: PartitionFeed): Promise<unknown> | null {
     const { pending, last } = this.#readsOf(feed)
     const position = stream.positionIn(feed)

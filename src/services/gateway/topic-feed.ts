@@ -1,4 +1,8 @@
-/** The streams that follow one topic name, and the feeds of its partitions. A record costs nothing for streams of other keys. Data plane. */
+/**
+ * Distributes the new records of one topic to the event streams that follow it, and owns the `PartitionFeed`
+ * of each partition. Streams are looked up by record key, so a record costs nothing for streams that
+ * subscribe to other keys. Data plane.
+ */
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { FIRST_POSITION } from './event-id.ts'
 import type { Delivery, EventStream } from './event-stream.ts'
@@ -10,10 +14,10 @@ import type { RecordChunk } from './record-chunks.ts'
 export class TopicFeed implements FeedListener {
   readonly name: string
   readonly streams = new Set<EventStream>()
-  /** Empty while the topic does not exist. */
+  /** The topic ID. Empty while the topic does not exist. */
   id = ''
   readonly partitions: PartitionFeed[] = []
-  /** When a stream last left. Monotonic. */
+  /** The monotonic time at which a stream was last removed. */
   lastRemovalMs = 0
   readonly #ports: FeedPorts
   readonly #unfiltered = new Set<EventStream>()
@@ -41,7 +45,10 @@ export class TopicFeed implements FeedListener {
     }
   }
 
-  /** Follows the creation, growth and deletion of the topic. */
+  /**
+   * Applies the topic's current metadata. Opens a feed for each new partition, and closes all feeds if the
+   * topic was deleted or recreated.
+   */
   update(topic: TopicImage | undefined): void {
     if (this.id !== '' && this.id !== topic?.id) {
       for (const feed of this.partitions.splice(0)) feed.close()

@@ -1,14 +1,17 @@
-/** The ways in which the gateway's loops wait. */
+/** Helpers with which the gateway's asynchronous loops wait. */
 import type { Clock } from '../../env/index.ts'
 
-/** Lets the event loop read input and run timers. */
+/** Resolves in the next turn of the event loop, so that I/O and timers can run first. */
 export function nextTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) =>
     clock.nextTurn === undefined ? clock.endOfTurn(resolve) : clock.nextTurn(resolve),
   )
 }
 
-/** Something that happens repeatedly. All who wait share one promise. */
+/**
+ * A notification that can fire repeatedly. `wait` resolves at the next call of `notify`, and all waiters
+ * share one promise.
+ */
 export class Signal {
   #next: Promise<void> | null = null
   #resolve: (() => void) | null = null
@@ -23,7 +26,10 @@ export class Signal {
   }
 }
 
-/** Runs one query at a time for each key. Callers share a query that starts after their call, so no result is stale. */
+/**
+ * Coalesces concurrent queries, so that only one runs at a time for each key. Callers that arrive during a
+ * query share the next query, not the running one. A result is therefore never older than the call.
+ */
 export class SharedQueries<T> {
   readonly #running = new Map<string, { readonly result: Promise<T>; next?: Promise<T> }>()
 

@@ -1,7 +1,8 @@
 /**
- * What the URL of a POST asks to take from the request, for a sender that can be given nothing else: headers, and the ID.
+ * Parses a webhook's query parameters: which HTTP headers to store in the record, and where the deduplication
+ * ID is. These options are in the URL because most webhook senders can be configured only with a URL.
  *
- * Invariant: no HTTP header whose name suggests a credential reaches a record by `keep` or `idHeader`.
+ * Invariant: `keep` and `idHeader` never store an HTTP header whose name suggests a credential.
  */
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpRequest } from '../../env/index.ts'
@@ -15,25 +16,42 @@ import type { Handshake } from './handshake.ts'
 import { headerBytes } from './request-input.ts'
 
 const HEADER_NAME = /^[\w.-]+$/
-/** No sender sets it: `keep` stores the time of the request under this name, because a redrive gives a job a new timestamp. */
+/**
+ * The record header in which `keep` stores the time at which the gateway received the request. It never comes
+ * from the sender. The record's timestamp cannot serve that purpose, because a job that is redriven from a
+ * dead-letter topic gets a new timestamp.
+ */
 export const RECEIVED_HEADER = 'millrace-received-at'
-/** Signatures are not among them, nor are `I-Twilio-Idempotency-Token` and `PayPal-Auth-Algo`. */
+/**
+ * Matches the names of HTTP headers that may hold a credential. It does not match signature headers,
+ * `I-Twilio-Idempotency-Token` or `PayPal-Auth-Algo`.
+ */
 const CREDENTIAL =
   /authorization|cookie|passw|secret|credential|session|(?<!idempotency.)token|(api|access|sas|functions|subscription|private).?key|\bauth(entication)?\b(?!.(algo|version))|jwt|assertion|x-amzn-oidc/
-/** As for `Idempotency-Key`, this leaves space for a record's index. */
+/**
+ * The size limit of a deduplication ID. As with `Idempotency-Key`, it leaves space to append a record's
+ * index.
+ */
 const ID_BYTES_MAX = 250
-/** Between the parts of an ID. No part has one, so different parts make different IDs. */
+/**
+ * The separator between the parts of a deduplication ID. No part may contain it, so different parts always
+ * give different IDs.
+ */
 const LINE_FEED = 0x0a
 
 export interface WebhookOptions {
-  /** In lower case. */
+  /** The names of the HTTP headers to store in each record, in lower case. */
   readonly keptHeaders: readonly string[]
   readonly idHeaders: readonly string[]
   readonly idFields: readonly string[]
   readonly handshake: Handshake | null
 }
 
-/** @throws {GatewayError} */
+/**
+ * Reads the parameters `keep`, `idHeader`, `idField` and `handshake`.
+ *
+ * @throws {GatewayError} If one of them is invalid.
+ */
 export function parseWebhook(query: URLSearchParams): WebhookOptions {
   const idFields = query.getAll('idField')
   if (idFields.includes('')) throw badRequest('idField must be a field name, such as id or data.id')
@@ -56,14 +74,21 @@ export function keptHeadersOf(
   })
 }
 
-/** @param fields - Parsed JSON, or a form's fields. @throws {GatewayError} */
+/**
+ * Builds a deduplication ID from the HTTP headers that `idHeader` names and the body fields that `idField`
+ * names.
+ *
+ * @param fields - The parsed JSON body, or the fields of a form.
+ * @throws {GatewayError} If a part of the ID is missing or invalid.
+ */
 export function deduplicationIdOf(
   { idHeaders, idFields }: WebhookOptions,
   { headers }: HttpRequest,
   fields: unknown,
 ): Uint8Array {
   const texts = idFields.map((path) => findField(fields, path))
-  // Different invalid bytes would give the same text, and so a false duplicate.
+  // Reject invalid UTF-8. Different invalid bytes decode to the same text, so two different IDs would count
+  // as duplicates.
   if (texts.some((text) => /[\uFFFD\p{Surrogate}]/u.test(text))) throw badRequest('its ID is not valid UTF-8')
   const parts = [...idHeaders.map((name) => headerBytes(headers.get(name) ?? '')), ...texts.map(toBytes)]
   const missing = parts.findIndex(({ length }) => length === 0)
@@ -90,7 +115,10 @@ function headerNames(query: URLSearchParams, parameter: string): string[] {
   return [...new Set(names)]
 }
 
-/** Empty unless it is a string or a number. A field whose own name has dots comes before a nested one. */
+/**
+ * Returns the field at a dotted path as text, or an empty string if the field is not a string or a number. A
+ * top-level field whose name contains the dots takes precedence over a nested field.
+ */
 function findField(fields: unknown, path: string): string {
   const value = memberOf(fields, path) ?? path.split('.').reduce(memberOf, fields)
   return typeof value === 'string' || isNumber(value) ? String(value) : ''
