@@ -42,7 +42,8 @@ export function parseTime(text: string, nowMs: number): number {
     return Number(text)
   }
   const form = /^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?(?:Z|[+-]\d{2}:?\d{2})?)?$/
-  // ECMAScript reads a date alone as UTC, but with a time as local: say it the same way for both.
+  // ECMAScript parses a date alone as UTC, but a date with a time as local time. Add a time, so that both are
+  // local.
   const written = text.length === '2026-01-31'.length ? `${text}T00:00` : text.replace(' ', 'T')
   const time = form.test(text) ? Date.parse(written) : Number.NaN
   if (Number.isNaN(time) || time < 0) {

@@ -1,7 +1,7 @@
 /**
- * The commands with what the top-level help says of them. Each lives in a file of its own that is loaded when its name is
- * on the command line, and each file loads the broker or client only when the command runs: `--help` and shell completion
- * answer without either.
+ * The list of commands, with their summaries for the top-level help. Each command is in its own file, which
+ * is loaded when its name is on the command line. That file loads the broker or the client only when the
+ * command runs, so `--help` and shell completion need neither.
  */
 import type { Command } from 'commander'
 import type { Context } from './context.ts'

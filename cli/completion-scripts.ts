@@ -1,6 +1,7 @@
 /**
- * What `millrace completion` prints. The scripts know nothing of commands and flags: they ask `millrace __complete` while
- * a line is typed, so they never go stale. Without an answer they offer files.
+ * The scripts that `millrace completion` prints. They contain no commands or flags, and so never become
+ * stale: they call `millrace __complete` while a line is typed. If that returns nothing, they offer file
+ * names.
  */
 
 export type Shell = 'bash' | 'zsh' | 'fish'

@@ -1,6 +1,6 @@
 /**
- * Shell completion: `completion` prints a script for a shell, `__complete` answers what that script asks while a line is
- * typed. The script knows nothing of commands, so it never goes stale.
+ * Shell completion. `completion` prints a script for a shell, and that script calls `__complete` for the
+ * candidates while a line is typed. The script contains no commands, so it never becomes stale.
  */
 import { Argument, Command } from 'commander'
 import type { Option } from 'commander'
@@ -53,10 +53,10 @@ export function completeCommand(context: Context): Command {
 }
 
 /**
- * What can stand at the end of a line.
+ * Returns the candidates for the last word of a command line.
  *
  * @param words - After `millrace`; the last is being typed and may be empty.
- * @param names - Asks the broker at an address given by `-b`, or else the usual one.
+ * @param names - Queries the broker at the address given by `-b`, or else at the default address.
  * @returns Nothing where the shell should offer files.
  */
 export async function complete(

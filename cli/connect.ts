@@ -1,6 +1,6 @@
 /**
- * What all client commands share: `-b` and how long to look for a broker, a client that is closed whatever happens, and
- * topics that are not there told with the nearest name.
+ * Shared code of the client commands: the `-b` option, the connection timeout, a client that is always
+ * closed, and errors for missing topics that suggest the closest name.
  */
 import { Option } from 'commander'
 import type { Command } from 'commander'
@@ -21,10 +21,16 @@ import type { OutputFormat } from './terminal/output.ts'
 export const BOOTSTRAP_VARIABLE = 'MILLRACE_BOOTSTRAP'
 const BOOTSTRAP_DEFAULT = 'localhost:9092'
 
-/** How long a command looks for a broker unless told, in ms: enough for one that is starting, short for a typo. */
+/**
+ * The default connection timeout, in ms. It is long enough for a broker that is starting, and short enough to
+ * report a mistyped address quickly.
+ */
 const CONNECT_TIMEOUT_MS = 1000
 
-/** Time for a broker to tell what only it knows, in ms: one that hangs must not hold back what the others tell. */
+/**
+ * The timeout for a query to one particular broker, in ms. A broker that hangs must not delay the results of
+ * the others.
+ */
 export const TELL_TIMEOUT_MS = 2000
 
 type Connection = ClientOptions & { readonly connectTimeoutMs: number }
@@ -110,7 +116,8 @@ async function selectProfile(context: Context, options: ConnectOptions): Promise
 /**
  * Runs `work` with a client that is closed afterwards.
  *
- * @param says - Whether lost connections and the like are told as they happen. Not where telling it is the command's own work.
+ * @param says - Whether to print lost connections and similar events as they happen. False for commands that
+ *   report those themselves.
  */
 export async function withClient<T>(
   context: Context,
@@ -141,7 +148,7 @@ export async function withClient<T>(
 /** A connection across the world, with a proxy in between, may take this long, in ms. */
 const CONNECT_ATTEMPT_MS_MIN = 5000
 
-/** Turns the protocol's way to say that a topic is missing into a sentence with the nearest name there is. */
+/** Turns the protocol's error for a missing topic into a message that suggests the closest existing name. */
 export async function withTopic<T>(client: Client, topic: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -157,7 +164,7 @@ export async function findTopicMissing(client: Client, topic: string): Promise<C
     .admin()
     .listTopics()
     .then((topics) => topics.map(({ name }) => name))
-    .catch((): string[] => []) // The suggestion is a courtesy; what is told is that the topic is missing.
+    .catch((): string[] => []) // The suggestion is optional; the missing topic is still reported.
   if (names.includes(topic)) return null
   const nearest = nearestName(topic, names)
   const advice =

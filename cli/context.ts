@@ -13,9 +13,9 @@ export interface Context {
   err: Terminal
   readonly input: Readable & { readonly isTTY?: boolean }
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** What the process will answer; a command that fails without throwing sets it. */
+  /** The process's exit code. A command that fails without throwing sets it. */
   exitCode: ExitCode
-  /** Called when whoever read stdout is gone (`millrace tail … | head`). */
+  /** Called when the reader of stdout has closed the pipe (`millrace tail … | head`). */
   onBrokenPipe: () => void
   /** Default: a client of the real network. */
   readonly createClient?: (options: ConstructorParameters<typeof Client>[0]) => Client
@@ -37,7 +37,7 @@ export function processContext(): Context {
     input: process.stdin,
     environment: process.env,
     exitCode: EXIT.ok,
-    // Nobody is left to hear more: done, and no error, as for other tools in a pipe.
+    // The reader has closed the pipe, so exit without an error, as other tools in a pipeline do.
     onBrokenPipe: () => process.exit(EXIT.ok),
   }
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -49,6 +49,6 @@ export function processContext(): Context {
     process.stderr.write(`error: Cannot write the output: ${error.message}\n`)
     process.exit(EXIT.failed)
   })
-  process.stderr.on('error', () => undefined) // Where the error would be told is what broke.
+  process.stderr.on('error', () => undefined) // An error of stderr cannot be printed anywhere.
   return context
 }

@@ -1,5 +1,5 @@
 /**
- * What the process answers to its caller. Scripts rely on these numbers: they are part of the command's interface and
+ * The exit codes of the process. Scripts rely on these numbers: they are part of the command's interface and
  * listed in docs/reference/cli.md.
  */
 

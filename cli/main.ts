@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The `millrace` command. Nothing but the command tree is loaded before it is known what is wanted (commands.ts). */
+/** The `millrace` command. Only the command tree is loaded until the command line is parsed (commands.ts). */
 import { processContext } from './context.ts'
 import { run } from './program.ts'
 

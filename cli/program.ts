@@ -51,7 +51,7 @@ export async function createProgram(context: Context, words: readonly string[]):
   return program
 }
 
-/** Runs a command line. @returns What the process answers. */
+/** Runs a command line. @returns The exit code. */
 export async function run(context: Context, words: readonly string[]): Promise<ExitCode> {
   try {
     const program = await createProgram(context, words)

@@ -1,12 +1,14 @@
 /**
- * `millrace broker decommission ID`: takes a broker out of the cluster, in steps that can be interrupted anywhere and gone on
- * with by the same command, since all that is done is kept by the cluster itself.
+ * `millrace broker decommission ID`: removes a broker from the cluster. The command can be interrupted at any
+ * step and resumed by running it again, because the cluster itself stores all progress.
  *
  *   replicas move away, some at a time ──> its vote is taken ──> "stop it now" ──> it is stopped ──> unregistered
  *
- * The vote goes while the broker still runs: of two voters one could not be stopped before.
+ * The broker leaves the metadata quorum while it still runs, because a quorum of two voters would lose its
+ * majority if one stopped first.
  *
- * What comes to the broker while this waits (a topic that was just created) moves away, too.
+ * Replicas that are assigned to the broker while the command waits, such as those of a new topic, are moved
+ * away too.
  */
 import { Argument, Command } from 'commander'
 import type { Client } from '../../src/index.ts'
@@ -84,7 +86,7 @@ export async function decommission(
     try {
       return await leave(progress)
     } catch (error) {
-      // Somebody else has asked for the same, and was the first to see that it had stopped.
+      // Another run of this command noticed first that the broker had stopped, and has unregistered it.
       if (codeOf(error) !== 'BROKER_ID_NOT_REGISTERED') throw error
       return true
     }
@@ -96,7 +98,10 @@ export async function decommission(
   await out.line(`Broker ${id} was removed from the cluster`)
 }
 
-/** The drain chooses targets without regard to their disks, so every broker that it may choose needs room for its share. */
+/**
+ * The drain chooses targets without regard to their disks, so every broker that it may choose needs disk
+ * space for its share.
+ */
 async function checkRoom(client: Client, id: number): Promise<void> {
   const { brokers, topics } = await viewCluster(client)
   const live = brokers.filter((broker) => !broker.isFenced && broker.id !== id).map((broker) => broker.id)
@@ -143,7 +148,10 @@ async function exclude(client: Client, id: number): Promise<void> {
   }
 }
 
-/** @returns False if it came back, or got replicas, since somebody looked: to be tried again. */
+/**
+ * @returns False if the broker has come back or received replicas since the last check. The caller then
+ *   retries.
+ */
 async function unregister(client: Client, id: number): Promise<boolean> {
   try {
     await client.admin().unregisterBroker(id)
@@ -162,7 +170,8 @@ export async function takeVote({ out }: Context, client: Client, id: number): Pr
   try {
     await admin.removeVoter(id)
   } catch (error) {
-    // Asked twice, since the first answer was lost.
+    // The request was retried because the first response was lost, and the first attempt has removed the
+    // voter.
     if (codeOf(error) !== 'VOTER_NOT_FOUND') throw error
   }
   await out.line(`Broker ${id} is no longer a voter: ${votersLeft(voters.length - 1)}`)

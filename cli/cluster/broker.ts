@@ -61,7 +61,7 @@ async function withBuild(client: Client, broker: BrokerRow): Promise<ListedBroke
 }
 
 interface DescribedBroker extends BrokerRow {
-  /** Null where the broker does not tell. */
+  /** Null if the broker does not report it. */
   readonly directory: string | null
   readonly sizeBytes: number | null
   readonly usableBytes: number | null
@@ -103,7 +103,7 @@ function parseBrokerIdList(text: string, previous: readonly number[] = []): read
 }
 
 async function describe(client: Client, broker: BrokerRow): Promise<DescribedBroker> {
-  // One that is down tells nothing; what the others know of it is shown all the same.
+  // A fenced broker is not queried. The cluster's metadata about it is still shown.
   const dirs = broker.isFenced
     ? []
     : await client

@@ -19,7 +19,7 @@ import { printable } from '../terminal/terminal.ts'
 import { describeDisks } from '../../src/health/disk-findings.ts'
 import { SPACE_CONFIGS } from '../../src/health/space-advice.ts'
 
-/** What the process answers; 3 is, as for all commands, that no broker was reached. */
+/** The exit code for each status. As for all commands, 3 means that no broker was reached. */
 const EXIT_CODES: Readonly<Record<HealthStatus, ExitCode>> = { healthy: 0, degraded: 1, unavailable: 2 }
 
 const STYLES: Readonly<Record<HealthStatus, Style>> = {
@@ -28,10 +28,13 @@ const STYLES: Readonly<Record<HealthStatus, Style>> = {
   unavailable: 'red',
 }
 
-/** Time for the controller to answer, in ms: an election takes less, and a health check must be quick. */
+/** The timeout for the controller's response, in ms. An election takes less, and a health check must be quick. */
 const CONTROLLER_TIMEOUT_MS = 4000
 
-/** No leader of the quorum answered. Whether any broker does, the questions after it find out. */
+/**
+ * The errors that mean that no quorum leader responded. The later requests find out whether any broker
+ * responds.
+ */
 const NO_CONTROLLER: ReadonlySet<string> = new Set([
   'NOT_CONTROLLER',
   'CLIENT_TIMED_OUT',

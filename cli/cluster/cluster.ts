@@ -105,7 +105,7 @@ interface QuorumRow extends QuorumReplica {
   readonly isSilent: boolean
   /** Records behind the leader's end. */
   readonly lag: number | null
-  /** Ms before the moment of the answer, by the leader's clock. */
+  /** How many ms before the response the replica last fetched, by the leader's clock. */
   readonly lastFetchMs: number | null
   readonly lastCaughtUpMs: number | null
 }

@@ -141,7 +141,7 @@ export async function manageMoves(
 }
 
 /**
- * A broker that does not report its disk is assumed to have room.
+ * A broker that does not report its disk is assumed to have enough space.
  * @param moves - `share` is the fraction of the partition's size that counts; 1 by default.
  * @returns The cause for an error message, or null if everything fits.
  */

@@ -1,6 +1,6 @@
 /**
- * The producer and the tail of the demo, and what they saw. A record's value is its number; so the log tells by itself what
- * is missing, there twice, or out of order.
+ * The demo's producer and consumer, and their statistics. A record's value is its sequence number, so the log
+ * itself shows which records are missing, duplicated or out of order.
  */
 import type { Client, Consumer, Producer } from '../../src/index.ts'
 import { judge } from './demo-verdict.ts'

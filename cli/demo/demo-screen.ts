@@ -30,7 +30,7 @@ export interface ClusterSeen {
   readonly isr: readonly number[]
 }
 
-/** What the load has come to, as a `DemoLoad` tells. */
+/** The statistics of the load, as `DemoLoad` reports them. */
 export interface LoadSeen {
   readonly acknowledgedCount: number
   readonly tailedCount: number
@@ -116,7 +116,7 @@ export class DemoScreen {
     const { leader, isr } = this.#seen
     const role = pid === null ? 'killed' : id === leader ? 'leader' : 'follower'
     const roleText = out.style(pid === null ? 'red' : id === leader ? 'green' : 'dim', role.padEnd(9))
-    // The metadata says "in sync" until somebody notices that the broker is dead.
+    // The metadata lists a dead broker as in sync until the cluster detects the failure.
     const sync = !isr.includes(id) ? 'out of sync' : pid === null ? 'unnoticed' : 'in sync'
     const syncText = out.style(sync === 'in sync' ? 'green' : 'yellow', sync.padEnd(12))
     const where = out.style('dim', `localhost:${port}${pid === null ? '' : `  process ${pid}`}`)
@@ -140,7 +140,8 @@ export class DemoScreen {
     const head = `  ${title}  `
     const tail = `  ${humanCount(count)}`
     const width = Math.max(0, this.#out.width - 1 - displayWidth(head) - displayWidth(tail))
-    // Full height is twice the rate: what waited comes at once when somebody leads again, and is cut.
+    // The full height is twice the rate. After a failover the waiting records arrive at once, and that bar is
+    // clipped.
     const full = (RATE * FRAME_MS * 2) / 1000
     const chart = bars
       .slice(width === 0 ? bars.length : -width)

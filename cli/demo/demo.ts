@@ -28,10 +28,10 @@ const TOPIC = 'demo'
 const CALM_MS = 3000
 /** Longest that a step may take, in ms: a multiple of what it takes on a busy machine. */
 const STEP_MS_MAX = 20_000
-/** Between two looks at what the cluster says of itself, in ms. */
+/** The interval between two polls of the cluster's metadata, in ms. */
 const LOOK_MS = 50
 
-/** A dead broker is found out sooner than by default, so that nobody has to wait for it. */
+/** Shorter timeouts than the defaults, so that the demo detects a dead broker quickly. */
 const SETTINGS: Readonly<Record<string, string>> = {
   'broker.session.timeout.ms': '1500',
   'broker.heartbeat.interval.ms': '250',
@@ -156,7 +156,7 @@ async function withTime<T>(step: string, work: Promise<T>, signal: AbortSignal):
   try {
     return await Promise.race([work, timeout])
   } finally {
-    timeout.catch(() => undefined) // Nobody waits for it any more.
+    timeout.catch(() => undefined) // The timeout is no longer awaited.
     done.abort()
   }
 }

@@ -14,11 +14,11 @@ interface PartitionRow extends TopicPartition {
   readonly group: string
   /** Null: the group has committed nothing there. */
   readonly committedOffset: number | null
-  /** Null while the partition has no leader to tell. */
+  /** Null while the partition has no leader to report it. */
   readonly startOffset: number | null
   readonly endOffset: number | null
   readonly lag: number | null
-  /** Who reads it; null: nobody. */
+  /** The member that the partition is assigned to, or null. */
   readonly owner: GroupMember | null
 }
 
@@ -129,7 +129,7 @@ async function describe(client: Client, groupId: string): Promise<Described> {
       committedOffset,
       startOffset,
       endOffset,
-      // A log that was cut ends before what was committed: nothing is left to read.
+      // A truncated log can end before the committed offset. The lag is then 0.
       lag: isKnown ? Math.max(0, endOffset - committedOffset) : null,
       owner: owners.get(name) ?? null,
     }

@@ -1,6 +1,7 @@
 /**
- * `millrace group seek`: sets where a group without members goes on. Shows the plan, which with `--dry-run` is all it does. What
- * members commit would overwrite it, so a group with members is refused.
+ * `millrace group seek`: sets the committed offsets of a group without members. It shows the plan first, and
+ * with `--dry-run` does nothing else. A group with members is rejected, because their commits would overwrite
+ * the new offsets.
  */
 import { Command, Option } from 'commander'
 import type { Client, GroupMember, TopicPartition } from '../../src/index.ts'
@@ -213,7 +214,7 @@ async function findPartitions(
   }))
 }
 
-/** What is to be said of a partition that does not get what was asked for. */
+/** The notice for a partition whose new offset differs from the requested one. */
 function describeClamp(plan: PlannedSeek): string | null {
   const { startOffset, endOffset, newOffset, wantedOffset } = plan
   const place = placeOf(plan)

@@ -14,7 +14,7 @@ import { CommandError, codeOf } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { nearestName } from '../nearest.ts'
 
-/** Turns the protocol's way to say that a group is missing into a sentence with the nearest name there is. */
+/** Turns the protocol's error for a missing group into a message that suggests the closest existing name. */
 export async function withGroup<T>(client: Client, groupId: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
@@ -29,7 +29,7 @@ async function groupMissing(client: Client, groupId: string): Promise<CommandErr
     .admin()
     .listGroups()
     .then((groups) => groups.map((group) => group.groupId))
-    .catch((): string[] => []) // The suggestion is a courtesy; what is told is that the group is missing.
+    .catch((): string[] => []) // The suggestion is optional; the missing group is still reported.
   const nearest = nearestName(groupId, names)
   const advice = nearest === null ? 'List the groups with `millrace group list`' : `Did you mean ${nearest}?`
   return new CommandError(
@@ -67,7 +67,7 @@ export function memberName({ instanceId, clientId, memberId }: GroupMember): str
   return instanceId ?? (clientId === '' ? memberId : clientId)
 }
 
-/** Its address, as brokers of Kafka tell it with a slash. */
+/** The member's address, without the slash that Kafka brokers put in front. */
 export function memberHost({ clientHost }: GroupMember): string {
   return clientHost.replace(/^\//, '')
 }
@@ -77,7 +77,10 @@ export function placeOf({ topic, partition }: TopicPartition): string {
   return `${topic}-${partition}`
 }
 
-/** Asks the leaders where logs begin and end: null where there is none, or none that answers. What is gone meanwhile is left out. */
+/**
+ * Queries the leaders for the start and end offsets of partitions. They are null if a partition has no
+ * leader, or its leader does not respond. Partitions that were deleted meanwhile are left out.
+ */
 export async function findRanges(
   client: Client,
   partitions: readonly TopicPartition[],

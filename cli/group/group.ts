@@ -115,7 +115,8 @@ async function deleteGroups(
     throw new CommandError(EXIT.failed, 'Cannot delete groups: not confirmed', 'Enter y, or use --yes')
   }
   const failures: Error[] = []
-  // One request each: those that can be deleted are, and each that cannot is told.
+  // One request per group, so that a failure is reported for its group and does not prevent the other
+  // deletions.
   for (const { groupId } of found) {
     try {
       await withGroup(client, groupId, () => client.admin().deleteGroups([groupId]))
@@ -129,7 +130,7 @@ async function deleteGroups(
   if (last !== undefined) throw last
 }
 
-/** Asks a person; without one there is nobody to ask, as for other tools that delete. */
+/** Prompts for confirmation. Without a terminal the deletion proceeds, as with other tools that delete. */
 async function confirmDeletion(
   context: Context,
   client: Client,

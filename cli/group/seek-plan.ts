@@ -1,10 +1,10 @@
 /**
- * Where a group is to go on: from what it has committed, where each log begins and ends and what was asked for, to a new offset
- * for each partition. An offset outside of the log is moved to its nearest end.
+ * Plans a seek. It computes a new offset for each partition from the group's committed offsets, each log's
+ * offset range and the requested target. An offset outside the log is moved to the nearest end of the log.
  */
 import type { TopicPartition } from '../../src/index.ts'
 
-/** What `millrace group seek` is asked for; exactly one. */
+/** The target of `millrace group seek`. Exactly one is given. */
 export type SeekTarget =
   | { readonly kind: 'earliest' }
   | { readonly kind: 'latest' }
@@ -24,9 +24,9 @@ export interface SeekPartition extends TopicPartition {
 }
 
 export interface PlannedSeek extends SeekPartition {
-  /** Null: it cannot be told, since there is nothing to shift. */
+  /** Null if there is no committed offset to shift. */
   readonly newOffset: number | null
-  /** What was asked for, where the log does not have it; else null. */
+  /** The requested offset if it is outside the log, and otherwise null. */
   readonly wantedOffset: number | null
 }
 

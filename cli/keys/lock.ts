@@ -28,7 +28,10 @@ interface LockFlags extends ConnectOptions {
 /** Each would end this process and leave the command running without the lock; SIGUSR1 would start Node's debugger. */
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
 const DEFAULT_TTL_MS = 15_000
-/** The client gives up a tenth of the TTL before the broker. The command gets half of that to stop by itself. */
+/**
+ * The share of the TTL that the command gets to stop by itself. The client treats the lock as lost a tenth of
+ * the TTL before the broker does, and the command gets half of that time.
+ */
 const GRACE_SHARE = 0.05
 /** After this long, the wait for what the command has left running is announced. */
 const NOTICE_MS = 2000

@@ -9,7 +9,7 @@ export class Backlog {
   readonly #count: number
   #records: ShownRecord[] = []
 
-  /** @param count - How many records are wanted. */
+  /** @param count - How many records to keep. */
   constructor(count: number) {
     this.#count = count
   }
@@ -33,8 +33,9 @@ export class Backlog {
 }
 
 /**
- * Merges partitions by time: always the partition whose next record is oldest goes on; of equal times the lower partition.
- * A record that is dated before its predecessor follows at once.
+ * Merges partitions by time. It always takes the partition whose next record is oldest, and the lower
+ * partition if the times are equal. A record with an earlier time than its predecessor follows that record
+ * directly.
  */
 export function mergeByTime(records: readonly ShownRecord[]): ShownRecord[] {
   const latest = new Map<number, number>()

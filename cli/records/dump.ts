@@ -17,7 +17,7 @@ import type { ShownRecord } from './record-format.ts'
 /** Batches per table: columns are aligned within, and a long file is never held in memory. */
 const TABLE_ROWS = 100
 
-/** A file does not say which topic it is of; its directory's name does, for people. */
+/** A segment file does not name its topic; only its directory's name does. */
 type RecordOfBatch = Omit<ShownRecord, 'topic' | 'partition'>
 
 interface DumpOptions {

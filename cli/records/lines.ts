@@ -1,12 +1,16 @@
 /**
- * Cuts a stream of bytes into lines. Bytes are never decoded, so a line may hold anything but a line feed: what goes in
- * comes out, carriage returns included. An empty line is a line; what follows the last line feed is one too, unless
- * nothing does. Data plane: a line is a view of the chunk it came in, copied only when it spans chunks.
+ * Splits a stream of bytes into lines. Bytes are never decoded, so a line may hold anything but a line feed:
+ * what goes in comes out, carriage returns included. An empty line is a line; what follows the last line feed
+ * is one too, unless nothing does. Data plane: a line is a view of the chunk it came in, copied only when it
+ * spans chunks.
  */
 
 const LINE_FEED = 10
 
-/** Longest line in bytes: no broker takes a larger request unless told to, and it bounds what a file without lines costs. */
+/**
+ * The longest line, in bytes. By default no broker accepts a larger request. It also limits the memory used
+ * for a file without line feeds.
+ */
 export const LINE_BYTES_MAX = 100 * 1024 * 1024
 
 export class LineSplitter {

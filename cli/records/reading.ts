@@ -99,7 +99,7 @@ export async function withReading(
   const unwatch = context.out.onReaderGone(() => context.onBrokenPipe())
   try {
     await withClient(context, options, (client, notices) => {
-      // A pipe gets the bytes unless it asks, so that `consume | produce` copies records.
+      // A pipe gets the raw bytes unless decoding is requested, so that `consume | produce` copies records.
       const isRequested = options.decode ?? options.registry !== undefined
       const decodes = options.decode ?? (isRequested || (context.out.isTty && options.output === undefined))
       const shown = decodes

@@ -1,4 +1,4 @@
-/** `millrace verify`: checks every log of a stopped broker's data directory and says where it is damaged. */
+/** `millrace verify`: checks every log of a stopped broker's data directory and reports any damage. */
 import { stat } from 'node:fs/promises'
 import { Command } from 'commander'
 import type { VerifiedDirectory, VerifiedLog, VerifyFault } from '../../src/index.ts'

@@ -92,7 +92,10 @@ export async function brokerSources(
   return { ...sources, literalLogDir: literalDataDirectory !== null && existsSync(literalDataDirectory) }
 }
 
-/** `--port` and `--host` change the one listener that the other sources say; which one is unclear when they say more. */
+/**
+ * Applies `--port` and `--host` to the listener that the other config sources define. If they define several,
+ * the flags are ambiguous.
+ */
 function setListeners(flags: Flags, options: BrokerOptions, config: BrokerConfig): void {
   const { listeners, advertisedListeners } = config
   if (options.port === undefined && options.host === undefined) return

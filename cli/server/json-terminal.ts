@@ -25,7 +25,7 @@ export class JsonTerminal extends Terminal {
     // A log has no line to replace.
   }
 
-  /** Passes on a line that a broker of a local cluster wrote, or a message about that broker. */
+  /** Prints a line that a broker of a local cluster wrote, or a message about that broker. */
   brokerLine(broker: number, text: string): Promise<void> {
     const entry = parseEntry(text)
     return entry === null ? this.#entry(text, { broker }) : this.#print({ ...entry, broker })
@@ -48,6 +48,6 @@ function parseEntry(text: string): object | null {
   try {
     return JSON.parse(text) as object
   } catch {
-    return null // A process that is killed can leave half a line; it is passed on as a message.
+    return null // A killed process can leave half a line, which is printed as a plain message.
   }
 }

@@ -106,7 +106,7 @@ async function start(context: Context, options: StartOptions): Promise<void> {
       'Remove one of the options',
     )
   }
-  context.onBrokenPipe = () => undefined // Nobody reads the addresses any more; the broker serves on.
+  context.onBrokenPipe = () => undefined // A closed stdout does not stop the broker.
   if (options.ephemeral === true && options.secure === true)
     throw new CommandError(
       EXIT.usage,
@@ -180,7 +180,7 @@ async function startSingle(
     asked.toStop = true
     if (err.isTty) void err.line() // The terminal shows ^C on the line that the cursor is on.
     starting.abort()
-    broker?.close({ handsOver }).catch(() => undefined) // It is told below, where it is awaited too.
+    broker?.close({ handsOver }).catch(() => undefined) // The error is reported below, where the close is awaited too.
   }
   const release = onInterrupt(() => stop(true))
   probes.ask = () => Promise.resolve([statusOf(broker)])

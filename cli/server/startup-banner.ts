@@ -14,7 +14,7 @@ import { packageVersion } from '../version.ts'
 export const KAFKA_READY_LINE =
   "Ready. For tools that wait for Kafka's log: Transitioning from RECOVERY to RUNNING. Kafka Server started"
 
-/** What an acknowledgement of a broker's topics means unless they say otherwise. */
+/** What an acknowledgement means under each durability, for the topics that do not override it. */
 const DURABILITY_MEANINGS: ReadonlyMap<string, string> = new Map([
   ['disk', 'an acknowledged record is on stable storage'],
   ['os', 'an acknowledged record is in the page cache: it survives a process crash, but not a power loss'],

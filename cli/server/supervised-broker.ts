@@ -1,6 +1,6 @@
 /**
- * Keeps one broker process running. A crash is followed by a restart, with backoff. A clean exit is final, because somebody
- * asked for it, as `broker decommission` does.
+ * Keeps one broker process running. A crash is followed by a restart, with backoff. A clean exit is final,
+ * because it was requested, for example during `broker decommission`.
  */
 import type { Context } from '../context.ts'
 import { BrokerChild, describeExit } from '../../src/env/node/launch/broker-child.ts'

@@ -1,9 +1,11 @@
 /**
- * Notices that whoever read a pipe is gone while there is nothing to write: `millrace tail topic | head -n 1`.
+ * Detects that the reader of a pipe has exited, even while there is nothing to write:
+ * `millrace tail topic | head -n 1`.
  *
- * A write would tell, and asking the kernel tells, too: who waits for the writing end of a pipe to become readable, which it never
- * does, is woken by its end. Node waits so for sockets only. So it is given the pipe as one, by the part of it that sockets
- * stand on, which has no public name. Seen on Linux with Node 20 and 26; elsewhere, and where that part is missing, the next write tells.
+ * A write would detect it, and so does polling: the write end of a pipe never becomes readable, but a poll
+ * for that wakes when the reader closes. Node polls only sockets in this way. So the pipe is wrapped as a
+ * socket, through the internal handle class that sockets are built on. This was verified on Linux with Node
+ * 20 and 26. Elsewhere, and where that class is missing, the next write detects the closed pipe.
  */
 import { constants, fstatSync, openSync } from 'node:fs'
 import { Socket } from 'node:net'
@@ -44,7 +46,7 @@ function openAsSocket(fd: number): Socket | null {
       process as unknown as { binding(name: string): SocketHandles }
     ).binding('tcp_wrap')
     const handle = new TCP(types.SOCKET)
-    // Opened anew, for a stream has the other already.
+    // Open a second descriptor, because a stream already owns the first.
     if (handle.open(openSync(`/dev/fd/${fd}`, constants.O_WRONLY)) !== 0) return null
     return new Socket({ handle } as object)
   } catch {

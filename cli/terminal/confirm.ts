@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline/promises'
 import type { Context } from '../context.ts'
 
-/** Whether there is somebody to ask. */
+/** Whether the user can be prompted, which needs a terminal for both stdin and stderr. */
 export function canAsk({ input, err }: Context): boolean {
   return input.isTTY === true && err.isTty
 }

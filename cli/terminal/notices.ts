@@ -1,6 +1,6 @@
 /**
- * What the client says while it works on, such as that it lost its connection and tries again, as lines for a person: each
- * thing once, however often the client tries, and once more when it works again.
+ * Prints the client's log messages for the user, such as a lost connection and its retries. Each problem is
+ * printed once, however often the client retries, and one more line reports the recovery.
  */
 import type { LogFields, Logger } from '../../src/index.ts'
 import { codeOf } from '../errors.ts'
@@ -11,7 +11,7 @@ const REPEAT_MS = 30_000
 /** Things remembered; past it they are news again, which bounds the memory. */
 const REMEMBERED_MAX = 100
 
-/** All that is said of one broken connection counts as one thing. */
+/** The event codes of a broken connection. They all count as one problem. */
 const CONNECTION_CODES: ReadonlySet<string> = new Set([
   'CLIENT_CANNOT_CONNECT',
   'CLIENT_DISCONNECTED',
@@ -21,7 +21,7 @@ const CONNECTION_CODES: ReadonlySet<string> = new Set([
 export class Notices implements Logger {
   readonly #err: Terminal
   readonly #nowMs: () => number
-  /** When each thing was said last. */
+  /** When each problem was last printed. */
   readonly #saidMs = new Map<string, number>()
 
   constructor(err: Terminal, nowMs: () => number = () => performance.now()) {
@@ -30,7 +30,7 @@ export class Notices implements Logger {
   }
 
   debug(): void {
-    // Of no use to whoever runs a command.
+    // Debug messages are of no use to the user of a command.
   }
 
   info(): void {
@@ -47,7 +47,7 @@ export class Notices implements Logger {
     this.warn(message, fields)
   }
 
-  /** Tells that records come again, if it was told that they do not. */
+  /** Prints that the client has reconnected, if a lost connection was printed before. */
   recovered(): void {
     if (this.#saidMs.delete('connection')) void this.#err.note('Reconnected')
   }

@@ -10,7 +10,7 @@ import type { Writable } from 'node:stream'
 import type stringWidth from 'string-width'
 import { onReaderGone } from './closed-pipe.ts'
 
-/** Columns of a terminal that does not say. */
+/** The width assumed for a terminal that does not report one. */
 const WIDTH_DEFAULT = 80
 
 export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan'
@@ -47,12 +47,16 @@ export class Terminal {
     this.#hasColour = this.isTty && (environment['NO_COLOR'] ?? '') === '' && environment['TERM'] !== 'dumb'
   }
 
-  /** Columns; as wide as it takes when nobody looks. */
+  /** The width in columns. It is unlimited if the output is not a terminal. */
   get width(): number {
     return this.isTty ? (this.stream.columns ?? WIDTH_DEFAULT) : Number.POSITIVE_INFINITY
   }
 
-  /** Calls `tell` when whoever reads is gone, also if nothing is written. @returns Ends the watch. */
+  /**
+   * Calls `tell` when the reader closes the pipe, even if nothing is being written.
+   *
+   * @returns A function that ends the watch.
+   */
   onReaderGone(tell: () => void): () => void {
     return onReaderGone(this.stream.fd, tell)
   }
@@ -136,7 +140,7 @@ export function displayWidth(text: string): number {
   return measure(text)
 }
 
-/** Cuts a text to `width` columns, with a mark where something is missing. */
+/** Truncates a text to `width` columns, and marks the truncation. */
 export function fit(text: string, width: number): string {
   if (displayWidth(text) <= width) return text
   let fitted = ''

@@ -74,7 +74,10 @@ const PARTITION_COLUMNS: readonly Column<PartitionRow>[] = [
   { name: 'endOffset', title: 'END', value: ({ endOffset }) => endOffset },
 ]
 
-/** Committed records that the replica furthest behind lacks; null when some replica does not tell. */
+/**
+ * The number of committed records that the furthest-behind replica lacks. Null if any replica does not report
+ * its lag.
+ */
 function lagOf(lags: PartitionRow['replicaLags']): number | null {
   return lags.reduce<number | null>(
     (worst, { lag }) => (worst === null || lag === null ? null : Math.max(worst, lag)),

@@ -1,6 +1,6 @@
 /**
- * `millrace topic elect`: gives partitions back to their preferred leaders; or, as the last resort, any leader to those that
- * have none, after saying what that loses.
+ * `millrace topic elect`: moves leadership to the preferred leaders. As a last resort it runs an unclean
+ * election for partitions without a leader, after printing what may be lost.
  */
 import { Command, Option } from 'commander'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'

@@ -127,7 +127,7 @@ async function plan(
   options: ReassignOptions,
 ): Promise<readonly Move[]> {
   const { brokers, topics } = await viewCluster(client)
-  // What a move under way leads to, not what it still holds on to.
+  // For a reassignment in progress, start from its target replicas, without those that are being removed.
   const from = partitions.map(({ partition, replicas }) => {
     const removing = underWay.find((move) => move.partition === partition)?.removing ?? []
     return replicas.filter((id) => !removing.includes(id))

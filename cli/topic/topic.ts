@@ -103,7 +103,8 @@ async function createTopics(
   const configs = Object.fromEntries(config ?? [])
   const rows: CreatedRow[] = []
   const failures: Error[] = []
-  // One request each: those that can be created are, and each that cannot is told.
+  // One request per topic, so that a failure is reported for its topic and does not prevent the other
+  // creations.
   for (const name of new Set(names)) {
     try {
       const topic = { name, partitions, replicationFactor, configs }
@@ -217,7 +218,7 @@ async function alterTopic(
     )
   }
   const admin = client.admin()
-  await admin.describeTopics([topic]) // A missing topic is told before anything else.
+  await admin.describeTopics([topic]) // Report a missing topic before any other error.
   if (changes.length > 0) await admin.alterConfigs([{ type: 'topic', name: topic, set }])
   for (const [key, value] of changes) {
     await context.out.line(
@@ -267,7 +268,7 @@ async function deleteTopics(
   for (const topic of found) await context.out.line(`Deleted topic ${topic}`)
 }
 
-/** Asks a person; without one there is nobody to ask, as for other tools that delete. */
+/** Prompts for confirmation. Without a terminal the deletion proceeds, as with other tools that delete. */
 async function confirmDeletion(
   context: Context,
   client: Client,
@@ -294,6 +295,6 @@ async function describeSize(client: Client, topic: string): Promise<string> {
     )
     return `${counted(partitions.length, 'partition')}, ${counted(count, 'record')}`
   } catch {
-    return counted(partitions.length, 'partition') // Without a leader nobody knows more.
+    return counted(partitions.length, 'partition') // Without a leader, the offsets are unknown.
   }
 }

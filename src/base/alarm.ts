@@ -1,6 +1,6 @@
 /**
- * One timer for whoever has several things to look at, each at its time: it rings for the earliest. Whoever is woken looks at all of
- * them, and says when to look again.
+ * A single timer for an owner with several deadlines. It fires at the earliest one. The owner then checks all
+ * its deadlines, and sets the alarm for the next.
  */
 
 /** Of the clock port. */

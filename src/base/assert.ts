@@ -1,6 +1,6 @@
 /**
- * Assertions: checks of what must hold if the code is right. They stay on in production; a failed one stops the
- * broker, since a wrong broker that goes on is worse than one that stopped.
+ * Assertions: checks of what must hold if the code is correct. They stay on in production. A failed assertion
+ * stops the broker, because a broker that continues in a wrong state is worse than a stopped one.
  */
 
 /** A broken invariant: a defect in Millrace itself, never the fault of input. */
@@ -15,8 +15,8 @@ export function assert(condition: boolean, message: string): asserts condition {
 }
 
 /**
- * Says that an invariant is broken. For hot paths, `if (!holds) broken(…)`: the message of `assert` is put together whether it is
- * needed or not, which costs more than most checks.
+ * Throws for a broken invariant. Hot paths use `if (!holds) broken(…)`, because `assert` builds its message
+ * even when the condition holds, which costs more than most checks.
  */
 export function broken(message: string): never {
   throw new AssertionError(message)

@@ -11,7 +11,7 @@
  * Invariants:
  * - A holder releases a buffer only when it is certain that its own use has ended. When in doubt, as after a failed write or a
  *   closed connection, it does not: a buffer that is never released is simply garbage collected.
- * - A buffer has arbitrary content when it is taken. Its holder passes on only the part that it has written.
+ * - A buffer has arbitrary content when it is taken. Its holder exposes only the part that it has written.
  * - The length of a buffer depends only on the requested size, so a simulation does not depend on what is free.
  *
  * Data plane.

@@ -1,6 +1,6 @@
 /**
- * Who waits for a signal to fire, by one listener for each signal: a thousand calls may share one that their owner fires when it
- * closes, and Node takes eleven listeners for a leak and says so.
+ * Registers tasks on an abort signal, with one listener for each signal. A thousand calls may share the
+ * signal that their owner aborts when it closes, and Node warns of a leak at eleven listeners.
  */
 
 const tasksOf = new WeakMap<AbortSignal, Set<() => void>>()
@@ -15,7 +15,7 @@ const tasksOf = new WeakMap<AbortSignal, Set<() => void>>()
 export function onAbort(signal: AbortSignal | undefined, task: () => void): () => void {
   if (signal === undefined) return () => undefined
   const tasks = tasksOf.get(signal) ?? watch(signal)
-  const entry = (): void => task() // Of its own, whoever else waits with the same task.
+  const entry = (): void => task() // A separate entry, because other callers may register the same task.
   tasks.add(entry)
   return () => {
     tasks.delete(entry)
@@ -28,7 +28,7 @@ function watch(signal: AbortSignal): Set<() => void> {
   signal.addEventListener(
     'abort',
     () => {
-      // What is forgotten while the others are told is not told any more, nor what comes only then.
+      // A task that is removed or added during this loop is not called.
       for (const entry of [...tasks]) if (tasks.delete(entry)) entry()
     },
     { once: true },

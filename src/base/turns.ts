@@ -1,6 +1,7 @@
 /**
- * Shares the thread between clients, and leaves room for everything else. Each request is cheap enough, but a thousand that are
- * pipelined, or that arrive on a thousand connections, would otherwise run in one turn of the event loop.
+ * Shares the thread between clients, and leaves time for the broker's other work. Each request is cheap
+ * enough, but a thousand that are pipelined, or that arrive on a thousand connections, would otherwise run in
+ * one turn of the event loop.
  *
  * Work has a kind, such as one user's requests of one API. Each kind gets a slice of each turn, and what does not fit waits for
  * the next. Sockets are read and timers run in between, so the quorum, heartbeats and replication never wait for more than one turn.
@@ -29,7 +30,7 @@ const TURN_MS = 20
 const WAITING_MS_MAX = 5
 /** How long after a small write bulk work is done in small pieces. */
 const CONTENDED_MS = 250
-/** Each resumption costs a callback, whether or not the slice has room for it. */
+/** Each resumption costs a callback, whether or not the slice has time left for it. */
 const RESUMPTIONS_MIN = 4
 
 interface Waiting {
@@ -90,7 +91,10 @@ export class Turns {
     return this.#hasTime(kind, sliceMs)
   }
 
-  /** Calls `task` in a later turn. It may start one piece of work without asking, and must not throw. */
+  /**
+   * Calls `task` in a later turn. It may start one piece of work without checking its slice, and must not
+   * throw.
+   */
   wait(kind: WorkKind, task: () => void, sliceMs = SLICE_MS): void {
     let waiting = this.#waiting.get(kind)
     if (waiting === undefined) this.#waiting.set(kind, (waiting = { sliceMs, tasks: new Deque() }))

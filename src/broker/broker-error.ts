@@ -1,13 +1,15 @@
 /**
- * What starting and stopping a broker fail with, where no part of it has an error of its own.
+ * The errors of starting and stopping a broker, for the cases in which no component has an error of its own.
  *
- * - `BROKER_NOT_REGISTERED`: the controller refused it.
- * - `BROKER_REFUSED`: the nodes of the cluster will not talk to it, and that will not pass by itself.
- * - `BROKER_CLUSTER_UNCLEAR`: the settings do not say enough about the cluster that it is to be part of.
- * - `BROKER_START_ABORTED`: whoever started it has changed their mind.
- * - `BROKER_KILLED`: `kill` was called; a test wants to see what becomes of the others.
- * - `BROKER_REPLACED`: the cluster knows this process no more; another one has its id, or the id was removed.
- * - `BROKER_NOT_CLOSED_CLEANLY`: it has stopped, and something could not be saved; the message says what.
+ * - `BROKER_NOT_REGISTERED`: the controller rejected the broker.
+ * - `BROKER_REFUSED`: the cluster's nodes reject this node's connections, for a reason that is not transient.
+ * - `BROKER_CLUSTER_UNCLEAR`: the settings do not specify enough about the cluster to join.
+ * - `BROKER_START_ABORTED`: the caller aborted the start.
+ * - `BROKER_KILLED`: `kill` was called, as in a test of how the other brokers react.
+ * - `BROKER_REPLACED`: the cluster no longer knows this process: another process has its id, or the id was
+ *   removed.
+ * - `BROKER_NOT_CLOSED_CLEANLY`: the broker has stopped, but could not save some state, which the message
+ *   names.
  */
 export class BrokerError extends Error {
   override readonly name = 'BrokerError'

@@ -1,6 +1,6 @@
 /**
- * What a broker shows of its inside to whoever watches it within its process: the simulation's checks, a console, a test. To
- * look at, never to change: everything here belongs to the broker.
+ * A read-only view of a broker's internals for observers in the same process: the simulation's checks, a
+ * console or a test. Observers must not change anything here, because it all belongs to the broker.
  */
 import type { Controller } from '../controller/controller.ts'
 import type { LogManager } from '../log/manager/log-manager.ts'

@@ -1,4 +1,7 @@
-/** What went wrong while a broker was stopped: everything is tried, and told at the end. */
+/**
+ * Collects the errors during a broker's shutdown. Every step is attempted, and the errors are reported at the
+ * end.
+ */
 import { BrokerError } from './broker-error.ts'
 
 export class Faults {

@@ -22,7 +22,7 @@ export class InsistentCall {
   readonly #env: Pick<Env, 'clock' | 'random'>
   readonly #options: InsistentCallOptions
   #isUnderWay = false
-  /** Something more is the matter since the call under way began. */
+  /** Whether another call was requested after the call in progress began. */
   #isWanted = false
   #isStopped = false
   #failureCount = 0
@@ -33,13 +33,13 @@ export class InsistentCall {
     this.#options = options
   }
 
-  /** Calls at once, or as soon as the call under way has ended. */
+  /** Calls at once, or as soon as the call in progress has ended. */
   now(): void {
     this.#isWanted = true
     if (!this.#isUnderWay) this.#go()
   }
 
-  /** Nothing is called any more; a call under way ends by itself. */
+  /** Starts no more calls. A call in progress is left to finish. */
   stop(): void {
     this.#isStopped = true
     this.#cancel()

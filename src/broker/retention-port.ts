@@ -1,4 +1,7 @@
-/** What the node and its services ask before they delete by a clock or a settings file (docs/development/retention-design.md). */
+/**
+ * The checks that the node and its services make before they delete data based on a clock or a settings file
+ * (docs/development/retention-design.md).
+ */
 import type { ConfirmExpiry } from '../base/expiry.ts'
 import type { Clock } from '../env/index.ts'
 import type { TopicConfig } from '../metadata/topic-config.ts'

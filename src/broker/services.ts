@@ -89,7 +89,7 @@ export interface RequestContext {
   readonly isForwarded: boolean
   /** Set for a broker's own call (calls/peer-call.ts). The caller has checked the rights, and the size of any batch. */
   readonly isInternal?: boolean
-  /** Bytes of records that the answer may hold; one batch always fits, unless this is negative. */
+  /** Bytes of records that the response may hold; one batch always fits, unless this is negative. */
   readonly answerBytesMax: number
   /** A handler stops waiting when it ends, and closes it to report the error of a request that has no response. */
   readonly connection: Pick<ServerChannel, 'isEnding' | 'close' | 'mute' | 'watchEnd' | 'unwatchEnd'>

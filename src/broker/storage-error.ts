@@ -1,7 +1,7 @@
 /**
- * The protocol's word for a failed read of a log. What the disk did is logged, since the client is told no more than
- * that it was the storage. What is neither the log's failure nor the disk's is a defect of ours and is thrown on, to be
- * logged and answered as one.
+ * Maps a failed read of a log to a protocol error. The disk's error is logged, because the client only learns
+ * that the storage failed. Any error that comes from neither the log nor the disk is a defect. It is
+ * rethrown, so that it is logged and handled as one.
  */
 import { FileError } from '../env/index.ts'
 import type { Logger } from '../env/index.ts'

@@ -1,9 +1,9 @@
 /**
  * Reads big-endian values off a byte string. Hot path: every request passes through it.
  *
- * Invariants: never reads past the end; `start <= position <= end`; a failed read throws `DecodeError` and leaves the
- * position where the value would have begun (except in a varint, where nobody reads on). Byte strings come out as
- * views of the input, never as copies.
+ * Invariants: never reads past the end; `start <= position <= end`; a failed read throws `DecodeError` and
+ * leaves the position where the value would have begun (except in a varint, after which no caller continues
+ * to read). Byte strings come out as views of the input, never as copies.
  */
 import { DecodeError } from './decode-error.ts'
 import { decodeUtf8 } from './utf8.ts'

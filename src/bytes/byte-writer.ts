@@ -22,7 +22,7 @@ import { SizeLimitError } from './size-limit-error.ts'
 const SLAB_BYTES = 16 * 1024
 /** Bytes of each further piece of a message with many small chunks. */
 const PIECE_BYTES = 64 * 1024
-/** A slab with less room than this is not worth taking over. */
+/** A slab with less free space than this is not worth reusing. */
 const SLAB_ROOM_MIN = 256
 /**
  * Byte strings from this size on become pieces of their own. Copying 4 KiB costs some 50 ns; one more piece in a
@@ -221,7 +221,7 @@ export class ByteWriter {
   /**
    * Ends the byte string and returns its pieces in order; none is empty. The writer must not be used after it.
    *
-   * The pieces are the caller's for good: no later writer touches them.
+   * The caller owns the pieces permanently: no later writer touches them.
    */
   finish(): Uint8Array[] {
     if (this.size > this.sizeMax) throw new SizeLimitError(this.sizeMax)
@@ -275,7 +275,10 @@ export class ByteWriter {
     this.#start = this.#position
   }
 
-  /** Most messages are one piece, and to push to an empty array makes room for 17. */
+  /**
+   * Adds a piece. The array starts as a literal, because most messages have one piece and a push to an empty
+   * array allocates 17 slots.
+   */
   #addPiece(piece: Uint8Array): void {
     if (this.#pieces === null) this.#pieces = [piece]
     else this.#pieces.push(piece)

@@ -14,7 +14,7 @@ import portable from 'crc-32/crc32c.js'
  */
 const NATIVE_BYTES_MIN = 256
 
-/** A CRC-32C of all of `bytes`, going on from `seed`: the CRC of the bytes before, 0 for none. */
+/** A CRC-32C of all of `bytes`, continuing from `seed`: the CRC of the bytes before, 0 for none. */
 export type Crc32cFunction = (bytes: Uint8Array, seed: number) => number
 
 let native: Crc32cFunction | null = null

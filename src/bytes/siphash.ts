@@ -1,7 +1,7 @@
 /**
- * SipHash-2-4 with 128 bits of output: a hash that nobody can steer who does not know its key. Equal hashes stand for
- * equal keys where the keys themselves would not fit (compaction), so those who choose the input must not be able to
- * make two of them collide.
+ * SipHash-2-4 with 128 bits of output: a hash whose output cannot be controlled without its key. Compaction
+ * treats equal hashes as equal record keys, because the keys themselves would not fit in memory. So producers
+ * must not be able to make two keys collide.
  *
  * 64-bit words are held in two 32-bit halves; no bigint, no allocation. About 60 ns for 16 bytes with Node 20.
  *

@@ -46,7 +46,7 @@ export function utf8Size(text: string): number {
   return size
 }
 
-/** Writes `text`, whose `utf8Size` is `size`, at `position`; the caller has made room. */
+/** Writes `text`, whose `utf8Size` is `size`, at `position`; the caller has reserved the space. */
 export function writeUtf8(bytes: Uint8Array, position: number, text: string, size: number): void {
   if (size === text.length && size <= ENCODE_LOOP_BYTES_MAX) {
     for (let index = 0; index < size; index++) bytes[position + index] = text.charCodeAt(index)

@@ -38,7 +38,7 @@ export function isUuidText(text: string): boolean {
 }
 
 /**
- * Writes the 16 bytes of a UUID at `position`; the caller has made room.
+ * Writes the 16 bytes of a UUID at `position`; the caller has reserved the space.
  *
  * @throws {EncodeError} `ENCODE_FAILED` when `text` is no UUID; nothing is written then.
  */

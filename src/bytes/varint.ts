@@ -3,10 +3,10 @@
  *
  *   byte := more: 1 bit | 7 bits of the value, least significant group first
  *
- * Signed values are zig-zag mapped first (0, -1, 1, -2 ... become 0, 1, 2, 3 ...), as in Protocol Buffers. A varint
- * carries 32 bits in at most 5 bytes, a varlong 64 bits in at most 10. In memory a varlong is a safe integer.
- * Encodings longer than needed are accepted, since Kafka accepts them; so the size of what was read is asked for
- * with `varintEnd`, never computed from the value.
+ * Signed values are zig-zag mapped first (0, -1, 1, -2 ... become 0, 1, 2, 3 ...), as in Protocol Buffers. A
+ * varint carries 32 bits in at most 5 bytes, a varlong 64 bits in at most 10. In memory a varlong is a safe
+ * integer. Encodings longer than needed are accepted, since Kafka accepts them; so the size of what was read
+ * comes from `varintEnd`, never computed from the value.
  */
 import { DecodeError } from './decode-error.ts'
 
@@ -34,7 +34,10 @@ export function varlongSize(value: number): number {
   return size
 }
 
-/** Writes `value`, an integer in [0, 2^32), at `position`; the caller has made room. Returns the position after it. */
+/**
+ * Writes `value`, an integer in [0, 2^32), at `position`; the caller has reserved the space. Returns the
+ * position after it.
+ */
 export function writeUvarint(bytes: Uint8Array, position: number, value: number): number {
   while (value > 0x7f) {
     bytes[position++] = (value & 0x7f) | 0x80

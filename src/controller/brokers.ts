@@ -289,9 +289,9 @@ function checkFeatures(request: RegisterBroker, { image }: DecisionContext): voi
 }
 
 /**
- * Only one process can lock a data directory, so the registered process has exited, whatever its session says. The
- * request cannot come from the exited one: once a new incarnation has connected, nothing more is delivered from the old
- * one (rpc/peer-sessions.ts).
+ * Only one process can lock a data directory, so the registered process has exited, even if its session has
+ * not expired. The request cannot come from the exited one: once a new incarnation has connected, nothing
+ * more is delivered from the old one (rpc/peer-sessions.ts).
  */
 function isSameDisk(current: BrokerImage, { logDirs }: RegisterBroker): boolean {
   return logDirs.length > 0 && logDirs.every((id) => id !== ZERO_UUID && current.logDirs.includes(id))

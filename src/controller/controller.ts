@@ -95,9 +95,15 @@ export class Controller {
   onInactive: () => void = () => undefined
   /** Whether the process of a broker has evidently exited. Set by the owner. */
   hasExited: (brokerId: number) => boolean = () => false
-  /** Called before a session expiry fences a broker. True if this controller gives up its role instead. Set by the owner. @internal */
+  /**
+   * Called before a session expiry fences a broker. True if this controller resigns instead. Set by the
+   * owner. @internal
+   */
   resignsInsteadOfFencing: (isResponsive: (brokerId: number) => boolean) => boolean = () => false
-  /** Called every round. True if this controller gives up its role because nodes cannot connect. Set by the owner. @internal */
+  /**
+   * Called every round. True if this controller resigns because nodes cannot connect. Set by the owner.
+   * @internal
+   */
   resignsIfUnreachable: () => boolean = () => false
   /** Whether no other node agrees with a setting of this node. Set by the owner. @internal */
   isOutvoted: (setting: OwnSetting) => boolean = () => false

@@ -2,8 +2,9 @@
  * The port to the log of one shard: a partition of an internal topic, as its leader has it in one leader epoch. The broker
  * implements it over its replicas; tests over an array.
  *
- * Whoever holds one is the only one who appends to the partition in that epoch: clients may not (docs/development/faults.md X4). So the
- * end of the log is always where the last append left it, or what was appended is gone.
+ * The holder of this port is the only writer of the partition in that epoch, because clients may not append
+ * to it (docs/development/faults.md X4). So the log always ends where the last append left it, unless
+ * appended records were lost.
  */
 import type { ErrorName } from '../protocol/errors.ts'
 
@@ -23,9 +24,15 @@ export interface TransactionMarker {
 
 /** Whole batches, in order. */
 export interface CoordinatorSlice {
-  /** Cut anywhere; shared with the log, so nobody may change or keep them. */
+  /**
+   * The bytes of the batches, split at arbitrary positions. They are shared with the log, so the caller must
+   * neither change nor keep them.
+   */
   readonly chunks: readonly Uint8Array[]
-  /** Offset after the last batch: where to read on. The offset that was asked for when there is none. */
+  /**
+   * The offset after the last batch, where the next read starts. It is the requested offset if there is no
+   * batch.
+   */
   readonly endOffset: number
 }
 

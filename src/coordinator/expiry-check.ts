@@ -1,4 +1,7 @@
-/** Schedules a shard's check for expired state, which starts once the other brokers have been asked (docs/development/faults.md W1). */
+/**
+ * Schedules a shard's check for expired state, which starts once the other brokers have been consulted
+ * (docs/development/faults.md W1).
+ */
 import type { ConfirmExpiry } from '../base/expiry.ts'
 import type { Cancel } from '../env/index.ts'
 import type { ShardContext } from './shard-context.ts'

@@ -54,7 +54,10 @@ export function mayDowngrade({ consumerMigrationPolicy: policy }: GroupConfig): 
   return policy === 'downgrade' || policy === 'bidirectional'
 }
 
-/** Enough for any group we know of; ten thousand members with 10 KB each to tell take 100 MB of an answer to their leader. */
+/**
+ * The default limit on a group's members, enough for any known group. Ten thousand members with 10 KB of
+ * metadata each make the JoinGroup response to their leader 100 MB.
+ */
 const GROUP_SIZE_MAX = 10_000
 
 export const DEFAULT_GROUP_CONFIG: GroupConfig = {

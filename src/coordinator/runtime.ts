@@ -7,10 +7,11 @@
  *                 └──── back-off ────┴────────────────────┘      always with a new state, loaded from the log
  *
  * Invariants (docs/development/faults.md G5, G6, CG-1, CG-2, CG-3):
- * - A shard answers only while this broker leads in its epoch and after the load was complete; until then the answer is
- *   COORDINATOR_LOAD_IN_PROGRESS, however often the load fails, and never that of an empty state.
+ * - A shard serves requests only while this broker leads in its epoch, and only after it is completely
+ *   loaded. Until then requests get COORDINATOR_LOAD_IN_PROGRESS, however often the load fails. They are
+ *   never served from an empty state.
  * - A state is never carried from one epoch into the next.
- * - A shard that ends answers all who wait, NOT_COORDINATOR, and no timer of it runs on.
+ * - A shard that ends fails all waiting requests with NOT_COORDINATOR, and cancels its timers.
  * - At most `LOADS_MAX` shards load at a time.
  */
 import { backoffMs } from '../base/backoff.ts'
@@ -25,7 +26,7 @@ import type { ShardRead, ShardWrite, TransactionReplay } from './shard-context.t
 import { loadShard } from './shard-loader.ts'
 import { findReadOnlyEnd, ShardWriter } from './shard-writer.ts'
 
-/** What the runtime asks of a state machine. */
+/** The interface that the runtime requires of a state machine. */
 export interface Shard<R> {
   /** The only way in which the state changes: by a record of the log, or one that is about to be in it. */
   replay(record: R): void
@@ -33,7 +34,7 @@ export interface Shard<R> {
   readonly transactions?: TransactionReplay<R>
   /** The log was replayed to its end: what is not in it, such as timers, begins now. */
   loaded(): void
-  /** Answers all who wait, and cancels all timers. Called once; nothing is called afterwards. */
+  /** Fails all waiting requests, and cancels all timers. Called once; nothing is called afterwards. */
   close(error: ErrorName): void
 }
 
@@ -51,7 +52,7 @@ export interface RuntimeOptions<R, S extends Shard<R>> {
   readonly readsWhileStalled?: boolean
 }
 
-/** Why there is no shard to ask. */
+/** Why no shard can serve a request. */
 export type NoShard = 'NOT_COORDINATOR' | 'COORDINATOR_LOAD_IN_PROGRESS'
 
 /** Pieces of that many loads are in memory at a time (shard-loader.ts), and the disk is left to others, too. */
@@ -79,7 +80,10 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
   readonly #options: RuntimeOptions<R, S>
   readonly #rounds: AppendRounds
   readonly #led = new Map<number, Led<R, S>>()
-  /** Wait for a load to end. Invariant: empty while fewer than `LOADS_MAX` are under way. */
+  /**
+   * The shards that wait for another load to end. Invariant: it is empty while fewer than `LOADS_MAX` loads
+   * are in progress.
+   */
   readonly #queue = new Set<Led<R, S>>()
   #loadCount = 0
 
@@ -107,7 +111,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     this.#schedule(led)
   }
 
-  /** Gives up a shard, if it is led here. */
+  /** Unloads a shard, if this broker leads it. */
   resign(index: number): void {
     const led = this.#led.get(index)
     if (led === undefined) return
@@ -127,7 +131,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     }
   }
 
-  /** Gives up all. */
+  /** Unloads all shards. */
   close(): void {
     for (const index of [...this.#led.keys()]) this.resign(index)
   }
@@ -142,14 +146,14 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     return this.#led.get(index)?.log
   }
 
-  /** The shard, or why it cannot be asked. */
+  /** The shard, or the error if it cannot serve requests. */
   findShard(index: number): S | NoShard {
     const led = this.#led.get(index)
     if (led === undefined || !led.log.isLed) return 'NOT_COORDINATOR'
     return led.state.kind === 'ready' ? led.state.shard : 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
-  /** All that can be asked. */
+  /** All shards that can serve requests. */
   *shards(): IterableIterator<S> {
     for (const { log, state } of this.#led.values())
       if (state.kind === 'ready' && log.isLed) yield state.shard
@@ -230,7 +234,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
 
   #failed(led: Led<R, S>, error: Error): void {
     const { index: partition, leaderEpoch, isLed } = led.log
-    // Whoever leads now loads it; `lead` or `resign` will say so here.
+    // The new leader loads the shard. A call of `lead` or `resign` will report the change here.
     if (!isLed) return
     led.failureCount++
     this.#ports.logger.error('Cannot load a coordinator shard; retrying', {
@@ -260,7 +264,7 @@ export class CoordinatorRuntime<R, S extends Shard<R>> {
     led.failureCount = wasSound ? 1 : led.failureCount + 1
     if (isLed) this.#pause(led)
     else led.state = { kind: 'waiting', cancel: () => undefined }
-    // Not in this turn: whoever wrote is still at work in it.
+    // Close the shard at the end of the turn, because the code that made the write is still running in it.
     clock.endOfTurn(() => shard.close('NOT_COORDINATOR'))
   }
 

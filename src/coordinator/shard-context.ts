@@ -1,9 +1,11 @@
 /**
- * What the state machine of one shard may use: one partition of an internal topic, in one leader epoch. Whoever leads the
- * partition gives it (runtime.ts); a new leader epoch has a new shard with a new context.
+ * What the state machine of one shard may use: one partition of an internal topic, in one leader epoch. The
+ * runtime of the partition's leader provides it (runtime.ts); a new leader epoch has a new shard with a new
+ * context.
  *
- * Invariant (faults.md G4, G5): an answer that tells of state, or that a change was made, leaves only after a `write` that
- * began at or after that state was seen has resolved. A response that only reports state waits for `read` instead (G9).
+ * Invariant (faults.md G4, G5): a response that reveals state, or confirms a change, is sent only after a
+ * `write` has resolved. That `write` must have begun when the state was read, or later. A response that only
+ * reports state waits for `read` instead (G9).
  */
 import type { Clock, Logger, Random } from '../env/index.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -54,7 +56,10 @@ export interface ShardContext<R, Config> {
   readonly confirmExpiry?: () => Promise<ConfirmExpiry>
 }
 
-/** Why a coordinator cannot answer: what a client is told, nearly always to look for the coordinator again. */
+/**
+ * The error for a request that a coordinator cannot serve. Its protocol error nearly always makes the client
+ * look for the coordinator again.
+ */
 export class CoordinatorFailure extends Error {
   override readonly name = 'CoordinatorFailure'
   readonly code = 'COORDINATOR_FAILED'

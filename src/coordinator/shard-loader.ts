@@ -1,6 +1,6 @@
 /**
- * Loads a shard: replays the log of its partition, from the start to the end that it has now, in bounded pieces with room for
- * other work between them.
+ * Loads a shard: replays the log of its partition, from the start to the end that it has now, in bounded
+ * pieces and lets other work run between them.
  *
  * Invariants (docs/development/faults.md G6, CG-1):
  * - It is done only when the state has every record below the end of the log at the election, committed or not yet: this
@@ -39,7 +39,7 @@ export interface LoadOptions<R> {
   readonly transactions?: TransactionReplay<R> | undefined
   /** The start of a batch. Default: the log end offset. */
   readonly endOffset?: number
-  /** Ends the load: nobody wants its result. */
+  /** Aborts the load when its result is no longer needed. */
   readonly signal: AbortSignal
 }
 
@@ -48,7 +48,7 @@ export interface LoadedShard {
   readonly recordCount: number
 }
 
-/** @throws {Error} when the log cannot be read, is damaged, has changed meanwhile, or the load was given up. */
+/** @throws {Error} when the log cannot be read, is damaged, has changed meanwhile, or the load was aborted. */
 export async function loadShard<R>(
   clock: Clock,
   log: CoordinatorLog,
@@ -155,7 +155,10 @@ function unreadable(offset: number, reason: string, options?: ErrorOptions): Err
   return new Error(`Cannot replay the coordinator record at offset ${offset}: ${reason}`, options)
 }
 
-/** Nobody else appends, and a leader does not cut its log: an end that moved means that something was undone. */
+/**
+ * Checks that the load is still valid. No other writer appends, and a leader does not truncate its log, so a
+ * changed end offset means that a write was rolled back.
+ */
 function checkStillLed(log: CoordinatorLog, endOffset: number, signal: AbortSignal): void {
   if (signal.aborted) throw new Error(`Cannot load shard ${log.index}: the load was aborted`)
   if (!log.isLed) throw new Error(`Cannot load shard ${log.index}: the leader epoch changed`)

@@ -12,8 +12,8 @@
  * - What is refused is not replayed.
  * - A write resolves only when the high watermark has passed it while this broker leads in the epoch of the append.
  * - Writes resolve in the order in which they were made, those without records too.
- * - A write with records that is not known to be committed in time ends the shard: its fate is open, and the next shard finds
- *   out what the log says.
+ * - A write with records that is not known to be committed in time ends the shard: its outcome is unknown,
+ *   and the next shard learns it from the log.
  * - A read-only shard holds exactly the records below the log's `stalledEndOffset`, and ends when that changes.
  */
 import { assert, broken } from '../base/assert.ts'
@@ -37,7 +37,10 @@ import { writeFailure } from './write-failure.ts'
  */
 export const UNCOMMITTED_BYTES_MAX = 16_777_216
 
-/** Room for a few commits; a batch is retained by the tail cache, so it should not be much larger than what is in it. */
+/**
+ * The initial size of a batch, enough for a few commits. The tail cache retains the batch, so its buffer
+ * should not be much larger than its content.
+ */
 const BUILDER_BYTES = 1024
 
 export interface ShardWriterOptions<R> {
@@ -89,10 +92,13 @@ export class ShardWriter<R> {
   #openTimestamp = 0
   /** Where the log must end, or something was lost. Invariant: without the open batch. */
   #appendedEndOffset: number
-  /** A log that keeps nothing on disk may have committed a batch before it says where that is. */
+  /**
+   * Whether an append is on the stack. A log in memory may commit a batch before the append has returned its
+   * offsets.
+   */
   #isAppending = false
   #cancelTimer: Cancel | null = null
-  /** Set once; what every later write is told. */
+  /** The error that every later write gets. It is set once. */
   #ended: ErrorName | null = null
 
   /** @param ports - `rounds`: those of all shards of the broker. */

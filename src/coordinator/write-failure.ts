@@ -1,11 +1,11 @@
 /**
- * What a client of a coordinator is told when a write to the coordinator's own log fails: Kafka's choice, so that clients do
- * what they do there. Nearly always it is to look for the coordinator again.
+ * Maps a failed write to a coordinator's log to the error for the client. The mapping is Kafka's, so that
+ * clients react as they do with Kafka. The error nearly always makes them look for the coordinator again.
  */
 import type { ErrorName } from '../protocol/errors.ts'
 import { CoordinatorFailure } from './shard-context.ts'
 
-/** @param error - Why the log did not take it, or will not tell whether it is committed. */
+/** @param error - Why the log rejected the write, or cannot confirm that it is committed. */
 export function writeFailure(error: ErrorName, message: string): CoordinatorFailure {
   return new CoordinatorFailure(coordinatorError(error), message)
 }

@@ -1,13 +1,13 @@
 /**
- * The file port: what a log needs of a disk, with the disk's weaknesses said out loud.
+ * The file port: the disk operations that a log needs, with their failure modes made explicit.
  *
  * What a caller may rely on, and no more (docs/development/faults.md):
  * - Bytes survive a power cut once `sync` resolved after their `append`; before that any part of them may be
  *   there, torn at sector size, in any order.
  * - A created, renamed or removed name survives a power cut once `syncDirectory` of its directory resolved.
- * - After a rejected `append` the file's length is unknown: truncate it to the last known size before going on.
- *   Until then every append through that handle is rejected, also those already called: their bytes would land in
- *   the wrong place.
+ * - After a rejected `append` the file's length is unknown: truncate it to the last known size before the
+ *   next append. Until then every append through that handle is rejected, also those already called: their
+ *   bytes would land in the wrong place.
  * - After a rejected `sync` nothing about unsynced bytes is known and the file must never be synced again as if
  *   clean (faults.md ST-7, D4): close it, recover from a fresh open.
  * - What only looks (`read`, `stat`, `list`, `size`, opening to read) and fails with `FILE_UNREADABLE` has changed nothing.
@@ -31,8 +31,9 @@ export interface File {
    * Appends all chunks, in order, as one gathered write. Appends take effect in call order, without waiting for
    * one another's promise; reads and `size` see them once they are done.
    *
-   * @returns Undefined if it was done within the call, so that what depends on it can go on in the same turn.
-   * Rejects with {FileError} `FILE_NO_SPACE` (also for quotas and file-size limits), `FILE_IO`; never throws.
+   * @returns Undefined if it was done within the call, so that dependent work can continue in the same turn.
+   *   Rejects with {FileError} `FILE_NO_SPACE` (also for quotas and file-size limits), `FILE_IO`; never
+   *   throws.
    */
   append(chunks: readonly Uint8Array[]): Promise<void> | undefined
 
@@ -44,25 +45,25 @@ export interface File {
    */
   writeAt?(position: number, bytes: Uint8Array): Promise<void> | undefined
 
-  /** Cuts or (with zeros) extends the file to `size` bytes. Must not run beside an `append` or `sync`. */
+  /** Truncates or (with zeros) extends the file to `size` bytes. Must not run beside an `append` or `sync`. */
   truncate(size: number): Promise<void>
 
   /**
    * Makes all that was appended before the call survive a power cut (fdatasync).
    *
-   * @throws {FileError} `FILE_IO`, also for lack of room that shows only now: final.
+   * @throws {FileError} `FILE_IO`, also for a lack of space that is detected only now. The failure is final.
    */
   sync(): Promise<void>
 
   /** Size in bytes. */
   size(): Promise<number>
 
-  /** Releases the handle; waits for what is under way. Calling it twice is harmless. */
+  /** Releases the handle; waits for the operations in progress. Calling it twice is harmless. */
   close(): Promise<void>
 }
 
 export interface FileSystem {
-  /** Bytes, of all files together, that may be written and not synced before who writes more may have to wait for the disk. */
+  /** The total unsynced bytes, over all files, above which a writer may have to wait for the disk. */
   readonly unsyncedBytesMax: number
 
   /** The limit on the process's file descriptors, sockets included. Undefined or Infinity: no known limit. */
@@ -119,9 +120,9 @@ export interface FileSystem {
   space(path: string): Promise<{ readonly totalBytes: number; readonly usableBytes: number }>
 
   /**
-   * Takes the exclusive right to `directory` for this process's life, or until released. The right dies with the
-   * process, however it dies. If another directory, or none, comes to be at that path meanwhile, every use of a name in it
-   * fails with `FILE_LOCK_LOST`: what is there now is somebody else's.
+   * Locks `directory` exclusively until the lock is released or the process ends, however it ends. If the
+   * directory at that path is removed or replaced meanwhile, every use of a name in it fails with
+   * `FILE_LOCK_LOST`, because the path no longer leads to the locked directory.
    *
    * @throws {FileError} `FILE_LOCKED` when another live process (or another owner in this one) holds it; its
    *   message names the holder where that is known.

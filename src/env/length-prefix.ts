@@ -55,7 +55,7 @@ export class LengthPrefixDecoder {
     return this.#prefixCount > 0
   }
 
-  /** Memory held for the message under way, in bytes. */
+  /** Memory held for the message being received, in bytes. */
   get bufferedBytes(): number {
     return this.#message.bufferedBytes
   }
@@ -81,7 +81,7 @@ export class LengthPrefixDecoder {
     return this.#message.room(spareBytes)
   }
 
-  /** So many of the next bytes are in `room`. */
+  /** Records that this many bytes were read into the buffer from `room`. */
   filled(bytes: number): void {
     const message = this.#isStopped ? null : this.#message.filled(bytes)
     if (message !== null) this.#finish(message)

@@ -19,7 +19,10 @@ const FIRST_BUFFER_BYTES = 4096
 export const GROWTH = 4
 /** Less than this is not worth a read of its own. */
 const ROOM_BYTES_MIN = 16 * 1024
-/** Longest message that is given all its memory at once, which spares the copies of growing: the largest answer to our own fetches. */
+/**
+ * Longest message that is given all its memory at once, which spares the copies of growing: the largest
+ * response to our own fetches.
+ */
 const AT_ONCE_BYTES_MAX = 5 * 1024 * 1024
 const EMPTY = new Uint8Array(0)
 
@@ -37,17 +40,17 @@ export class MessageAssembler {
     this.#allocate = allocate
   }
 
-  /** Bytes of the message under way that are still to come; 0 when there is none. */
+  /** The missing bytes of the message being received; 0 if there is none. */
   get missingBytes(): number {
     return this.#wanted - this.#received
   }
 
-  /** Memory held for the message under way, in bytes. */
+  /** Memory held for the message being received, in bytes. */
   get bufferedBytes(): number {
     return this.#buffer.length
   }
 
-  /** Length of the message under way; 0 when there is none. */
+  /** Length of the message being received; 0 when there is none. */
   get announcedBytes(): number {
     return this.#wanted
   }
@@ -82,8 +85,9 @@ export class MessageAssembler {
   }
 
   /**
-   * Memory for the bytes to come of a message of which some are here, so that they can be read into it; `filled` says how many
-   * were. Null when there is no such message, or little of it to come.
+   * Returns a buffer for the missing bytes of a partly received message, so that a socket can read directly
+   * into it. The caller then passes the number of bytes read to `filled`. Returns null if there is no such
+   * message, or little of it is missing.
    *
    * @param spareBytes - Memory that may be taken although its bytes have not come.
    */

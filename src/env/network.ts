@@ -20,8 +20,8 @@ export interface Connection {
   /** What both ends agreed to speak when it opened. */
   readonly subprotocol: Subprotocol
   /**
-   * Both ends are on this machine, by the addresses of the connection itself, and no proxy says that it passed on an
-   * upgrade for somebody else. Always so in-process.
+   * Whether both ends are on this machine, by the connection's own addresses, and no proxy header shows that
+   * the upgrade was forwarded for another client. Always true in-process.
    */
   readonly isLoopback: boolean
   /** The peer as `host:port`, or a name in-process. For logs and quotas, never for trust. */
@@ -31,8 +31,8 @@ export interface Connection {
 
   /**
    * Sends one message, given in pieces that the adapter never joins if it can avoid it. The pieces are handed
-   * over: nobody may change them until the message has left, and they may be parts of long-lived buffers.
-   * After the connection closed it does nothing.
+   * over: the caller must not change them until the message has left, and they may be parts of long-lived
+   * buffers. After the connection closed it does nothing.
    */
   send(message: readonly Uint8Array[]): void
 
@@ -67,7 +67,7 @@ export interface Connection {
   onMessage: (message: Uint8Array) => void
   /** Called when `bufferedBytes` fell to a quarter of the listener's or dialler's high-water mark or below. */
   onDrain: () => void
-  /** Called once, whoever closed. */
+  /** Called once, whichever side closed the connection. */
   onClose: (reason: string) => void
 }
 
@@ -77,9 +77,9 @@ export type Transport = 'tcp' | 'websocket' | 'in-process'
  * What a connection carries. TCP carries `kafka` alone.
  *
  * - `kafka`: requests of clients.
- * - `kafka-by-address`: the same, of a client that takes brokers with one address for one broker, and so must be told the
- *   own address of each (`broker/client-addresses.ts`).
- * - `millrace-peer`: what nodes of a cluster say to each other (`rpc/peers.ts`).
+ * - `kafka-by-address`: the same, from a client that treats brokers with one address as one broker, and so
+ *   must get each broker's own address (`broker/config/client-addresses.ts`).
+ * - `millrace-peer`: messages between the nodes of a cluster (`rpc/peers.ts`).
  */
 export type Subprotocol = 'kafka' | 'kafka-by-address' | 'millrace-peer'
 
@@ -87,7 +87,10 @@ export type Subprotocol = 'kafka' | 'kafka-by-address' | 'millrace-peer'
 export interface ConnectionBounds {
   /** Largest message in bytes that the peer may send; the bound the connection was opened with holds as well. */
   readonly messageBytesMax?: number
-  /** As `ListenLimits.idleMs`; a dialled connection waits for ever unless this is set. In-process nobody is silent. */
+  /**
+   * As `ListenLimits.idleMs`. A dialled connection has no idle timeout unless this is set. In-process
+   * connections never time out.
+   */
   readonly idleMs?: number
   /** It has proven to be a node of the cluster: it no longer waits for memory or counts towards connection limits. */
   readonly isTrusted?: true
@@ -107,8 +110,9 @@ export interface Network {
   /**
    * Opens a connection to `tcp://host:port`, `ws://host:port/path`, `wss://…` or `in-process://name`.
    *
-   * @throws {NetworkError} `NETWORK_UNREACHABLE`, `NETWORK_TIMED_OUT`, `NETWORK_REFUSED_BY_PEER` (a WebSocket
-   *   handshake that was answered otherwise, a listener that takes no peers), `NETWORK_ABORTED` (the signal), `NETWORK_BAD_ADDRESS`.
+   * @throws {NetworkError} `NETWORK_UNREACHABLE`, `NETWORK_TIMED_OUT`, `NETWORK_REFUSED_BY_PEER` (a rejected
+   *   WebSocket handshake, a listener that takes no peers), `NETWORK_ABORTED` (the signal),
+   *   `NETWORK_BAD_ADDRESS`.
    */
   connect(url: string, options: ConnectOptions): Promise<Connection>
 }
@@ -143,7 +147,7 @@ export interface ListenOptions {
   readonly socketLimits?: (address: string) => SocketLimits
   /** Large messages are read from sockets only while they fit into this. */
   readonly requestMemory?: RequestMemory
-  /** Answers plain HTTP requests on the port. Absent: 404. */
+  /** Handles plain HTTP requests on the port. Absent: 404. */
   readonly http?: (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
   /**
    * Web pages that may open a WebSocket: `Origin` values, such a value with `:*` for any port, or `*` for any page. A
@@ -199,7 +203,7 @@ export interface ListenLimits {
   readonly connectionsPerSecondMax?: number
   /** Time from accept to the first whole message (or the WebSocket upgrade and then the first message), in ms. */
   readonly handshakeMs: number
-  /** A peer that says nothing at all for this long is pinged (WebSocket) and then closed, in ms. */
+  /** A peer that sends nothing for this long is pinged (WebSocket) and then closed, in ms. */
   readonly idleMs: number
   /** A message that has begun must be whole after this many ms. */
   readonly messageMs: number

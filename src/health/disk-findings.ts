@@ -126,7 +126,10 @@ function findLostRecords(logDir: LogDir, topics: readonly TopicDescription[]): F
   ]
 }
 
-/** A replica that is still catching up may get the records back, so only one that is in sync, or has no leader, can tell. */
+/**
+ * A replica that is still catching up may get the records back, so only a replica that is in sync, or has no
+ * leader, shows a loss.
+ */
 function isLost(
   file: SetAsideFile,
   { brokerId, partitions = [] }: LogDir,

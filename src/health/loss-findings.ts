@@ -1,4 +1,4 @@
-/** What health says about records that are lost, or that an unclean election could lose. */
+/** The health findings about records that are lost, or that an unclean election could lose. */
 import type { BrokerDescription, PartitionDescription, TopicDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
 

@@ -1,6 +1,7 @@
 /**
- * Sets aside what one truncation removes from a log. The bytes are copied into one file if they fit. Otherwise each whole segment is
- * renamed instead of removed, which needs no space, and only the end of the segment that is cut is copied. Control plane.
+ * Sets aside what one truncation removes from a log. The bytes are copied into one file if they fit.
+ * Otherwise each whole segment is renamed instead of removed, which needs no space, and only the end of the
+ * segment that is truncated is copied. Control plane.
  */
 import { isResourceExhausted } from './fs/atomic-file.ts'
 import type { LogCore } from './log-core.ts'

@@ -130,8 +130,9 @@ export const topicDefaultDefinitions: readonly ConfigDefinition<unknown>[] = top
 )
 
 /**
- * Without `memory`: whether a topic is in memory is for itself to say, when it is created. A default may differ from broker to
- * broker and change while there are logs, and the controller must know whose records do not outlive a process.
+ * The default durability cannot be `memory`: only a topic's own config sets that, at its creation. A default
+ * may differ from broker to broker and change while there are logs, and the controller must know whose
+ * records do not outlive a process.
  */
 const defaultDurability = wordConfig({
   name: 'log.durability',

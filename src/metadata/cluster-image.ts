@@ -1,6 +1,6 @@
 /**
- * The whole state of the cluster at one offset of the metadata log, immutable. Whoever decides anything reads one
- * image and never sees it change. image-builder.ts folds records into the next one.
+ * The whole state of the cluster at one offset of the metadata log, immutable. Every decision reads one
+ * image, which never changes under it. image-builder.ts folds records into the next one.
  *
  * Invariants (faults.md M6, M9):
  * - An image is a function of the records before `endOffset` and nothing else: no clock, no randomness.
@@ -49,7 +49,7 @@ export interface ClusterImage extends SecurityImage {
 
 export interface BrokerImage {
   readonly id: number
-  /** Chosen anew by each process of this broker. */
+  /** A new ID that each process of this broker chooses. */
   readonly incarnationId: string
   /** Offset of the record that registered this incarnation. */
   readonly epoch: number

@@ -42,7 +42,7 @@ export interface ExplainedConfig {
   readonly candidates: readonly ConfigCandidate[]
 }
 
-/** Says what is in force for `definition`, and what it would be if that were removed. */
+/** Returns the value in force for `definition`, and the values that would apply if it were removed. */
 export function explainConfig(
   definition: ConfigDefinition<unknown>,
   layers: readonly ConfigLayer[],
@@ -88,8 +88,8 @@ export function resolveTopicConfig(layers: readonly ConfigLayer[]): TopicConfig 
 }
 
 /**
- * Whether a topic is in memory, by its own settings: defaults cannot say so (broker-config.ts), and it never changes
- * (controller/configs.ts), so all nodes agree on it for as long as there is the topic.
+ * Whether a topic is in memory, by its own settings: a default cannot select that (broker-config.ts), and it
+ * never changes (controller/configs.ts), so all nodes agree on it for as long as there is the topic.
  */
 export function isInMemory(entries: ConfigEntries): boolean {
   const { durability } = topicConfigs.shape

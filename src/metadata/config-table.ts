@@ -1,7 +1,7 @@
 /**
- * The language in which configuration is declared, and the only place that turns its text into values. A table lists
- * definitions by the property they become; from the table come the typed object, the checks of AlterConfigs, the
- * answers of DescribeConfigs and the tables of docs/reference/configuration.md.
+ * The language in which configuration is declared, and the only place that turns its text into values. A
+ * table lists definitions by the property they become; from the table come the typed object, the checks of
+ * AlterConfigs, the responses of DescribeConfigs and the tables of docs/reference/configuration.md.
  *
  * Values arrive from clients, so nothing here loads, opens or runs what a value names (faults.md X9, X10): a value is
  * a number, a word of a list, or text within a bound; a key that is not in the table is refused.

@@ -9,7 +9,10 @@ import { resourceOfKey } from './cluster-image.ts'
 export interface ImageDelta {
   readonly before: ClusterImage
   readonly after: ClusterImage
-  /** In the image after, not before. A topic that was made anew under its old name is here, the old in `deleted`. */
+  /**
+   * The topics that are in the new image and not in the old one. A topic that was recreated under its old
+   * name is listed here, and its predecessor among the deleted topics.
+   */
   readonly createdTopics: readonly TopicImage[]
   readonly deletedTopics: readonly TopicImage[]
   readonly changedTopics: readonly TopicChange[]

@@ -1,6 +1,6 @@
 /**
- * The fold of one partition: what its records may say, and what they make of it. Epochs rise here and nowhere else,
- * so that whoever compares them can rely on it (faults.md M9).
+ * Applies metadata records to one partition, and validates them. Epochs rise only here, so code that compares
+ * epochs can rely on them (faults.md M9).
  */
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { PartitionImage } from './cluster-image.ts'
@@ -118,7 +118,8 @@ function checked(topicName: string, index: number, partition: PartitionImage): P
     throw invalid(topicName, index, `its replicas ${replicas.join()} contain duplicates`)
   if (replicas.some((replica) => replica < 0))
     throw invalid(topicName, index, `its replicas ${replicas.join()} are not valid broker ids`)
-  // Both sets may be empty: then nobody is known to have everything, and nobody leads.
+  // Both sets may be empty. No replica is then known to have all committed records, and the partition has no
+  // leader.
   const { eligibleLeaderReplicas: elr } = partition
   if (elr.some((replica) => !known.has(replica) || isr.includes(replica)) || new Set(elr).size < elr.length) {
     throw invalid(

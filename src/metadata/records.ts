@@ -72,7 +72,7 @@ export const RegisterBrokerRecord = message(
   },
 )
 
-/** A broker leaves for good. */
+/** A broker leaves the cluster permanently. */
 export const UnregisterBrokerRecord = message(
   'UnregisterBrokerRecord',
   { versions: '0', flexible: '0+' },

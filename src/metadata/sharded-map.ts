@@ -3,8 +3,8 @@
  * copies only the shards it touches and shares the others. With 10,000 topics, one more costs a copy of some 40
  * entries and of 256 references, where copying a Map would cost 10,000 entries.
  *
- * Plain Maps inside, so keys such as `__proto__` are keys like any other (faults.md X22). Order of iteration depends
- * on the history of changes: whoever needs one order sorts.
+ * Plain Maps inside, so keys such as `__proto__` are keys like any other (faults.md X22). Order of iteration
+ * depends on the history of changes: a caller that needs a fixed order must sort.
  */
 import { assert } from '../base/assert.ts'
 

@@ -162,7 +162,7 @@ export class Copier {
         this.#alarm.set(readyMs)
         continue
       }
-      // The client forgets a topic that nobody looks up.
+      // The client drops a topic from its metadata unless the topic is looked up.
       for (const topic of new Set(cursors.map((cursor) => cursor.topic))) cluster.findTopic(topic)
       const link = cluster.findLink(nodeId, `fetches mirror-${kind}`)
       const group = new CursorGroup(cursors, kind, (cursor, cause) =>

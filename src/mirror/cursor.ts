@@ -161,7 +161,7 @@ export class Cursor {
     return null
   }
 
-  /** @param epochEnd - Where `history.leaderEpoch` ends at the source; -1 if it does not say. */
+  /** @param epochEnd - Where `history.leaderEpoch` ends at the source; -1 if the source does not report it. */
   validated(leaderEpoch: number, epochEnd: number, sourceStartOffset: number): MirrorFinding | null {
     const { history } = this
     if (leaderEpoch >= 0 && history.leaderEpoch > leaderEpoch)

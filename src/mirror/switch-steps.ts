@@ -26,7 +26,7 @@ import { isCopy } from '../metadata/mirrored-topics.ts'
 import { probeCopies } from './probe-copies.ts'
 import { findUnderMinIsr } from './under-min-isr.ts'
 
-/** The ends of a source that cannot be made read-only must stand still for this long. */
+/** The ends of a source that cannot be made read-only must stay unchanged for this long. */
 const QUIET_MS = 2000
 const POLL_MS = 20
 /** The notes of the check that still hold after the switch. */

@@ -1,5 +1,6 @@
 /**
- * Compares the topics of both clusters: links new ones, and passes on new partitions and configs. It deletes nothing. Control plane.
+ * Compares the topics of both clusters: links new ones, and copies new partitions and configs. It deletes
+ * nothing. Control plane.
  *
  * A topic is linked only while it is empty. A producer that writes just before is noticed by the cursor.
  */
@@ -26,7 +27,7 @@ const LOOKUP_TIMEOUT_MS = 5000
 export interface LinkOptions {
   /** The topics to link. Null: none. Topics that are linked already are followed regardless. */
   readonly filter: TopicFilter | null
-  /** Null: as each link says. */
+  /** Null: each link's own setting applies. */
   readonly isConsistent: boolean | null
   /** For new topics. Default: see `chooseReplicas`. */
   readonly replicationFactor?: number | undefined

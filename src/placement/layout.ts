@@ -30,7 +30,10 @@ export interface Node {
   readonly held: Slot[]
   readonly countByTopic: Map<string, number>
   bytes: number
-  /** Replicas that leave give none back, because they stay until their copies are complete. */
+  /**
+   * The free disk space. Replicas that leave do not add to it, because they stay until their copies are
+   * complete.
+   */
   roomBytes: number
 }
 
@@ -101,7 +104,7 @@ export function isCopy(slot: Slot, node: Node): boolean {
   return !slot.replicas.includes(node.id)
 }
 
-/** A disk without room takes no empty replica either, because it could not follow the leader. */
+/** A disk without free space takes no empty replica either, because it could not follow the leader. */
 export function hasRoom(slot: Slot, node: Node): boolean {
   return !isCopy(slot, node) || node.roomBytes > slot.sizeBytes
 }

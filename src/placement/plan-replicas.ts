@@ -74,7 +74,10 @@ function worstOf(slot: Slot): Node[] {
   return slot.nodes.toSorted((a, b) => overlap(slot, b, b) - overlap(slot, a, a) || byCount(b, a))
 }
 
-/** The broker that shares the least with the other replicas, and less than `bound`; then one with room; then the emptiest. */
+/**
+ * The broker that shares the least with the other replicas, and less than `bound`; then one with disk space;
+ * then the emptiest.
+ */
 function findBest(slot: Slot, { nodes }: Layout, leaving: Node | null, bound = Infinity): Node | null {
   let best: Node | null = null
   let bestRank = 2 * bound

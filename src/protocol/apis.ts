@@ -1,14 +1,16 @@
 /**
  * The table of APIs: number, messages, and versions. What is not in it is not served.
  *
- * `versions` are those with codecs. `advertised` is what ApiVersions announces. They are the same but for Produce: old
- * librdkafka takes a broker that does not announce Produce v0 for one without compression and silently sends
- * uncompressed (KAFKA-18659). So 0 is announced, and versions 0 to 2 are refused if anybody sends them, as by Kafka.
+ * `versions` are those with codecs. `advertised` is what ApiVersions announces. They are the same but for
+ * Produce: old librdkafka takes a broker that does not announce Produce v0 for one without compression and
+ * silently sends uncompressed (KAFKA-18659). So 0 is announced, and versions 0 to 2 are rejected if a client
+ * sends them, as by Kafka.
  *
- * `audience` says who may send it. An API for peers is announced to nobody, and unserved on a connection of a client, which
- * could otherwise pose as a replica or a broker (faults.md X4). An API for clients is for peers as well: brokers pass on what
- * another must answer. To open one of Kafka's client APIs that is for peers here, write its handler and take the mark away;
- * the table of handlers does not compile before.
+ * `audience` says who may send it. An API for peers is never advertised, and is not served on the connection
+ * of a client, which could otherwise pose as a replica or a broker (faults.md X4). An API for clients is for
+ * peers as well: brokers forward the requests that another broker must handle. To open one of Kafka's client
+ * APIs that is for peers here, write its handler and take the mark away; the table of handlers does not
+ * compile before.
  */
 import { AlterConfigsRequest, AlterConfigsResponse } from './messages/alter-configs.ts'
 import { ApiVersionsRequest, ApiVersionsResponse } from './messages/api-versions.ts'
@@ -223,7 +225,7 @@ import {
   ListJobsResponse,
 } from './messages/queue-jobs.ts'
 
-/** Who may send a request: `client`, anybody; `peer`, other brokers of the cluster alone. */
+/** Who may send a request: `client` means any connection, and `peer` only the other brokers of the cluster. */
 export type Audience = 'client' | 'peer'
 
 /** One API: a request and the response to it. */
@@ -546,7 +548,7 @@ export function findApi(key: number): Apis[ApiName] | null {
   return key >= 0 && key < byKey.length ? byKey[key]! : null
 }
 
-/** Whether requests of this API in this version are decoded and answered for whoever is at the other end. */
+/** Whether this version of this API is decoded and served for the given audience. */
 export function isServed(key: number, version: number, audience: Audience = 'client'): boolean {
   const entry = findApi(key)
   if (entry === null || (entry.audience === 'peer' && audience === 'client')) return false

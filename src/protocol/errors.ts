@@ -1,8 +1,8 @@
 /**
  * The protocol's error codes: what a response says went wrong. Names and numbers are Kafka's, as of 4.3.
  *
- * Handlers return these as values; they are no exceptions. Retriable means that the same request may succeed later, or
- * after a look at fresh metadata, without anybody changing anything.
+ * Handlers return these as values; they are no exceptions. Retriable means that the same request may succeed
+ * later, or after a look at fresh metadata, without any intervention.
  */
 import { assert } from '../base/assert.ts'
 

@@ -6,9 +6,9 @@
  *   response v0  correlationId: int32 | body
  *   response v1  correlationId: int32 | tagged fields | body
  *
- * The later header goes with the flexible versions of an API (KIP-482), with two exceptions for ApiVersions, whose client
- * does not yet know what the broker understands: its response always has header v0, and a broker that does not serve the
- * version answers in v0 with UNSUPPORTED_VERSION (KIP-511).
+ * The later header goes with the flexible versions of an API (KIP-482), with two exceptions for ApiVersions,
+ * whose client does not yet know what the broker understands: its response always has header v0, and a broker
+ * that does not serve the version responds in v0 with UNSUPPORTED_VERSION (KIP-511).
  *
  * An int64 may have any value. Beyond ±(2^53 - 1) it decodes to the nearest number, so 2^63 - 1 becomes 2^63, which encodes as
  * 2^63 - 1 again. A handler may compare such a value, but must not store it in a format that holds safe integers only.
@@ -92,8 +92,8 @@ export class RequestLimitError extends DecodeError {
 /**
  * Reads a request header; works for any API and version.
  *
- * @param reader - At the first byte of a frame. Afterwards it stands at the body if the API is served in that version,
- *   and behind the client id if not, since nobody can tell then whether tagged fields follow.
+ * @param reader - At the first byte of a frame. Afterwards it is at the body if the API is served in that
+ *   version. Otherwise it is just after the client ID, because it is unknown whether tagged fields follow.
  * @throws {DecodeError} `DECODE_FAILED`.
  */
 export function decodeRequestHeader(reader: ByteReader): RequestHeader {
@@ -110,7 +110,7 @@ export function decodeRequestHeader(reader: ByteReader): RequestHeader {
 }
 
 /**
- * Reads a whole request of a client. What only peers may ask is not served to it.
+ * Reads a whole request of a client. APIs that only peers may use count as unserved.
  *
  * @param frame - Borrowed by the result: record batches in the body are views of it.
  * @returns `unserved` when the API or its version is not served: an ApiVersions request is then to be answered with

@@ -24,7 +24,7 @@ export const KEY_TTL_MS_MAX = 366 * 86_400_000
 /** Watches, awaited claims, or renewed leases of one request. */
 export const REQUEST_ITEMS_MAX = 10_000
 
-/** Leaves room to count on in safe integers. */
+/** Leaves enough safe integers above it for later revisions. */
 export const RAISED_REVISION_MAX = 2 ** 52
 
 export const NO_LEASE = 0

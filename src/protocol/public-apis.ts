@@ -31,13 +31,13 @@ export function findApi(key: number): Apis[ApiName] | null {
   return name !== undefined && isPublic(name) ? apis[name] : null
 }
 
-/** Whether requests of this API in this version are decoded and answered for whoever is at the other end. */
+/** Whether this version of this API is decoded and served for the given audience. */
 export function isServed(key: number, version: number, audience: Audience = 'client'): boolean {
   return findApi(key) !== null && isAnyServed(key, version, audience)
 }
 
 /**
- * Reads a whole request of a client. What only peers may ask is not served to it.
+ * Reads a whole request of a client. APIs that only peers may use count as unserved.
  *
  * @param frame - Borrowed by the result: record batches in the body are views of it.
  * @returns `unserved` when the API or its version is not served: an ApiVersions request is then to be answered with

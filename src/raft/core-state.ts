@@ -57,7 +57,7 @@ export interface RaftSettings {
   readonly forcesFounding?: boolean
 }
 
-/** What the core asks of the layers above it. */
+/** The facts that the core needs from the layers above it. */
 export interface ClusterFacts {
   /** Whether every node can store a founding's identity. */
   allowsFoundingId(): boolean

@@ -350,7 +350,7 @@ export class Leader extends BaseRole {
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())
       if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
-    // The lost voters return empty, and must hear of this leader within their `foundingDelayMs`.
+    // The lost voters return empty, and must learn of this leader within their `foundingDelayMs`.
     if (isRecovered && state.peers.length === 0 && unawareIds.size > 0)
       this.#announceMs = state.nowMs + state.settings.retryMs
     for (const id of unawareIds)

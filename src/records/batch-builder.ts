@@ -1,11 +1,13 @@
 /**
- * Builds record batches: the hot path of the producer. Records are encoded straight into one growing buffer behind room
- * for the header, so that sealing an uncompressed batch copies nothing and the CRC is computed once, over all of it.
+ * Builds record batches: the hot path of the producer. Records are encoded straight into one growing buffer
+ * after space reserved for the header, so that sealing an uncompressed batch copies nothing and the CRC is
+ * computed once, over all of it.
  *
  *   buffer := room for the header: 61 | record | record | …          (record-walk.ts draws a record)
  *
- * The producer asks before it adds: `sizeBytes + sizeOf(record)` is exactly what the batch would take uncompressed. The
- * base timestamp is the first record's; the largest is tracked. Offsets count from 0: the leader assigns the base.
+ * The producer checks the size before it adds a record: `sizeBytes + sizeOf(record)` is exactly what the
+ * batch would take uncompressed. The base timestamp is the first record's; the largest is tracked. Offsets
+ * count from 0: the leader assigns the base.
  *
  * Measured with Node 20: 50 to 60 ns for a record of 100 bytes: size, varints, copy and its share of the CRC.
  */
@@ -30,7 +32,7 @@ import {
 import type { Codec } from './compression/codec.ts'
 import { RecordError } from './record-error.ts'
 
-/** Room a builder begins with, in bytes: Kafka's default `batch.size`, so that most batches never grow. */
+/** The initial capacity of a builder, in bytes: Kafka's default `batch.size`, so that most batches never grow. */
 const INITIAL_BYTES = 16_384
 
 /** A batch's length is a signed 32-bit integer; a quarter of that keeps doubling within it. In bytes. */
@@ -76,8 +78,8 @@ export class BatchBuilder {
   #maxTimestamp = NO_TIMESTAMP
 
   /**
-   * @param initialBytes - Room that the first record makes, or what that record takes, if more; give the largest batch that
-   *   is to be built, if known.
+   * @param initialBytes - The capacity that is allocated at the first record, unless that record needs more.
+   *   Pass the size of the largest batch to be built, if known.
    */
   constructor(initialBytes = INITIAL_BYTES) {
     this.#initialBytes = initialBytes
@@ -144,8 +146,9 @@ export class BatchBuilder {
   /**
    * Makes the batch and empties the builder.
    *
-   * @returns The batch, which belongs to the caller. Uncompressed it is a view of the builder's buffer, handed over;
-   *   give that back with `recycle` once the batch is acknowledged and the builder need not take a new one.
+   * @returns The batch, which belongs to the caller. Uncompressed it is a view of the builder's buffer,
+   *   handed over; pass it to `recycle` once the batch is acknowledged, so that the builder need not allocate
+   *   a new one.
    * @throws {RecordError} `RECORDS_BATCH_MALFORMED` when there are no records.
    */
   seal(options: SealOptions = {}): Uint8Array {
@@ -195,8 +198,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Takes the memory of a batch that this builder sealed and that nobody reads any more. Ignored while the builder holds
-   * records or has a buffer at least as large.
+   * Reuses the memory of a batch that this builder sealed and that is no longer in use. Ignored while the
+   * builder holds records or has a buffer at least as large.
    */
   recycle(batch: Uint8Array): void {
     const capacity = batch.buffer.byteLength

@@ -1,5 +1,6 @@
 /**
- * Takes records out of a batch that is in a log: the one place where the broker writes batches of others anew.
+ * Removes records from a batch that is in a log. This is the only place where the broker rewrites the batches
+ * of clients.
  *
  * What stays of a batch: base offset, last offset, leader epoch, producer id, epoch and base sequence, codec, and of each
  * record that stays its offset, timestamp, key, value and headers. What changes: the count, the largest timestamp and the
@@ -7,9 +8,9 @@
  *
  * A batch without records keeps its header alone:
  *
- *   emptied   of a producer: its sequence numbers go on to be known
- *   filler    of nobody: it says that the offsets from base to last hold no record any more, so that the offsets of a log join
- *             up, and a hole can be told from a loss, after compaction as before
+ *   emptied   has a producer: it keeps that producer's sequence numbers known
+ *   filler    has no producer: it records that the offsets from base to last hold no record any more. The
+ *             offsets of a log thus stay contiguous after compaction, so a gap always means a loss.
  *
  * A batch of any kind from which an expired tombstone was removed has a delete horizon of 0: see `hadTombstone`.
  *
@@ -60,7 +61,7 @@ const EMPTY: FilteredBatch = { kind: 'empty' }
  *
  * @param batch - A whole batch, header and CRC checked; not changed.
  * @param horizonMs - Set if a tombstone or a marker stays and the batch has no horizon; null: set none.
- * @param removedTombstone - Asked after the last `keeps`: whether to mark the batch for `hadTombstone`.
+ * @param removedTombstone - Called after the last `keeps`: whether to mark the batch for `hadTombstone`.
  * @throws {RecordError} If the records cannot be read: then nothing is known of them.
  */
 export function filterBatch(
@@ -191,7 +192,7 @@ export function fillerBatch(
   })
 }
 
-/** A batch that tells nothing but that its offsets are empty. */
+/** Whether the batch is a filler, which only records that its offsets hold no records. */
 export function isFiller({ attributes, producerId, recordCount }: BatchHeader): boolean {
   return recordCount === 0 && producerId < 0 && !isControl(attributes)
 }

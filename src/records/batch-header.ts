@@ -245,7 +245,7 @@ export function withDeleteHorizon(attributes: number): number {
   return attributes | DELETE_HORIZON_BIT
 }
 
-/** Builds attributes from what they say; what is not given is off. */
+/** Builds the attributes field from flags. An omitted flag is off. */
 export function attributesOf(options: {
   readonly codecId?: number
   readonly isLogAppendTime?: boolean

@@ -20,11 +20,11 @@ import {
 } from './batch-header.ts'
 
 /**
- * Checks the fixed part of a batch in a log: what can be said with `BATCH_HEADER_BYTES` bytes at hand, before
- * the rest is read.
+ * Checks the fixed part of a batch in a log: everything that can be checked with `BATCH_HEADER_BYTES` bytes
+ * at hand, before the rest is read.
  *
- * @param available - Bytes from `position` to the end of the file or answer; the batch must lie within.
- * @returns What is wrong, with the value found and the one wanted, or null.
+ * @param available - Bytes from `position` to the end of the file or response; the batch must lie within.
+ * @returns What is wrong, with the value found and the one expected, or null.
  */
 export function findHeaderFault(bytes: Uint8Array, position: number, available: number): string | null {
   if (available < BATCH_HEADER_BYTES)
@@ -51,13 +51,13 @@ export function findHeaderFault(bytes: Uint8Array, position: number, available: 
 }
 
 /**
- * Checks a batch in a log or in an answer to a fetch: structure, then CRC.
+ * Checks a batch in a log or in a fetch response: structure, then CRC.
  *
  * The first 17 bytes are outside the CRC. A caller that knows the neighbours must check that the base offset joins up
  * with the batch before and that the leader epoch has not gone down (docs/development/faults.md, ST-3).
  *
  * @param available - Bytes from `position` that are there, all of them in `bytes`.
- * @returns What is wrong, with the value found and the one wanted, or null for a sound batch.
+ * @returns What is wrong, with the value found and the one expected, or null for a valid batch.
  */
 export function findBatchFault(bytes: Uint8Array, position: number, available: number): string | null {
   return findHeaderFault(bytes, position, available) ?? findCrcFault(bytes, position)

@@ -4,9 +4,9 @@
  *   key   := version: int16 | type: int16
  *   value := version: int16 | coordinatorEpoch: int32        for the end of a transaction, types 0 and 1
  *
- * Types: 0 abort, 1 commit; 2 to 6 belong to the metadata log (leader change, snapshot header and footer, format
- * version, voters). A reader skips types it does not know, and versions above its own where it only needs the type.
- * A control batch takes an offset like any other, so readers go on behind it.
+ * Types: 0 abort, 1 commit; 2 to 6 belong to the metadata log (leader change, snapshot header and footer,
+ * format version, voters). A reader skips types it does not know, and versions above its own where it only
+ * needs the type. A control batch takes an offset like any other, so readers continue after it.
  *
  * @see KIP-98, "Control messages"; KIP-595 and KIP-630 for types 2 to 4, KIP-853 for 5 and 6.
  */

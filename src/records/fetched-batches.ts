@@ -1,14 +1,16 @@
 /**
- * Splits what a fetch (or a read of the log) returned into batches. The first may begin below the asked offset; the last
- * may be cut, since a broker may fill its answer to the byte. Data plane: views, no copies.
+ * Splits what a fetch (or a read of the log) returned into batches. The first may begin below the requested
+ * offset. The last may be truncated, because a broker may fill its response up to the byte limit. Data plane:
+ * views, no copies.
  */
 import { baseOffsetAt, BATCH_HEADER_BYTES, batchSizeAt, LOG_OVERHEAD_BYTES } from './batch-header.ts'
 import { RecordError } from './record-error.ts'
 
 /**
- * The whole batches in `bytes`, in order; a cut one at the end is left out.
+ * The whole batches in `bytes`, in order; a truncated one at the end is left out.
  *
- * @throws {RecordError} `RECORDS_BATCH_MALFORMED` at a size that no batch can have: going on would read garbage.
+ * @throws {RecordError} `RECORDS_BATCH_MALFORMED` at a size that no batch can have: continuing would read
+ *   garbage.
  */
 export function* splitBatches(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
   for (let position = 0; bytes.length - position >= LOG_OVERHEAD_BYTES;) {
@@ -26,8 +28,8 @@ export function* splitBatches(bytes: Uint8Array): Generator<Uint8Array, void, un
 }
 
 /**
- * Bytes that the first batch needs, when they are more than there are: the fetch must be asked again with a larger bound.
- * Null when the first batch is whole or nothing is there.
+ * The size of the first batch, if that batch is truncated. The fetch must then be repeated with a larger size
+ * limit. Null if the first batch is whole, or there is none.
  */
 export function findCutBatchSize(bytes: Uint8Array): number | null {
   if (bytes.length < LOG_OVERHEAD_BYTES) return null

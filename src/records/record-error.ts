@@ -6,11 +6,11 @@
 export type RecordErrorCode =
   /** The bytes under the checksum are not those that were written. */
   | 'RECORDS_CRC_MISMATCH'
-  /** A header field cannot be what it says: size, magic, counts, deltas. */
+  /** A header field has an impossible value: size, magic, counts or deltas. */
   | 'RECORDS_BATCH_MALFORMED'
   /** A record's framing contradicts itself or the header. */
   | 'RECORDS_RECORD_MALFORMED'
-  /** Codec id 5 to 7, which nobody has defined. */
+  /** Codec ID 5 to 7, which are undefined. */
   | 'RECORDS_CODEC_UNKNOWN'
   /** The codec exists but is not in the set that was given: load it first. */
   | 'RECORDS_CODEC_NOT_LOADED'

@@ -34,8 +34,8 @@ import { RECORD_BYTES_MIN, RECORD_HEADER_BYTES_MIN } from './record-walk.ts'
 import type { RecordHeader } from './batch-builder.ts'
 
 /**
- * What a batch may inflate to unless told otherwise, in bytes: a hundred times the largest batch that brokers take by
- * default (1 MiB), far above what honest data reaches, far below what hurts.
+ * The default limit on the decompressed size of a batch, in bytes: a hundred times the largest batch that
+ * brokers take by default (1 MiB), far above what honest data reaches, far below what hurts.
  */
 export const INFLATED_BYTES_MAX = 104_857_600
 
@@ -129,7 +129,7 @@ export class RecordIterator implements IterableIterator<RecordView> {
   }
 }
 
-/** Stands on one record at a time: the fields are those of the record that `next` moved to. */
+/** A cursor over records. Its fields are those of the record that `next` last moved to. */
 export class RecordCursor {
   offset = -1
   /** In ms since the Unix epoch; -1 for none. */

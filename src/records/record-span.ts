@@ -25,9 +25,9 @@ import { INFLATED_BYTES_MAX } from './record-reader.ts'
 import { RECORD_BYTES_MIN } from './record-walk.ts'
 import { VarintCursor } from './varint-cursor.ts'
 
-/** Stands on one record at a time; the fields are those of the record that `next` moved to. */
+/** A cursor over records. Its fields are those of the record that `next` last moved to. */
 export class RecordSpans {
-  /** Holds the records: the batch, or what it inflates to. */
+  /** Holds the records: the batch, or its decompressed content. */
   readonly bytes: Uint8Array
   offset = -1
   /** In ms since the Unix epoch; -1 for none. */

@@ -51,7 +51,7 @@ export interface PeerIdentity {
   readonly hasBulkLane?: true
   /** A hash of its advertised addresses. Absent or 0 if it announces none. */
   readonly addressHash?: number
-  /** How long its process had run at the handshake. Absent or 0 if it does not say. */
+  /** How long its process had run at the handshake. Absent or 0 if the peer does not report it. */
   readonly uptimeMs?: number
 }
 

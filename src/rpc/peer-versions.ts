@@ -30,7 +30,7 @@ export function acceptsLongWelcome(features: Features): boolean {
   return features.some(({ name, max }) => name === 'millrace.version' && max >= LARGE_WELCOME_LEVEL)
 }
 
-/** A dialler before level 4 refuses a long list, so it hears only of the APIs that it can know. */
+/** A dialler before level 4 rejects a long list, so it gets only the APIs that it can know. */
 export function apisFor(features: Features, served: readonly ServedApi[]): ServedApi[] {
   const takesAll = acceptsLongWelcome(features)
   return served.filter(

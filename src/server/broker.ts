@@ -9,8 +9,9 @@
  * - A request is handled only while the broker is registered and its image is in effect.
  * - Every incarnation leads in epochs of its own: registration takes it out of the leaderships of the one before
  *   (controller/brokers.ts), so nothing that one promised and lost can be mistaken for this one's.
- * - A failed part stops the broker once and for all, with the reason in `stopped`; it never goes on half alive. A failed
- *   data directory is such a part (docs/development/faults.md D4): there is one, as in Kafka, where the last one to fail ends the broker.
+ * - A failed part stops the broker once and for all, with the reason in `stopped`; it never keeps running in
+ *   part. A failed data directory is such a part (docs/development/faults.md D4): there is one, as in Kafka,
+ *   where the last one to fail ends the broker.
  */
 import type { Env, FileSystem } from '../env/index.ts'
 import { LogManager } from '../log/manager/log-manager.ts'
@@ -67,8 +68,8 @@ export interface BrokerOptions {
   /** Where topics with durability `memory` live. */
   readonly memoryFiles: FileSystem
   /**
-   * Where a node listens, as a URL, before the settings say it: brokers of one process know each other's ports only once
-   * they are bound.
+   * Where a node listens, as a URL, if the settings do not have it yet. Brokers of one process know each
+   * other's ports only once they are bound.
    */
   readonly addressOf?: ((nodeId: number) => string | null) | undefined
   /** Called once the listeners are bound, long before the broker serves: others may be waiting to know. */
@@ -112,8 +113,9 @@ export class Broker {
    * @throws {LogError | FileError} if the data directory cannot be used: in use, of another cluster or node, damaged.
    * @throws {QuorumError | MetadataError} if the metadata log is corrupt or unsupported.
    * @throws {NetworkError} if a listener cannot be opened.
-   * @throws {BrokerError} `BROKER_NOT_REGISTERED` or `BROKER_REFUSED` if the cluster refuses it, `BROKER_CLUSTER_UNCLEAR` if
-   *   the settings do not say enough about the cluster, `BROKER_START_ABORTED`.
+   * @throws {BrokerError} `BROKER_NOT_REGISTERED` or `BROKER_REFUSED` if the cluster refuses it,
+   *   `BROKER_CLUSTER_UNCLEAR` if the settings do not specify enough about the cluster,
+   *   `BROKER_START_ABORTED`.
    */
   static start(env: Env, options: BrokerOptions): Promise<Broker> {
     return whileNotServing(env, () => Broker.#open(env, options))
@@ -184,7 +186,7 @@ export class Broker {
             addressesOf,
             features: features.own,
             addressHash: () => (isInProcess ? 0 : addressHash(advertisedAddresses(listeners?.bound ?? []))),
-            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections tell of room by it.
+            limits: { sendHighWaterBytes: config.sendHighWaterBytes }, // The listeners' connections use this limit to signal backpressure.
             onAttempt: (nodeId, error) => admission.onAttempt(nodeId, error),
           },
         )
@@ -292,7 +294,7 @@ export class Broker {
       return started
     } catch (error) {
       if (broker !== null && broker.#failure !== null) await broker.#failed() // it stops by itself
-      // What it fails with first is what there is to be told; the rest of the way back may fail for the same reason.
+      // Only the first error is reported, because the cleanup steps may fail for the same reason.
       const faults = new Faults()
       logs.noteFailure(error)
       await faults.during(async () => listeners?.close())
@@ -545,12 +547,13 @@ export class Broker {
     )
   }
 
-  /** Does all of a stop that can be done; what could not is told at the end. */
+  /** Runs every shutdown step that can be run, and reports the failed ones at the end. */
   async #stop(reason: Error | null, handsOver = false): Promise<void> {
     const { logs, listeners, quorum, peers } = this.#resources
     const faults = new Faults()
     this.#voteRenewal.stop()
-    // Whose disk has failed can still say that others must lead; a part that has gone wrong says nothing any more.
+    // A broker whose disk has failed can still hand over its leaderships. After any other failure, it sends
+    // nothing more.
     const hasDiskFailed = reason !== null && reason === logs.failure
     if ((handsOver || hasDiskFailed) && peers !== null)
       await faults.during(() => this.#components.membership.leave())
@@ -559,7 +562,8 @@ export class Broker {
       reason === null ? this.#components.services.flatMap((each) => each.whenDrained?.() ?? []) : []
     if (draining.length > 0) await Promise.all(draining)
     const cancel = this.#env.clock.after(DRAIN_MS, () => listeners.cut('The broker has stopped'))
-    // After a defect nobody is answered any more. A failed disk leaves sound answers: that it has failed.
+    // After a defect, no more responses are sent. After a disk failure the responses are still valid, and
+    // report that failure.
     if (reason !== null && !hasDiskFailed) listeners.cut('The broker has failed')
     await faults.during(() => listeners.close())
     cancel()

@@ -1,9 +1,9 @@
 /**
  * A simulated machine for the code under test, with the one process that runs on it.
  *
- * Clients made here, and whoever waits for the clock here, live as long as the process: once it is killed no promise of theirs
- * settles any more, so that code which awaits one ends there, as it would with its process. Code between two awaits cannot be
- * stopped, and needs not be: nobody else runs then.
+ * Clients created here, and code that waits on this machine's clock, end with the process. Once it is killed,
+ * none of their promises settles, so code that awaits one stops there, as it would in a real process. Code
+ * between two awaits cannot be stopped, and need not be, because no other code runs then.
  */
 import { sleep } from '../base/wait.ts'
 import { Client } from '../client/client.ts'

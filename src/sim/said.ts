@@ -12,7 +12,10 @@ export interface Said {
   readonly fields: LogFields
 }
 
-/** A logger for all machines, which keeps everything but debug lines in `said`, and tells listeners those, too. */
+/**
+ * A logger for all machines, which keeps everything but debug lines in `said`, and passes those lines to the
+ * listeners.
+ */
 export function keepSaid(said: Said[], listeners: readonly ((line: Said) => void)[]): Logger {
   const at =
     (level: keyof Logger) =>

@@ -4,7 +4,7 @@
  *   b1:9092  b2:9092  b3:9092 …     every one a voter of the metadata quorum; directory /data on a disk of its own
  *   any other name                  a client's machine
  *
- * What `millrace/testing` gives to users (world.ts) and the project's own simulations stand on.
+ * Both `millrace/testing` (world.ts) and the project's own simulations are built on this class.
  */
 import type { Broker } from '../server/broker.ts'
 import type { BrokerObserver } from '../broker/broker-view.ts'
@@ -25,7 +25,7 @@ import { DIRECTORY, Host, PORT, startBroker } from './sim-host.ts'
 import type { Ended } from './sim-host.ts'
 
 export const CLUSTER_ID = 'simulated-cluster-0001'
-/** Within this everything that is waited for must have happened, in virtual ms, unless the caller says more. */
+/** The default timeout of every wait, in virtual ms. */
 export const PATIENCE_MS = 60_000
 /** Brokers of a cluster unless the caller says otherwise, and replicas of a topic if there are as many brokers. */
 const BROKERS = 3
@@ -55,7 +55,7 @@ export class SimCluster {
   readonly simulation: Simulation
   /** Everything logged but debug lines. */
   readonly said: Said[] = []
-  /** Are told every line as it is logged. */
+  /** Called with every line as it is logged. */
   readonly listeners: ((line: Said) => void)[] = []
   /** What held the process of a broker that was closed for too long: a leak, each. */
   readonly held: Leavings[] = []
@@ -121,7 +121,7 @@ export class SimCluster {
     return host
   }
 
-  /** Takes a machine out of the cluster for good: its broker has been decommissioned, and stops. */
+  /** Removes a machine from the cluster permanently. Its broker has been decommissioned, and stops. */
   retire(host: Host): void {
     this.#retired.add(host)
     this.kill(host, 'crash')
@@ -136,7 +136,7 @@ export class SimCluster {
     return this.#hosts[id - 1]!
   }
 
-  /** Starts the broker in the present life of its machine; resolves when it serves. */
+  /** Starts the broker in the machine's current process. Resolves when it serves. */
   begin(host: Host, settings: Settings = {}): Promise<Broker> {
     host.isClosing = false
     host.failure = null
@@ -179,7 +179,7 @@ export class SimCluster {
     return starting
   }
 
-  /** Ends this life of a broker; a clean one takes its time. */
+  /** Stops a broker. A clean shutdown takes virtual time. */
   async end(host: Host, how: Death): Promise<void> {
     if (how === 'close' && host.broker !== null) {
       host.isClosing = true
@@ -213,7 +213,7 @@ export class SimCluster {
     else host.node.crash()
   }
 
-  /** Begins the next life of a machine and of the broker on it, whatever became of the last one. */
+  /** Restarts a machine and its broker, whatever state the previous process is in. */
   revive(host: Host, settings: Settings = {}): Promise<Broker> {
     if (host.node.isUp) this.kill(host, 'crash')
     host.node.restart()
@@ -234,7 +234,7 @@ export class SimCluster {
     host.node.disk.prepareDirectory(DIRECTORY)
   }
 
-  /** Lets the world go on until the goal is reached. */
+  /** Runs the simulation until the goal is reached. */
   run<T>(goal: Promise<T> | (() => boolean), limitMs = PATIENCE_MS): Promise<T> {
     return this.simulation.runUntil(goal, limitMs)
   }
@@ -283,7 +283,7 @@ export class SimCluster {
     return leader === null ? null : this.host(leader)
   }
 
-  /** The node that decides: the last that said so and has not taken it back or died. */
+  /** The active controller: the last node that logged that it became one, and has not resigned or died since. */
   get controller(): Host | null {
     for (let index = this.said.length - 1; index >= 0; index--) {
       const { fields, node, atMs } = this.said[index]!
@@ -300,7 +300,7 @@ export class SimCluster {
 
   /** Whether every broker serves and every partition has its preferred number of replicas in sync, on all brokers. */
   get isWhole(): boolean {
-    // Whoever waits for it asks after every event: what is soonest told comes first.
+    // A wait calls this after every event, so the cheapest checks come first.
     const { hosts } = this
     const end = hosts[0]?.broker?.image.endOffset
     for (const { broker } of hosts) if (broker === null || broker.image.endOffset !== end) return false
@@ -315,7 +315,7 @@ export class SimCluster {
     return this.run(() => this.isWhole, limitMs)
   }
 
-  /** What was said since, by level; for tests that nothing was. */
+  /** The lines logged since a time at the given levels, for tests that expect none. */
   saidSince(atMs: number, levels: readonly (keyof Logger)[] = ['warn', 'error']): readonly Said[] {
     return this.said.filter((each) => each.atMs >= atMs && levels.includes(each.level))
   }

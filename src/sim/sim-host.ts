@@ -10,7 +10,7 @@ export const DIRECTORY = '/data'
 /** Where every broker listens. */
 export const PORT = 9092
 
-/** How the life of a broker ends. */
+/** How a broker's process ends. */
 export type Death = 'close' | 'crash' | 'power cut'
 
 /** Why a broker could not start, or stopped by itself. */
@@ -19,13 +19,13 @@ export interface Ended {
   readonly error: Error
 }
 
-/** One broker's machine, through all its lives. */
+/** One broker's machine, across all its restarts. */
 export class Host {
   readonly id: number
   readonly node: SimNode
   /** While it serves. */
   broker: Broker | null = null
-  /** Settles with this life's start. */
+  /** Settles when the current process has started. */
   starting: Promise<Broker> | null = null
   /** Why the last start failed, or why the broker stopped by itself. */
   failure: Error | null = null

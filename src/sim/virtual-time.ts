@@ -1,15 +1,17 @@
 /**
- * Virtual time of a world as its users meet it: it moves while somebody waits for something in it, and else stands still.
+ * The virtual time of a world, as its users see it. Time advances while the test waits for something in the
+ * world, and is paused otherwise.
  *
  * Waits may overlap: code that runs inside one may begin others. One loop serves them all. It stops when the last has
  * ended, at the very event that ended it, so that a run stays a function of the seed.
  *
- * Invariant: whoever waited goes on before the next event happens.
+ * Invariant: the code that waited resumes before the next event happens.
  *
- * A promise of the world that is awaited outside of a wait would never settle. That cannot be seen in general, but its signs
- * can: the process of a client asks something of its machine while time stands still, and for a while of real time nobody
- * waits in the world. Then a warning says what to do, and virtual time moves on by itself, up to its usual limit: a test that
- * failed with such an `await` pending (`await using` has them at the end of a block) shows its own error and not a time-out.
+ * A promise of the world that is awaited outside of a wait would never settle. That cannot be seen in
+ * general, but its signs can: a client's process schedules work on its machine while time is paused, and no
+ * wait begins for a while of real time. Then a warning says what to do, and virtual time moves on by itself,
+ * up to its usual limit: a test that failed with such an `await` pending (`await using` has them at the end
+ * of a block) shows its own error and not a time-out.
  */
 import type { Cancel, Clock } from '../env/clock.ts'
 import type { Logger } from '../env/logger.ts'
@@ -20,13 +22,13 @@ import { WorldError } from './world-error.ts'
 export type Goal<T> = PromiseLike<T> | (() => PromiseLike<T>) | (() => boolean)
 
 export interface VirtualTimeOptions {
-  /** Virtual ms after which a wait has failed, unless it says so itself. */
+  /** The default timeout of a wait, in virtual ms. */
   readonly limitMs: number
-  /** Real ms that the world may stand still with something asked of it. */
+  /** How long the world may stay paused while it has work scheduled, in real ms. */
   readonly stallMs: number
   /** The outside: the only place where real time counts. */
   readonly real: RealPorts
-  /** How much the processes of clients have asked of their machines so far: any number that grows with it. */
+  /** A counter that grows whenever a client's process schedules work on its machine. */
   readonly asked: () => number
   /** The state of the world, for the message of a wait that failed. */
   readonly describe: () => string
@@ -53,9 +55,9 @@ export class VirtualTime {
   readonly #options: VirtualTimeOptions
   readonly #waits = new Set<Wait>()
   #isMoving = false
-  /** A wait has ended, and whoever waited has not gone on yet. */
+  /** Whether a wait has ended and its caller has not resumed yet. */
   #hasEnded = false
-  /** How much had been asked when the last wait ended: whoever waited for it may have asked more since. */
+  /** The value of `asked` when the last wait ended. The code that waited may have scheduled more work since. */
   #askedCount = 0
   #cancelWatch: Cancel = () => undefined
   #hasWarned = false
@@ -75,7 +77,7 @@ export class VirtualTime {
   }
 
   /**
-   * Lets time go on until the goal is reached.
+   * Advances time until the goal is reached.
    *
    * @throws {WorldError} `WORLD_TIMED_OUT`, `WORLD_CLOSED`. What the promise rejects with, or the function or an event throws.
    */
@@ -95,7 +97,7 @@ export class VirtualTime {
     return this.#wait<undefined>(() => hasPassed, null, Infinity)
   }
 
-  /** Nothing happens any more; who waits is told. */
+  /** Stops the simulation, and fails all waits. */
   close(): void {
     this.#isClosed = true
     this.#cancelWatch()
@@ -126,7 +128,7 @@ export class VirtualTime {
         wait.fail(closedError())
         return
       }
-      // What it rejects with is passed on as it is.
+      // A rejection of the promise is propagated unchanged.
       const settled = () => end(() => resolve(promise as PromiseLike<T>))
       promise?.then(settled, settled)
       if (limitMs !== Infinity)
@@ -141,7 +143,7 @@ export class VirtualTime {
     this.#isMoving = true
     this.#cancelWatch()
     try {
-      // Each round begins by letting promises settle: whoever waited goes on there.
+      // Each round first lets promises settle, so the code that waited resumes there.
       while (this.#waits.size > 0) await this.#simulation.runUntil(() => this.#testWaits())
     } catch (error) {
       for (const wait of [...this.#waits]) wait.fail(error as Error)
@@ -166,7 +168,7 @@ export class VirtualTime {
     return hasEnded
   }
 
-  /** From now on time stands still; see that nobody waits for it without knowing. */
+  /** Time is paused from now on. This watches for code that awaits the world outside a wait. */
   #watch(): void {
     const { real, stallMs, limitMs, asked } = this.#options
     if (stallMs === Infinity) return
@@ -179,7 +181,7 @@ export class VirtualTime {
         { event: 'simulation.stalled' },
       )
       if (!isAsked) return
-      // Until somebody waits in the right way.
+      // Advance time until the test starts a proper wait.
       this.run(() => this.#waits.size > 1, limitMs).catch(() => undefined)
     })
   }

@@ -1,5 +1,6 @@
 /**
- * A whole cluster and the machines of its clients on virtual time, inside a test of somebody else's project.
+ * A whole cluster and the machines of its clients on virtual time, for the tests of applications that use
+ * Millrace.
  *
  *   b1  b2  b3 …            brokers, each on a machine with a disk of its own
  *   any other name          a machine for the code under test
@@ -284,7 +285,7 @@ export class World {
     await this.close()
   }
 
-  /** All pairs of the two sides. @throws {WorldError} `WORLD_BAD_ARGUMENT` for a machine that nobody has made. */
+  /** All pairs of the two sides. @throws {WorldError} `WORLD_BAD_ARGUMENT` for a machine that does not exist. */
   #links(side: readonly string[], other: readonly string[]): (readonly [string, string])[] {
     this.#time.checkOpen()
     for (const name of [...side, ...other]) {

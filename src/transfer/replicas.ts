@@ -1,4 +1,4 @@
-/** How many replicas a mirrored topic gets if the operator has not said. */
+/** The number of replicas of a mirrored topic if the operator has not specified one. */
 import type { Admin } from '../client/admin/admin.ts'
 import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'

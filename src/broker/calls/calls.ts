@@ -4,8 +4,9 @@
  *
  * Invariants:
  * - A call is sent at most once. Only the caller knows whether a retry is safe.
- * - A caller that gives up abandons only its own call. A shared connection is closed when a response is missing for twice the longest
- *   timeout that is declared for it. By then, every call that was sent while the late one was still awaited has timed out too.
+ * - A caller that times out or aborts abandons only its own call. A shared connection is closed when a
+ *   response is missing for twice the longest timeout that is declared for it. By then, every call that was
+ *   sent while the late one was still awaited has timed out too.
  */
 import { assert } from '../../base/assert.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -32,7 +33,7 @@ export type CallOutcome<A extends ApiName> = ResponseOf<A> | 'not sent' | 'unkno
 
 /** They apply to a call to another node. */
 export interface CallOptions {
-  /** Gives up earlier than the declaration does. */
+  /** A shorter timeout than the one in the call's declaration. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal | undefined
 }

@@ -1,20 +1,23 @@
 /**
- * Whether a node that starts is let into its cluster: what it waits for, told to whoever started it, and when there is
- * nothing to wait for any more.
+ * Tracks whether a starting node is admitted to its cluster. It reports what the start is waiting for, and
+ * fails the start when waiting cannot help.
  *
- * A node that is down, or not up yet, comes back by itself; so does one that takes this node for an earlier life of it until
- * it notices that that one is dead. A node of another cluster or with another secret does not: who is refused for such a
- * reason by a majority of the voters, or by the one that leads them, would wait for ever, so its start fails.
+ * Some obstacles are transient: a peer that is down or not up yet, or one that mistakes this node for its
+ * previous incarnation until it notices that the old process is dead. A different cluster ID or secret is
+ * permanent. A node that a majority of the voters, or their leader, rejects for such a reason would wait
+ * forever, so its start fails.
  *
  * Control plane.
  *
  * Invariants:
- * - Only a start fails of this. A broker that has begun to serve keeps what it was given and tries for ever: a slip in the
- *   settings of others must not stop it.
- * - What an attempt came to counts only until the next of the same two nodes, whoever made it: a refusal goes with the next
- *   life of that node, and who has connected here is not said to be out of reach.
+ * - Only a start can fail in this way. A broker that is already serving keeps its partitions and retries
+ *   forever, because a mistake in the settings of other nodes must not stop it.
+ * - The outcome of a connection attempt counts only until the next attempt between the same two nodes, in
+ *   either direction. So a rejection ends with that peer's next incarnation, and a peer that has connected to
+ *   this node is not reported as unreachable.
  *
- * @see rpc/peer-handshake.ts for the refusals. @see raft/election.ts for founders.
+ * @see rpc/peer-handshake.ts for the rejections.
+ * @see raft/election.ts for the initial voters.
  */
 import { onAbort } from '../../base/on-abort.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
@@ -47,7 +50,7 @@ export interface AdmissionView {
   readonly signal: AbortSignal | undefined
 }
 
-/** Refusals that somebody has to do something about, and what. */
+/** The rejections that an operator must resolve, each with its advice. */
 const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
   ['PEER_WRONG_CLUSTER', 'Set cluster.id to that of the cluster, or correct controller.quorum.voters'],
   ['PEER_WRONG_PROOF', 'Set the same cluster.secret on every node'],
@@ -64,7 +67,7 @@ const ADVICE: ReadonlyMap<PeerErrorCode, string> = new Map([
  * node is dead (twice `PeerLimits.idleMs` and a sweep, 5 s), so that who comes back on a new disk is not taken for its twin.
  */
 const REFUSED_MS = 8000
-/** A start that takes so long, in ms, says what it waits for; and again. */
+/** After this many ms, a start reports what it is waiting for. It repeats the report later. */
 const FIRST_TOLD_MS = 3000
 const TOLD_AGAIN_MS = 10_000
 /** How often it is looked, in ms. */
@@ -97,10 +100,10 @@ export class Admission {
   }
 
   /**
-   * Waits for a start, and says what it waits for when that takes long.
+   * Waits for a start, and reports what it is waiting for if that takes long.
    *
-   * @throws {BrokerError} `BROKER_REFUSED` if the cluster will not have this node, `BROKER_START_ABORTED`; and what `work`
-   *   rejects with.
+   * @throws {BrokerError} `BROKER_REFUSED` if the cluster rejects this node, `BROKER_START_ABORTED`; and what
+   *   `work` rejects with.
    */
   async until(work: Promise<void>, view: AdmissionView): Promise<void> {
     const { signal } = view

@@ -1,7 +1,7 @@
 /**
- * The way of a broker to the active controller, wherever that is: a call in this process, or a request to the node that
- * leads the metadata quorum. While nobody leads, or whoever does is not the active controller yet, the call waits and is
- * made again.
+ * Sends a broker's requests to the active controller: as a call in this process, or as a request to the
+ * leader of the metadata quorum. While there is no leader, or the leader is not yet the active controller,
+ * the call waits and retries.
  *
  *   call ──> leader here? ── yes ──> controller ──> NOT_CONTROLLER? ── no ──> answer
  *             │ no: a peer's request (rpc/peers.ts)      │ yes: wait a little, until the time is up
@@ -9,8 +9,8 @@
  * Control plane.
  *
  * Invariants:
- * - A request that may have reached a controller is made again only if doing it twice is the same as doing it once.
- * - A request that a peer sent is answered here or not at all: requests never go in circles.
+ * - A request that may have reached a controller is retried only if it is idempotent.
+ * - A request that a peer sent is never forwarded again, so requests cannot loop.
  * - A client's request is forwarded in the client's version: another version may lack its fields.
  */
 import { sleep } from '../../base/wait.ts'
@@ -58,7 +58,7 @@ export type ControllerApi =
 /** The controller of this node, active or not. */
 export interface LocalController {
   decide<A extends ControllerApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>>
-  /** The answer that refuses a whole request. */
+  /** Builds the response that rejects a whole request. */
   refuse<A extends ControllerApi>(
     api: A,
     request: RequestOf<A>,
@@ -72,15 +72,19 @@ export interface ControllerGatewayOptions {
   /** The node that leads the metadata quorum, as far as this one knows. */
   readonly leaderId: () => number | null
   readonly local: LocalController
-  /** What this broker asks of another node for itself. */
+  /** The channel to another node for this broker's own requests. */
   readonly control: (nodeId: number) => PeerChannel
-  /** What its clients ask. Its answers may wait for heartbeats, so heartbeats must never wait behind them. */
+  /**
+   * The channel for the requests of clients. Their responses may wait for heartbeats, so heartbeats must
+   * never queue behind them.
+   */
   readonly admin: (nodeId: number) => PeerChannel
 }
 
 /**
- * Asking for these twice, or doing them twice, is the same as once. AlterPartition is none of them: the refusal of a second
- * copy would say nothing of the first, which may still arrive; its caller counts copies (replication/isr-state.ts).
+ * The idempotent requests, which may be retried. AlterPartition is not among them: the rejection of a second
+ * copy would prove nothing about the first, which may still arrive. Its caller tracks the attempts
+ * (replication/isr-state.ts).
  */
 const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AllocateProducerIds',
@@ -93,7 +97,7 @@ const REPEATABLE: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'UpdateFeatures',
 ])
 
-/** What brokers ask for themselves; their `brokerId` says who asks. */
+/** The requests that a broker sends on its own behalf. Their `brokerId` identifies the sender. */
 export const OWN_REQUESTS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AllocateProducerIds',
   'AlterPartition',
@@ -135,16 +139,16 @@ export class ControllerGateway {
     return this.#options.leaderId()
   }
 
-  /** Answers a request that another node sent to the controller that it takes this one for. */
+  /** Handles a request that another node sent because it believes this node to be the controller. */
   answerPeer<A extends ControllerApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>> {
     return this.#options.local.decide(api, request)
   }
 
   /**
-   * Asks the active controller. Never rejects: when no controller could be asked in time the answer says NOT_CONTROLLER,
-   * and REQUEST_TIMED_OUT when one was asked and what it did is not known.
+   * Sends a request to the active controller. Never rejects. The response has NOT_CONTROLLER if no controller
+   * was reached in time, and REQUEST_TIMED_OUT if the request was sent and its outcome is unknown.
    *
-   * @param timeoutMs - Time in all, in ms.
+   * @param timeoutMs - The total time, in ms.
    * @param clientVersion - The version of a client's request. If the controller does not support it, the response is
    *   UNSUPPORTED_VERSION. Omit it for this broker's own requests, whose version is negotiated.
    */
@@ -210,7 +214,7 @@ export class ControllerGateway {
     this.#isClosed = true
   }
 
-  /** @returns Null while nobody leads. @throws {ChannelError} */
+  /** @returns Null while the metadata quorum has no leader. @throws {ChannelError} */
   async #try<A extends ControllerApi>(
     api: A,
     request: RequestOf<A>,
@@ -227,7 +231,10 @@ export class ControllerGateway {
   }
 }
 
-/** Whether whoever answered is no active controller. It says so for the whole request, or for each item of it. */
+/**
+ * Whether the responding node is not the active controller. It returns NOT_CONTROLLER for the whole request,
+ * or for each item.
+ */
 function isRefusedByPassive(response: object): boolean {
   if ('errorCode' in response && response.errorCode === NOT_CONTROLLER) return true
   for (const items of Object.values(response)) {

@@ -1,6 +1,7 @@
 /**
- * What DescribeQuorum (KIP-595, KIP-836) tells: how far each replica of the metadata log is. Its one partition is
- * `__cluster_metadata-0`; only the active controller knows. Times are wall-clock ms of its machine.
+ * Builds the response to DescribeQuorum (KIP-595, KIP-836): the progress of each replica of the metadata log.
+ * Its one partition is `__cluster_metadata-0`; only the active controller knows. Times are wall-clock ms of
+ * its machine.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -20,8 +21,8 @@ type Partition = Response['topics'][number]['partitions'][number]
 type ReplicaState = Partition['currentVoters'][number]
 
 /**
- * @param quorum - Null where this node is not the active controller: every partition is then answered with
- *   NOT_LEADER_OR_FOLLOWER, and the whole with NOT_CONTROLLER.
+ * @param quorum - Null where this node is not the active controller: every partition then gets
+ *   NOT_LEADER_OR_FOLLOWER, and the whole request gets NOT_CONTROLLER.
  */
 export function describeQuorum(
   request: Request,

@@ -2,8 +2,8 @@
  * The controller of this node behind the protocol: each request that the active controller decides, as a call of it, and the
  * response that rejects it. Control plane.
  *
- * A change that clients build on is answered when every live broker has it in effect: a topic that was created is found
- * wherever one asks next.
+ * The response to a change that clients depend on waits until every live broker has applied it. A client
+ * therefore finds a new topic on whichever broker it contacts next.
  */
 import { createAcls, deleteAcls } from '../../controller/acls.ts'
 import { rejectBalance } from '../../controller/balancer/balancer.ts'
@@ -63,7 +63,7 @@ interface Served<A extends ControllerApi> {
 /** How long a change may take to reach every live broker, in ms; one that takes longer is fenced before. */
 const SPREAD_MS = 30_000
 
-/** Answered once every live broker has the change in effect. */
+/** The requests whose response waits until every live broker has applied the change. */
 const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AlterClientQuotas',
   'AlterConfigs',
@@ -79,7 +79,7 @@ const SPREADS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'AlterUserScramCredentials',
 ])
 
-/** Answered only once the logs are created or removed too. */
+/** The requests whose response also waits until the logs are created or removed. */
 const CHANGES_LOGS: ReadonlySet<ControllerApi> = new Set<ControllerApi>([
   'CreatePartitions',
   'CreateTopics',

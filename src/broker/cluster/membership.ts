@@ -3,10 +3,11 @@
  *
  *   join ─► registered (fenced) ── heartbeats, metadata in effect ──► live ── leave: leaderships move ──► gone
  *
- * Control plane. Requests go to the active controller wherever that is; while there is none they are made again.
+ * Control plane. Requests go to the active controller wherever that is; while there is none they are retried.
  *
  * Invariants:
- * - One heartbeat is under way at a time. A heartbeat names the metadata that is in effect here, never what was only read.
+ * - One heartbeat is in flight at a time. It reports the metadata offset that this broker has applied, never
+ *   one that was only fetched.
  * - A broker whose epoch the controller does not know any more has been replaced by another process: it stops at once.
  */
 import { sleep, within } from '../../base/wait.ts'
@@ -18,7 +19,7 @@ import { errorByCode, errorCode } from '../../protocol/errors.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { BrokerError } from '../broker-error.ts'
 
-/** What of the controller this needs; rejects when no controller could be asked in time. */
+/** The part of the controller gateway that this class needs. It rejects if no controller was reached in time. */
 export interface MembershipGateway {
   /** The leader of the metadata quorum, as far as this node knows. */
   readonly leaderId?: number | null
@@ -38,7 +39,10 @@ export interface MembershipOptions {
   readonly logs?: Pick<RequestOf<'BrokerRegistration'>, 'areLogsVerified' | 'missingLogs'>
   /** Broker epoch of the last incarnation, if that one stopped cleanly; else -1: what it had in memory may be lost. */
   readonly previousBrokerEpoch: number
-  /** The controller is in this process, and there is no other broker: nobody needs a sign of life. */
+  /**
+   * Whether the controller is in this process and there is no other broker. No periodic heartbeats are needed
+   * then.
+   */
   readonly isAlone: boolean
   readonly heartbeatMs: number
   readonly sessionMs: number
@@ -68,7 +72,10 @@ const LEAVE_WITHOUT_CONTROLLER_MS = 1000
 /** The controller's response follows up to two commits, so that wait grows by this many syncs and round trips, up to a limit. */
 const LEAVE_STEPS = 6
 const LEAVE_EXTRA_MS_MAX = 4000
-/** The same when there is nobody to hand over to: who comes next need not wait for the end of the session, that is all. */
+/**
+ * The same limit when no other broker can take over. Leaving then only saves the next incarnation the wait
+ * for the session to expire.
+ */
 const LEAVE_WITHOUT_HEIRS_MS = 200
 /** How long a stopping broker keeps its voter running for commit points, in ms. Their leader may be dead. */
 const COMMIT_POINTS_MS = 3000
@@ -88,7 +95,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ],
 ])
 
-/** What passes by itself, and is worth telling to whoever waits for the start. */
+/** The transient errors that are reported while a start waits, each with its explanation. */
 const OBSTACLES: ReadonlyMap<string, string> = new Map([
   [
     'DUPLICATE_BROKER_REGISTRATION',
@@ -121,7 +128,10 @@ export class Membership {
   #isLive = false
   #isCaughtUp = true
   #shouldProbe = false
-  /** When the last request was sent that the controller has answered: the session lasts from then on at least. */
+  /**
+   * The send time of the last request that the controller responded to. The session counts from that time at
+   * the earliest.
+   */
   #heardAtMs = 0
   /** How long the last heartbeat with a response took. */
   #roundTripMs = 0
@@ -150,7 +160,7 @@ export class Membership {
     return this.#brokerEpoch
   }
 
-  /** Why a controller that answers does not register this broker yet; null: there is no such reason. */
+  /** Why a reachable controller has not registered this broker yet, or null. */
   get obstacle(): string | null {
     return this.#obstacle
   }
@@ -170,10 +180,14 @@ export class Membership {
     return this.#shouldProbe
   }
 
-  /** Whether the controller cannot have replaced this broker unnoticed, because it seemed silent, gone or stalled on metadata. */
+  /**
+   * Whether the controller cannot have replaced this broker unnoticed, because it seemed unresponsive, dead
+   * or stalled on metadata.
+   */
   get hasLease(): boolean {
     const { sentMs, revocationCount, isFromItself } = this.#lease
-    // A controller that is cut off renews its own session until it resigns, which can be after its successor began to count.
+    // An isolated controller renews its own session until it resigns, which can be after its successor began
+    // to count.
     if (isFromItself && !this.#isController) return false
     return this.#isWithinSession(sentMs) && revocationCount === this.#revocationCount
   }
@@ -343,7 +357,7 @@ export class Membership {
     )
   }
 
-  /** Sends no more heartbeats, and gives up to join. */
+  /** Stops the heartbeats, and aborts a registration in progress. */
   stop(): void {
     this.#isStopped = true
     this.#cancelBeat()
@@ -357,7 +371,7 @@ export class Membership {
       this.#beating = null
       if (this.#isStopped || (this.#options.isAlone && this.#isLive)) return
       const isDue = this.#isBeatDue && revocationCount === this.#revocationCount
-      // Until the broker is let in, it asks often: each answer may be the one.
+      // Until the broker is unfenced, it sends heartbeats often, because any response may unfence it.
       const isRoutine = this.#isLive && revocationCount === this.#revocationCount
       const delayMs = isDue ? 0 : isRoutine ? this.#options.heartbeatMs : RETRY_MIN_MS
       this.#cancelBeat = this.#clock.after(delayMs, () => this.#beat())
@@ -416,7 +430,7 @@ export class Membership {
     return this.#ask('BrokerHeartbeat', request, timeoutMs)
   }
 
-  /** @returns The answer, or in words why there is none. */
+  /** @returns The response, or a text that explains why there is none. */
   async #ask<A extends 'BrokerRegistration' | 'BrokerHeartbeat'>(
     api: A,
     request: RequestOf<A>,

@@ -3,8 +3,9 @@
  * creates or removes follow in the background, so that a large topic delays no election.
  *
  * Invariants:
- * - `image` shows a change in the turn in which partitions take their new roles: a client that is told of a lost leader and
- *   asks for the new one on the same connection must not be sent back to the old. (librdkafka 2.0 then wrote to neither.)
+ * - `image` shows a change in the turn in which partitions take their new roles: a client that gets an error
+ *   from a former leader and requests metadata on the same connection must not be sent back to the old.
+ *   (librdkafka 2.0 then wrote to neither.)
  * - Changes are applied in the order of the metadata log, each once, and their disk work runs in the same order.
  */
 import { SerialQueue } from '../../base/serial-queue.ts'
@@ -35,7 +36,7 @@ export class MetadataFollower {
     this.#effects = effects
   }
 
-  /** What clients are told. */
+  /** The image from which responses to clients are built. */
   get image(): ClusterImage {
     return this.#image
   }

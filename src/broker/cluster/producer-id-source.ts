@@ -13,7 +13,7 @@ export class ProducerIdSource {
   readonly #base: () => number
   #nextId = 0
   #endId = 0
-  /** The reservation under way; all who find the block empty wait for the same one. */
+  /** The reservation in progress. All callers that find the block empty wait for the same one. */
   #reserving: Promise<boolean> | null = null
 
   /**

@@ -30,8 +30,8 @@ const UNUSED_KINDS: ReadonlySet<MetadataRecordKind> = new Set([
 ])
 
 /**
- * An idle leader must answer a fetch before the follower gives up on it. Brokers in one process delay each other, so they also
- * need time for a repeated fetch.
+ * An idle leader must respond to a fetch before the follower's fetch timeout. Brokers in one process delay
+ * each other, so they also need time for a repeated fetch.
  */
 function fetchWaitMs(fetchTimeoutMs: number, isInProcess: boolean): number {
   const { fetchWaitMs: defaultMs, retryMs } = RAFT_SETTINGS

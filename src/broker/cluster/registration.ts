@@ -1,6 +1,6 @@
 /**
- * What a broker registers itself with: who it is, in this life, where clients reach it, and what it can do. And where the
- * other nodes do.
+ * Builds a broker's registration: its ID and incarnation, its listeners for clients, and its supported
+ * features. Also builds the endpoints at which other nodes reach it.
  */
 import type { Random } from '../../env/index.ts'
 import type { LogManager } from '../../log/manager/log-manager.ts'
@@ -12,7 +12,10 @@ import type { BoundListener } from '../config/listener-spec.ts'
 import type { MembershipOptions } from './membership.ts'
 import type { Address } from './node-address.ts'
 
-/** Where other nodes find this one; a listener of which no other machine could tell where it is, is not among them. */
+/**
+ * The endpoints at which other nodes reach this one. A listener on a wildcard address is left out if it
+ * advertises `localhost`, which other machines cannot use.
+ */
 export function endpointsOf(listeners: readonly BoundListener[]): readonly Endpoint[] {
   return listeners
     .filter(({ host, advertisedHost }) => !isEveryAddress(host) || advertisedHost !== 'localhost')
@@ -26,7 +29,7 @@ export function advertisedAddresses(listeners: readonly BoundListener[]): readon
   }))
 }
 
-/** @param random - Gives this life its id. */
+/** @param random - Generates the incarnation ID. */
 export function registrationOf(
   config: Pick<BrokerConfig, 'nodeId' | 'rack' | 'given' | 'isDedicatedController'>,
   { clusterId, directoryId }: Pick<LogManager, 'clusterId' | 'directoryId'>,

@@ -1,16 +1,16 @@
 /**
- * AddRaftVoter and RemoveRaftVoter (KIP-853) at the active controller: who votes in the metadata quorum changes by one at a time,
- * and never so that what is left could not agree on anything.
+ * AddRaftVoter and RemoveRaftVoter (KIP-853) at the active controller: the voters of the metadata quorum
+ * change one at a time, and never so that the new set lacks a live majority.
  *
  *   add      it fetches the metadata log and has all of it ──► voter
- *   remove   the voters that were heard of lately are a majority without it ──► no voter; one that leads steps down when that
+ *   remove   the voters that fetched recently are a majority without it ──► no voter; one that leads steps down when that
  *            is committed
  *
  * The new set is in force once it is in the log, committed or not (Raft dissertation section 4.1): a change that could not
  * be committed by the new set would end the metadata quorum, and no command could take it back. So it is refused.
  *
- * Where a voter listens it says itself whenever it fetches (raft/leader.ts), so the listeners in a request are not read: they
- * could only be older.
+ * A voter reports its own endpoints in every fetch (raft/leader.ts). The listeners in a request are ignored,
+ * because they can only be older.
  */
 import { sleep } from '../../base/wait.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
@@ -45,12 +45,18 @@ interface Attempt {
   readonly isEarly: boolean
 }
 
-/** A node that was not heard of for so long, in ms, does not count: it asks at least every half second. */
+/**
+ * A node that has not fetched for this many ms does not count as live. A live node fetches at least every
+ * half second.
+ */
 const HEARD_MS_MAX = 3000
 /** Time between two tries, in ms, and for how long one that is to be added may catch up at most. */
 const LOOK_MS = 50
 const CATCH_UP_MS_MAX = 30_000
-/** How long an earlier change may take to be committed, in ms, where a request does not say: a few, or nobody commits anything. */
+/**
+ * How long to wait for an earlier change to commit if the request has no timeout, in ms. A commit takes a few
+ * ms, unless the quorum cannot commit at all.
+ */
 const PENDING_MS_MAX = 1000
 
 const NOT_HERE = 'This node is not the active controller'
@@ -90,7 +96,7 @@ export function listedVoters({ voters, renewal = null }: QuorumDescription): rea
   return [...voters, { id: renewal.id, directoryId: renewal.formerDirectoryId! }].sort((a, b) => a.id - b.id)
 }
 
-/** Tries again while something stands against it that passes by itself; everything is looked at anew each time. */
+/** Retries an attempt while it fails for a transient reason. Each attempt checks all conditions again. */
 async function insist(clock: Clock, patienceMs: number, attempt: () => Promise<Attempt>): Promise<Answer> {
   const deadlineMs = clock.monotonicMs() + patienceMs
   for (;;) {

@@ -1,13 +1,15 @@
 /**
- * Under which address a client is told of a broker: that of the listener it came by, or, over WebSocket, the one address that
- * all brokers share (`websocket.advertised.address`), behind which any of them may answer (request-forwarding.ts).
+ * Chooses the broker address to advertise to a client. It is the address of the listener that the client
+ * used. Over WebSocket it can be the one address that all brokers share (`websocket.advertised.address`),
+ * behind which any broker may handle a request (request-forwarding.ts).
  *
- * kafkajs is told each broker's own address all the same. It takes brokers with the address of its first contact for one broker,
- * sends that the records for one leader, never sends those for the others, and reports them as sent: no broker could make up for
- * that. Its socket factory says so by the subprotocol it asks for, and connects to the one URL whatever address it is given
- * (node/kafkajs.ts).
+ * kafkajs always gets each broker's own address. It treats all brokers with the address of its first contact
+ * as one broker. It sends that broker the records for one leader, never sends those for the other leaders,
+ * and reports them as sent. No broker could compensate for that. Its socket factory identifies it by the
+ * subprotocol that it requests, and connects to the one URL whatever address it is given (node/kafkajs.ts).
  *
- * The one place that decides it, so that Metadata, DescribeCluster and the hints of other answers never disagree.
+ * Only this file makes the choice, so that Metadata, DescribeCluster and the leader hints in other responses
+ * never disagree.
  */
 import type { Subprotocol, Transport } from '../../env/index.ts'
 import type { BrokerImage } from '../../metadata/cluster-image.ts'
@@ -17,7 +19,7 @@ export interface ClientAddress {
   readonly port: number
 }
 
-/** What of a request decides about addresses in its answer. */
+/** The properties of a request that determine the addresses in its response. */
 export interface Asker {
   readonly listenerName: string
   readonly subprotocol: Subprotocol

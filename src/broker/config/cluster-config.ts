@@ -1,6 +1,6 @@
 /**
- * What the settings say of the cluster that a node belongs to: whether it is enough to start with, and where the other
- * nodes are.
+ * Checks whether a node's settings specify enough about its cluster to start, and finds the addresses of the
+ * other nodes in them.
  */
 import type { FileSystem, LogFields } from '../../env/index.ts'
 import { META_PROPERTIES } from '../../log/fs/file-names.ts'
@@ -85,8 +85,8 @@ export async function checkNotKafkaDirectory(files: FileSystem, directory: strin
 }
 
 /**
- * Whether a data directory was made by starts that came to nothing: it has no partition, and its node has neither voted
- * nor learned anything of a cluster. A wrong cluster.id or node.id of such a start binds nobody.
+ * Whether a data directory was created only by failed starts: it has no partition, and its node has neither
+ * voted nor learned anything about a cluster. A wrong cluster.id or node.id from such a start is not binding.
  */
 export async function isUnusedDirectory(files: FileSystem, directory: string): Promise<boolean> {
   for (const name of await files.list(directory)) {
@@ -109,7 +109,10 @@ export function votersProblem({ quorumVoters }: BrokerConfig, voterIds: readonly
   return `controller.quorum.voters names the nodes ${own.join(', ')}, and the voters of the cluster are ${actual.join(', ')}: correct the setting, or change the voters with "millrace cluster quorum"`
 }
 
-/** That the settings say that this node votes, and the cluster knows better: harmless, and hardly what was meant. */
+/**
+ * The warning for a node that its settings list as a voter, but that is not a voter of the cluster. That is
+ * harmless, but probably not intended.
+ */
 export function notVotingProblem(
   { nodeId, quorumVoters }: Pick<BrokerConfig, 'nodeId' | 'quorumVoters'>,
   voters: readonly { readonly id: number }[],

@@ -28,7 +28,8 @@ export function readMillraceVariables(
   for (const [source, value] of environment) {
     if (!source.startsWith('MILLRACE_') || CLI_VARIABLE.test(source) || SERVICE_LINK.test(source)) continue
     const setting = { name: keyOf(source), value: value.trim(), source }
-    // A misspelled setting is passed on to be rejected: ignoring it could mean default retention or the wrong directory.
+    // A misspelled setting is kept, so that validation rejects it. Ignoring it could mean default retention
+    // or the wrong directory.
     if (isKnownKey(table, setting.name) || isTypo(table, setting)) settings.push(setting)
     else report.warnings.push(`Ignoring ${source}: there is no setting ${setting.name}`)
   }

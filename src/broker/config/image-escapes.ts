@@ -37,7 +37,7 @@ export function readImageValue({ name, value, source }: GivenSetting, report: Co
   return literal
 }
 
-/** `docker run --env-file` passes on the quotes around a value. */
+/** Removes the quotes around a value, which `docker run --env-file` keeps. */
 export function withoutQuotes(text: string): string {
   return /^(["'])([^]*)\1$/.exec(text.trim())?.[2] ?? text
 }

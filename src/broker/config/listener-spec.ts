@@ -104,14 +104,17 @@ export interface BoundListener extends ListenerSecurity {
   /** Where it listens. */
   readonly host: string
   readonly port: number
-  /** What clients are told. */
+  /** The host name that is advertised to clients. */
   readonly advertisedHost: string
   readonly advertisedPort: number
   /** `localhost` may lead to another program, which has the port on `::1`. @internal */
   readonly isIpv6LoopbackTaken?: true
 }
 
-/** Whether a listener takes connections to any address of its machine: it does not say then which that is. */
+/**
+ * Whether the host is a wildcard address. Such a listener accepts connections on every address of its
+ * machine, so the host does not identify the machine.
+ */
 export function isEveryAddress(host: string): boolean {
   return host === '0.0.0.0' || host === '::'
 }

@@ -101,7 +101,7 @@ export function receivesValidatedBatches(image: ClusterImage, nodeId: number, lo
   return isVersionFinalized(image, VersionLevel.KAFKA_CONFIGS) && isr.includes(nodeId)
 }
 
-/** The largest values are Kafka's way to say "no bound". */
+/** Converts Kafka's largest values, which mean "no limit", to Infinity. */
 function boundOf(ms: number): number {
   return ms >= Number.MAX_SAFE_INTEGER ? Infinity : ms
 }

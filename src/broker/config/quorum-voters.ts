@@ -4,7 +4,8 @@
  *   voters := '' | voter *( ',' voter )
  *   voter  := node id '@' host ':' port        an IPv6 address stands in brackets
  *
- * It says who makes up a new cluster and where its voters are; who votes later is in the metadata log.
+ * The setting lists the initial voters of a new cluster, and their addresses. Later changes of the voters are
+ * in the metadata log.
  */
 import { VOTERS_MAX } from '../../raft/voter-set.ts'
 

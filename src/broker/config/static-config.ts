@@ -34,7 +34,10 @@ import { keySettingsShape } from './key-settings.ts'
 
 const MIB = 1_048_576
 const MINUTE_MS = 60_000
-/** Who hears a handshake can try secrets on it at leisure; shorter ones are found so. */
+/**
+ * The minimum length of the cluster secret. An eavesdropper on a handshake can try secrets offline, and would
+ * find a shorter one.
+ */
 const SECRET_LENGTH_MIN = 16
 
 /** Free text, checked by `parse`. */

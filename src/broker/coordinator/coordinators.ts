@@ -41,7 +41,7 @@ export class Coordinators<R, S extends Shard<R>> {
     })
   }
 
-  /** Shards led here that do not answer yet. */
+  /** The number of shards that this broker leads and that do not serve requests yet. */
   get loadingCount(): number {
     const { image, partitions, topic } = this.#options
     const found = image().topicsByName.get(topic)
@@ -66,7 +66,7 @@ export class Coordinators<R, S extends Shard<R>> {
     return partitions[partitionOfKey(key, partitions.length)]?.leader ?? null
   }
 
-  /** The shard that a key belongs to, or what whoever asks for it here is told. */
+  /** The shard that a key belongs to, or the error for a request about that key. */
   findShard(key: string): S | NoShard {
     const index = this.partitionOf(key)
     return index === null ? 'NOT_COORDINATOR' : this.shardAt(index)
@@ -84,7 +84,7 @@ export class Coordinators<R, S extends Shard<R>> {
     return this.#runtime.findShard(index)
   }
 
-  /** All shards that answer here. */
+  /** All shards that serve requests on this broker. */
   shards(): IterableIterator<S> {
     return this.#runtime.shards()
   }
@@ -101,7 +101,7 @@ export class Coordinators<R, S extends Shard<R>> {
     }
   }
 
-  /** Ends all shards: whoever waits is told to look for the coordinator again. */
+  /** Ends all shards. Waiting requests get an error that makes their clients look for the coordinator again. */
   close(): void {
     this.#isClosed = true
     this.#runtime.close()

@@ -15,7 +15,7 @@ import type { BrokerConfig } from '../config/broker-config.ts'
 import type { ControllerGateway } from '../cluster/controller-gateway.ts'
 import type { InternalTopicName } from '../../metadata/topic-name.ts'
 
-/** Time for the creation, in ms; below what clients wait for an answer, who then ask again. */
+/** The timeout for creating the topic, in ms. It is below the request timeout of clients, which then retry. */
 const CREATION_MS = 10_000
 
 export interface InternalTopicSpec {

@@ -1,8 +1,8 @@
 /**
  * A partition of an internal topic as its coordinator's log: `CoordinatorLog` over the replica that leads it.
  *
- * Invariant: it speaks for one leader epoch of one `Partition`. In another epoch, or after the partition was opened anew, it
- * is led no more.
+ * Invariant: it is valid for one leader epoch of one `Partition`. In another epoch, or after the partition
+ * was reopened, it reports that it is no longer led.
  */
 import type {
   CoordinatorAppend,
@@ -94,7 +94,7 @@ export class ReplicaLog implements CoordinatorLog {
     if (result.kind === 'rejected') return result
     const { baseOffset, lastOffset } = result
     const endOffset = lastOffset + 1
-    // Whatever becomes of it: undone for want of room, too, which nobody else is told.
+    // Watch every outcome of the append. This is the only notification of a rollback on a full disk.
     this.partition.whenAcked(endOffset, ACKS_ALL, Infinity, this.#changed)
     return { kind: 'appended', baseOffset, endOffset }
   }

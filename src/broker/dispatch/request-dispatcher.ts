@@ -3,8 +3,8 @@
  *
  * - An ApiVersions request of an unknown version is answered with UNSUPPORTED_VERSION in version 0, with the range
  *   of ApiVersions itself, so that the client can step down (KIP-511).
- * - Any other unknown API or version, and a frame that does not decode, closes the connection, as in Kafka: nothing
- *   can be said in a form the client is sure to understand.
+ * - Any other unknown API or version, and a frame that does not decode, closes the connection, as in Kafka:
+ *   there is no response format that the client is sure to understand.
  * - A request or response beyond a bound gets an error, unless the response has no place for it (handlers/rejections.ts).
  * - An unexpected throw of a handler is a defect: it is logged once with the request and closes the connection, so
  *   that the client tries again elsewhere or later. A broken invariant stops the broker.
@@ -37,9 +37,9 @@ import { CONTROLLER_LISTENER_APIS, isOnControllerListener } from '../network/con
 export interface DispatcherOptions {
   readonly apis: ApiTable
   readonly services: BrokerServices
-  /** For requests of clients that another broker has passed on: those have bounds of their own. */
+  /** The services for client requests that another broker has forwarded. Those requests have their own limits. */
   readonly forwarded?: BrokerServices
-  /** Passes on what other brokers must answer; absent: there are none. */
+  /** Forwards the requests that other brokers must handle. Absent if there are no other brokers. */
   readonly forwarding?: RequestForwarding
   readonly counters: BrokerCounters
   /** Stops the broker: an invariant is broken. */
@@ -80,7 +80,7 @@ export class RequestDispatcher {
     this.#onFatal = options.onFatal
   }
 
-  /** Starts one request of a client; its exchange gets the answer, now or later. */
+  /** Starts one request of a client. Its exchange gets the response, now or later. */
   dispatch(
     exchange: Exchange,
     listenerName: string,

@@ -1,18 +1,21 @@
 /**
- * The requests of one client connection that other brokers must answer: each is passed on whole, its answer passed back; those
- * about several groups in parts (handlers/fan-out.ts).
+ * Forwards the requests of one client connection that other brokers must handle, and returns their responses.
+ * A request is forwarded whole, except that one about several groups is split into parts
+ * (handlers/fan-out.ts).
  *
- * Data plane. The frame goes out as it came in, and the answer's as it came back: neither is copied or decoded here, but for
- * the request, to know whom it concerns.
+ * Data plane. The frames of the request and the response are not copied. Only the request is decoded, to find
+ * the broker that must handle it.
  *
  * Invariants:
- * - The connection has at most one channel to another broker at a time, for itself (rpc/forward-channels.ts): its requests are
- *   answered in order anyway, and only a run of one kind is under way together (network/pipelining.ts).
- * - Such requests take effect in the order they came, also when the broker that must answer changes between two: the later
- *   waits until the earlier has its answer. A batch that failed is not overtaken (produce-guard.ts).
- * - Nothing is sent twice: whether to try again is for the client.
- * - When the connection ends, so does what stands for it elsewhere, except the requests that outlive it
- *   (network/outlives-connection.ts), while `outlivingBudget` has room.
+ * - The connection has at most one channel to another broker at a time, which it does not share
+ *   (rpc/forward-channels.ts). Its responses are ordered anyway, and only consecutive requests of one kind
+ *   are in flight together (network/pipelining.ts).
+ * - Such requests take effect in arrival order, even if the target broker changes between two of them: the
+ *   later request waits for the response to the earlier one. A failed batch is not overtaken
+ *   (produce-guard.ts).
+ * - Nothing is sent twice: the client decides whether to retry.
+ * - When the connection ends, its forwarded requests are aborted. The exception is the requests that outlive
+ *   their connection (network/outlives-connection.ts), while `outlivingBudget` has capacity.
  */
 import { keepBuffer } from '../../base/buffer-pool.ts'
 import { broken } from '../../base/assert.ts'
@@ -37,8 +40,8 @@ import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwa
 import type { ApiTable } from '../handlers/api-table.ts'
 
 /**
- * Time for an answer beyond what the request itself allows for waiting, in ms. A broker that is gone is noticed sooner, by
- * its connection; this is for one that lives and is stuck.
+ * The time allowed for a response in addition to the request's own wait, in ms. A dead broker is detected
+ * sooner, by its connection. This timeout is for a broker that is running but stuck.
  */
 const ANSWER_MS = 30_000
 /** A rough allowance for the memory of a forwarded request besides its frame, so that the budget also bounds their number. */
@@ -47,9 +50,9 @@ const REQUEST_OVERHEAD_BYTES = 4096
 /** A decoded request of a client. */
 export type ClientRequest = Extract<RequestFrame, { kind: 'served' }>
 
-/** An answer that another broker gave, as it came. */
+/** Another broker's response, as it was received. */
 export class PassedAnswer {
-  /** Null: the client gets none. */
+  /** Null if the client gets no response. */
   readonly frame: Uint8Array | null
   /** Of a Produce: not every batch was taken. */
   readonly hasFailed: boolean
@@ -69,7 +72,7 @@ export interface Passage<R extends ClientRequest = ClientRequest> {
   /** The request as it came. */
   readonly frame: Uint8Array
   readonly context: RequestContext
-  /** Answers it here, or a part of it. */
+  /** Handles the request, or a part of it, on this broker. */
   readonly here: (part?: RequestOf<ClientApiName>) => Body | Promise<Body>
 }
 type ProducePassage = Passage<Extract<ClientRequest, { name: 'Produce' }>>
@@ -84,16 +87,16 @@ export interface ForwardingPorts {
     signal: AbortSignal,
     user: string | null,
   ) => Promise<ForwardLease>
-  /** The broker that must answer; null: this one. */
+  /** The broker that must handle the request. Null means this broker. */
   readonly answererOf: (request: ClientRequest, context: RequestContext) => number | null
-  /** What to ask whom, where one broker cannot know all of it; null: one can. */
+  /** Splits a request into parts for several brokers. Null if one broker can handle all of it. */
   readonly partsOf: (request: ClientRequest, context: RequestContext) => readonly RequestPart[] | null
   readonly answerRoom: AnswerRoom
   /** Bytes that are still being forwarded for closed connections, which no other budget counts. Absent: none may be. */
   readonly outlivingBudget?: ByteBudget
 }
 
-/** The channel to another broker while something is under way on it. */
+/** The channel to another broker while requests are in flight on it. */
 interface Way {
   readonly nodeId: number
   readonly kind: ForwardKind
@@ -113,10 +116,10 @@ export class ForwardingClient {
   readonly #channel: ServerChannel
   readonly #guard = new ProduceGuard()
   #way: Way | null = null
-  /** Who answers the requests that are under way, where those may be several; null: this broker. */
+  /** The broker that handles the pipelined requests in flight. Null means this broker. */
   #overlappingAt: number | null = null
   #overlappingCount = 0
-  /** Requests that wait for those under way, since another broker must answer them. */
+  /** The requests that wait for those in flight, because a different broker must handle them. */
   readonly #waiting: { readonly passage: Passage; readonly start: () => void }[] = []
 
   constructor(ports: ForwardingPorts, channel: ServerChannel) {
@@ -137,7 +140,7 @@ export class ForwardingClient {
     return answerer === null ? passage.here() : this.#pass(passage, answerer)
   }
 
-  /** Asks one broker after the other, since the connection has one channel at a time. */
+  /** Sends the parts to one broker after another, because the connection has one channel at a time. */
   async #gather(
     passage: Passage,
     fanOut: FanOut<ClientApiName>,
@@ -168,13 +171,17 @@ export class ForwardingClient {
     return fanOut.merge(passage.request.body, answers as never)
   }
 
-  /** Asks at once if those that are under way are answered by the same broker, since the connection has one channel at a time. */
+  /**
+   * Starts the request at once if the requests in flight go to the same broker. Otherwise the request waits,
+   * because the connection has one channel at a time.
+   */
   #overlap(passage: Passage): Answer | Promise<Answer> {
     const answerer = this.#ports.answererOf(passage.request, passage.context)
     if (this.#waiting.length === 0 && this.#mayStart(answerer)) return this.#start(passage, answerer)
     return new Promise((resolve, reject) => {
       const start = (): void => {
-        // Asked again: it may have changed meanwhile, and nothing is under way elsewhere now.
+        // Look up the target broker again. It may have changed, and no request is in flight to another broker
+        // now.
         const now = this.#ports.answererOf(passage.request, passage.context)
         new Promise<Answer>((settle) => settle(this.#start(passage, now))).then(resolve, reject)
       }
@@ -306,7 +313,7 @@ export class ForwardingClient {
         if (giveUp.signal.aborted) granted.abandon()
         else way.granted = granted
       },
-      () => undefined, // whoever waits for it hears
+      () => undefined, // the callers that await the lease get the error
     )
     this.#way = way
     return way
@@ -332,7 +339,7 @@ export class ForwardingClient {
     way.chargedBytes += bytes
   }
 
-  /** Gives up what is under way. */
+  /** Aborts the requests in flight on the channel. */
   #abandon(way: Way): void {
     if (way === this.#way) this.#way = null
     if (way.giveUp.signal.aborted) return
@@ -340,7 +347,7 @@ export class ForwardingClient {
     way.granted?.abandon()
   }
 
-  /** A fetch that stands elsewhere is answered at once when this broker stops. */
+  /** Makes a fetch that waits on another broker complete at once when this broker stops. */
   #watchEnd(): void {
     this.#channel.watchEnd(() => {
       const way = this.#way
@@ -361,7 +368,7 @@ function isProduce(passage: Passage): passage is ProducePassage {
   return passage.request.name === 'Produce'
 }
 
-/** The answer to a Produce, of this broker or another, if not every batch was taken. */
+/** The response to a Produce, from this broker or another, if any batch failed. Otherwise null. */
 function failureIn(answer: Answer, apiVersion: number): ResponseInputOf<'Produce'> | null {
   if (answer instanceof PassedAnswer) {
     const { frame } = answer

@@ -1,24 +1,26 @@
 /**
  * Keeps the batches of an idempotent producer in order when one of them failed on its way to a leader, for one connection.
  *
- * A client sends batch 2 before it hears of batch 1. If batch 1 met a leader that was one no more, and batch 2 comes when the
- * new leader is known here, then batch 2 would get there first; and a leader that never heard of the producer has nothing to
- * tell by that one is missing. A client that talks to leaders itself is safe from that, since both batches go to the old one.
- * So what follows a batch that failed is refused, NOT_LEADER_OR_FOLLOWER, until that batch comes again; it does, first,
- * since the client sends what failed in order.
+ * A client sends batch 2 before it has the response to batch 1. Suppose that batch 1 reached a former leader,
+ * and batch 2 arrives when this broker knows the new leader. Batch 2 would then reach the new leader first,
+ * and a leader without state for the producer cannot detect that a batch is missing. A client that connects
+ * to leaders directly is safe, because both batches go to the old leader. So the batches after a failed one
+ * are rejected with NOT_LEADER_OR_FOLLOWER until the failed batch is retried. That retry comes first, because
+ * the client retries in order.
  *
- * Or it never comes: by then the client knows another leader and has sent the batch there, over another connection. The
- * leadership may come back, and what follows comes here for the first time. It is refused once, and when it comes once more,
- * its client has heard of both failures, which were answered in order, and has seen to the earlier one somewhere else:
+ * The retry may never arrive here, if the client has sent it to another leader over another connection.
+ * Leadership may then return, and a later batch arrives here for the first time. That batch is rejected once.
+ * When it is retried, the client has received both failures, whose responses were in order, and has retried
+ * the earlier batch elsewhere:
  *
  *   client                      this broker                      another
  *     1 ─────────────────────────> fails: entry {1}
  *     1 ─────────────────────────────────────────────────────────> written
- *     2 ─────────────────────────> refused: entry {1, 2}              (leadership has come back)
- *     2 ─────────────────────────> goes on, no entry
+ *     2 ─────────────────────────> rejected: entry {1, 2}             (leadership has come back)
+ *     2 ─────────────────────────> accepted, no entry
  *
- * Invariant: an entry for each partition and producer of which a batch failed and none of those that failed has come again.
- * A producer that has begun a new epoch has given up what it sent in the old one.
+ * Invariant: there is an entry for each partition and producer that has failed batches, none of which has
+ * been retried here. A producer that has begun a new epoch has abandoned the batches of the old one.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
@@ -35,12 +37,15 @@ type Response = ResponseInputOf<'Produce'>
 
 /** Entries of one connection, some 300 bytes each. One that would need more is closed: then nothing overtakes anything. */
 export const GUARDED_MAX = 1_000
-/** An entry that is older, in ms, is of a batch that its client has given up: clients try for two minutes by default. */
+/**
+ * The age in ms after which an entry is ignored, because the client has stopped retrying its batch. Clients
+ * retry for two minutes by default.
+ */
 const GIVEN_UP_MS = 300_000
 
 /**
- * Batches that are remembered of an entry, the latest. An idempotent producer has five under way at most (KIP-98), and those
- * before them have been sent elsewhere.
+ * The number of most recent batches that an entry remembers. An idempotent producer has at most five in
+ * flight (KIP-98), so earlier ones have been sent elsewhere.
  */
 const SEQUENCES_MAX = 16
 
@@ -59,7 +64,7 @@ export class ProduceGuard {
     return this.#failed.size > GUARDED_MAX
   }
 
-  /** Whether a request may go on: it overtakes nothing that failed. @param nowMs - Monotonic. */
+  /** Whether a request may proceed, because it overtakes no failed batch. @param nowMs - Monotonic. */
   admits(request: Request, nowMs: number): boolean {
     if (this.#failed.size === 0) return true
     const again: string[] = []

@@ -1,16 +1,18 @@
 /**
- * Any broker answers a WebSocket client: what another broker must answer is passed on to it. So one URL behind one load balancer
- * is enough for browsers, which reach no broker by itself.
+ * Lets any broker serve a WebSocket client, by forwarding the requests that another broker must handle. One
+ * URL behind one load balancer is therefore enough for browsers, which cannot reach individual brokers.
  *
- *   client ──> this broker: who must answer? ── here ──> handler
+ *   client ──> this broker: whose request? ──── here ──> handler
  *                  │ another (the `route` of the API's declaration)
- *                  └─ Forward ──> that broker: handler, whatever it says ── answer ──> client
+ *                  └─ Forward ──> that broker: handler ── response ──> client
  *
- * Clients over TCP find leaders themselves, as everywhere with Kafka: nothing of theirs is passed on.
+ * Clients over TCP find the leaders themselves, as usual in Kafka. Their requests are never forwarded.
  *
  * Invariants:
- * - A request is passed on once at most: what another broker has passed on is answered here (forwarded-requests.ts).
- * - What one client waits for holds up no other, and what is passed on has the rights of a client alone (docs/development/faults.md X4).
+ * - A request is forwarded at most once: a request that another broker has forwarded is handled here
+ *   (forwarded-requests.ts).
+ * - One client's waiting request delays no other client, and a forwarded request has only the rights of a
+ *   client (docs/development/faults.md X4).
  */
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import type { Peers } from '../../rpc/peers.ts'
@@ -70,7 +72,11 @@ export class RequestForwarding {
     this.#ports = ports
   }
 
-  /** Answers a request of an API with `forwarding`, here or by another broker. @param here - Answers it here. */
+  /**
+   * Handles a request of an API that declares `forwarding`, on this broker or by forwarding it.
+   *
+   * @param here - Handles the request on this broker.
+   */
   handle(
     request: ClientRequest,
     exchange: Exchange,

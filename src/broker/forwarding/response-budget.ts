@@ -1,15 +1,16 @@
 /**
- * How much other brokers may answer to the fetches that this one passes on: all answers that may be on their way at once have a
- * bound. How large one will be is not known before it comes; so each fetch is given a part of the room that is left, a large
- * one while there is much, and never less than what a fetch at the end of a log needs.
+ * Limits the total size of the responses to the fetches that this broker has forwarded. A response's size is
+ * unknown until it arrives. So each fetch gets a share of the remaining budget as its size limit. The share
+ * is large while much remains, and never less than a fetch at the end of a log needs.
  *
- * Invariant: what was given out is at most `limitBytes` and `SHARE_BYTES_MIN` for each fetch under way, whose number is
- * bounded (rpc/forward-channels.ts). A batch that is larger than its fetch's part comes all the same (KIP-74).
+ * Invariant: the shares add up to at most `limitBytes`, plus `SHARE_BYTES_MIN` for each fetch in flight. The
+ * number of those fetches is bounded (rpc/forward-channels.ts). A batch that is larger than its fetch's share
+ * is still returned (KIP-74).
  */
 
 /** A fetch at the tail of a log has less than this to carry; 2,000 of them take 128 MiB at worst. */
 const SHARE_BYTES_MIN = 64 * 1024
-/** A fetch takes at most this part of the room that is left, so that there is much left for the next. */
+/** A fetch takes at most the remaining budget divided by this number, so that much is left for the next fetch. */
 const SHARE_OF_REST = 8
 
 export class AnswerRoom {
@@ -20,7 +21,10 @@ export class AnswerRoom {
     this.#limitBytes = limitBytes
   }
 
-  /** @param wantedBytes - What the client would take. @returns What it may get, to be given back with the answer. */
+  /**
+   * @param wantedBytes - The size limit that the client requested.
+   * @returns The fetch's share, which the caller must release when the response arrives.
+   */
   take(wantedBytes: number): number {
     const part = Math.floor(Math.max(0, this.#limitBytes - this.#takenBytes) / SHARE_OF_REST)
     const share = Math.min(Math.max(0, wantedBytes), Math.max(SHARE_BYTES_MIN, part))

@@ -4,10 +4,13 @@
  * ListPartitionReassignments (KIP-455), DescribeQuorum (KIP-595), AddRaftVoter and RemoveRaftVoter (KIP-853),
  * UnregisterBroker, DrainBroker.
  *
- * The answer to a change comes when it is committed and in effect on every live broker: who asks next finds it. A log that
- * the disk has no room for is no reason to refuse a topic: it is committed by then, its name taken and its id given, and
- * to undo that would need the room that is missing. Its partition has no leader in Metadata (LEADER_NOT_AVAILABLE) until
- * its log could be opened, which is tried every few seconds (docs/development/faults.md ST-8).
+ * The response to a change is sent when the change is committed and applied on every live broker, so the
+ * client's next request sees it.
+ *
+ * A topic is not rejected because the disk has no space for one of its logs. By then the topic is committed,
+ * with its name and ID, and undoing that would need disk space too. The partition has no leader in Metadata
+ * (LEADER_NOT_AVAILABLE) until its log can be opened, which is retried every few seconds
+ * (docs/development/faults.md ST-8).
  */
 import { liveBrokers } from '../../metadata/cluster-image.ts'
 import type { ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'

@@ -1,7 +1,7 @@
 /**
- * What the broker's port answers to plain HTTP: `/healthz` (the process works), `/readyz` (it serves every partition
- * it should), `/syncz` (it is also in every ISR, and has its vote), and `/metrics`. Services have route tables of their own.
- * Probes need no credentials; metrics and the reasons for not being ready name
+ * The plain HTTP routes on the broker's port: `/healthz` (the process works), `/readyz` (it serves every
+ * partition it should), `/syncz` (it is also in every ISR, and has its vote), and `/metrics`. Services have
+ * route tables of their own. Probes need no credentials; metrics and the reasons for not being ready name
  * topics and groups, and need DESCRIBE on the cluster.
  */
 import type { HttpRequest, HttpResponse } from '../../env/index.ts'

@@ -25,7 +25,7 @@ export class BrokerCounters {
   failureCount = 0
   /** Connections closed because of what the peer sent. */
   violationCount = 0
-  /** Requests that another broker has answered. */
+  /** The number of requests that were forwarded to another broker. */
   forwardedCount = 0
   producedBytes = 0
   fetchedBytes = 0

@@ -67,7 +67,7 @@ export class ClientLimits {
   readonly #metadata: MetadataQuota
   /** One request needs its user several times, and a Produce for each batch. */
   #last: { readonly principal: Principal; readonly user: string | null } | null = null
-  /** Until then, no append needs to be told from a restricted user's. */
+  /** Until this is true, appends need not be checked for whether they come from a restricted user. */
   #hasRestrictedWriter = false
   #loggedAtMs = -Infinity
   #unloggedCount = 0

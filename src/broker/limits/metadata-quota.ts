@@ -114,7 +114,7 @@ export class MetadataQuota {
     })
   }
 
-  /** What this broker holds. Rights overlap, so only the largest of the recent users is told apart. */
+  /** What this broker holds. Rights overlap, so only the largest of the recent users is reported separately. */
   measure(): Record<'partitions' | 'configs', SharedBudget> {
     const { nodeId, userMemoryPercent, userPartitionsMax } = this.#config
     const image = this.#image()

@@ -194,7 +194,10 @@ export class Listeners {
     this.#early.clear()
   }
 
-  /** Stops accepting, answers what was begun and closes every connection; those that do not go in time are cut. */
+  /**
+   * Stops accepting connections, completes the requests in progress and closes every connection. Connections
+   * that do not close in time are aborted.
+   */
   async close(): Promise<void> {
     this.#isClosing = true
     this.#options.certificates?.close()
@@ -207,7 +210,7 @@ export class Listeners {
     this.#audit.flush()
   }
 
-  /** Cuts every connection that is still open. */
+  /** Aborts every connection that is still open. */
   cut(reason: string): void {
     for (const channel of [...this.#channels]) channel.close(reason)
   }
@@ -368,7 +371,8 @@ export class Listeners {
     }
     connection.pause()
     this.#early.set(connection, { spec, quota })
-    // It says so once. A channel made of it afterwards would never hear of it, and `close` would wait for it for ever.
+    // A connection reports its close only once. A channel created from it afterwards would miss the event,
+    // and `close` would wait for that channel forever.
     connection.onClose = () => this.#early.delete(connection)
   }
 

@@ -1,12 +1,14 @@
 /**
- * Changes of in-sync sets on their way to the controller: what partitions ask for while a request is under way goes with
- * the next one, so that a broker with a thousand partitions sends a few requests and not a thousand. Control plane.
+ * Batches ISR changes into AlterPartition requests. Changes that partitions propose while a request is in
+ * flight go into the next request. A broker with a thousand partitions thus sends a few requests, not a
+ * thousand. Control plane.
  *
  * Invariants:
- * - One request is under way at a time, and changes leave in the order they were asked for.
- * - A request names a partition once, or its answer could not be told apart. A partition asks for one change at a time, so
- *   what still waits when it asks for the next one has been overtaken by an image, and is never sent.
- * - Every change is answered: by the controller, or as one whose outcome is not known.
+ * - One request is in flight at a time, and changes are sent in the order in which they were proposed.
+ * - A request lists a partition only once, or the results in the response would be ambiguous. A partition
+ *   proposes one change at a time. So a change that is still queued when the partition proposes the next one
+ *   was made obsolete by a metadata image, and is never sent.
+ * - Every change gets an outcome: the controller's, or "unknown".
  */
 import type { Clock } from '../../env/index.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
@@ -16,14 +18,14 @@ import type { IsrChange, IsrPort } from '../../replication/partition-state.ts'
 
 /** Partitions in one request: the controller writes them as one batch. */
 const CHANGES_PER_REQUEST_MAX = 1000
-/** Time for the controller's answer, in ms; the partition asks again after it. */
+/** The timeout for the controller's response, in ms. The partition then retries. */
 const TIMEOUT_MS = 5000
 /** The leader has made up its mind about its log (KIP-704). */
 const RECOVERED = 0
 
 /** Refusals that concern this wish alone: another one may be granted. */
 const REFUSED: ReadonlySet<string> = new Set(['INELIGIBLE_REPLICA'])
-/** Refusals that tell that the partition is not what the leader takes it for. */
+/** The errors that mean that the leader's view of the partition is stale. */
 const OVERTAKEN: ReadonlySet<string> = new Set([
   'FENCED_LEADER_EPOCH',
   'INVALID_REQUEST',

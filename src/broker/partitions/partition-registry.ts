@@ -83,7 +83,7 @@ export interface PartitionRegistryOptions {
   readonly cluster?: ClusterLinks
 }
 
-/** For a broker that is alone: nobody lags, nobody joins. */
+/** The cluster links of a standalone broker, which has no followers and no ISR changes. */
 const ALONE: ClusterLinks = {
   isr: { alterPartition: () => Promise.resolve({ kind: 'stale', error: 'NOT_CONTROLLER' }) },
   fetchers: { assign: () => undefined, remove: () => undefined },

@@ -1,10 +1,11 @@
 /**
- * What partitions need and could not have at once, tried again until they have it: logs that the disk had no room to open
- * (docs/development/faults.md ST-8, ST-9), new leader epochs for those that undid what a follower may have read, and others in the place of
- * replicas whose logs cannot be used. It also reports commit points, and the log ends of partitions without a leader until one is elected, and
- * bounds the data that is set aside.
+ * Background maintenance of partitions, retried until it succeeds. It opens logs for which the disk had no
+ * space (docs/development/faults.md ST-8, ST-9). It requests new leader epochs for partitions that rolled
+ * back records that a follower may have read. It resigns replicas whose logs are unusable. It also reports
+ * commit points, reports the log ends of leaderless partitions until a leader is elected, and limits the data
+ * that is set aside.
  *
- * Control plane. A try that fails is tried again; what cannot fail unless by a defect goes to `onDefect`.
+ * Control plane. A failed attempt is retried. An error that only a defect can cause goes to `onDefect`.
  */
 import type { RenewLeaderEpochs } from '../../controller/leader-epochs.ts'
 import { FileError } from '../../env/index.ts'
@@ -19,10 +20,13 @@ import type { RequestOf } from '../../protocol/apis.ts'
 import { failedReplicas, findDisputes, findLogEnds, takeCommitPoints } from './replica-reports.ts'
 import type { ReplicaSource } from './replica-reports.ts'
 
-/** Between two looks, in ms: an operator who made room sees the broker whole again within seconds. */
+/**
+ * The interval between two rounds, in ms. After an operator frees disk space, the broker recovers within
+ * seconds.
+ */
 const LOOK_MS = 5000
 
-/** Between two calls of the controller that are refused: its disk is full, or nobody leads the quorum. */
+/** The backoff after the controller rejects a call, because its disk is full or the quorum has no leader. */
 const PAUSE = { initialMs: 100, maxMs: LOOK_MS }
 
 /** Partitions in one request to the controller: its batch is bounded. The rest comes with the next look. */
@@ -97,7 +101,7 @@ export class PartitionUpkeep {
     })
   }
 
-  /** Nothing is tried any more; a try under way ends by itself. */
+  /** Starts no more attempts. An attempt in progress is left to finish. */
   stop(): void {
     this.#isStopped = true
     this.#cancel()

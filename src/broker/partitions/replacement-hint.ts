@@ -2,9 +2,10 @@
  * Sends an idle reader to look for another leader. A leader that is cut off from its peers gets no more records, and without a
  * hint its readers would wait for some until their metadata expires.
  *
- * A leader cannot tell being cut off from a lost quorum, in which it is still the leader. So it serves every committed record,
- * acknowledgement and follower as usual. Only a fetch that has waited and found nothing gets a hint, and only now and then, so
- * that a reader that finds the same leader again does not spin.
+ * A leader cannot distinguish its own isolation from a lost quorum, in which it is still the leader. So it
+ * serves every committed record, acknowledgement and follower as usual. Only a fetch that has waited and
+ * found nothing gets a hint, and only now and then, so that a reader that finds the same leader again does
+ * not spin.
  *
  * The hint is NOT_LEADER_OR_FOLLOWER. Java and librdkafka then request metadata from this same broker, and stay. So every second
  * hint of a Fetch names another replica to read from instead (KIP-392), which responds with the leader that it knows.

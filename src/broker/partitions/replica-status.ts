@@ -1,4 +1,7 @@
-/** What a committed image says of the replica of one broker: whether the cluster counts on it. */
+/**
+ * Derives the status of one broker's replica from a committed image: whether the cluster depends on that
+ * replica.
+ */
 import { isAvailable } from '../../controller/elections.ts'
 import { candidatesOf } from '../../controller/partition-change.ts'
 import type { ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'

@@ -1,4 +1,4 @@
-/** Decides whether a broker has caught up, which is when a rolling restart may go on to the next one. */
+/** Decides whether a broker has caught up, which is when a rolling restart may continue with the next broker. */
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 
 /**

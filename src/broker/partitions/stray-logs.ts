@@ -38,8 +38,9 @@ export async function removeDeletedLogs(
 }
 
 /**
- * Called once, when the image is first complete, and between two changes of it: one that gives a replica back would go on with a
- * log that is about to go.
+ * Sets aside the logs that the image does not assign to this broker. Call it once, when the image is first
+ * complete, and not during a change of the image. A change that assigns such a replica to this broker again
+ * would use a log that is about to be moved away.
  */
 export async function setStraysAside(
   logger: Logger,

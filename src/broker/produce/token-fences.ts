@@ -29,7 +29,10 @@ const TRUSTED_SHARE = 0.99
 
 type Lock = ResponseOf<'DescribeLock'>
 
-/** `lapsed`: the last known holder, whose lease may have expired. `unknown`: the key store has not been heard, or has not issued this token. */
+/**
+ * `lapsed`: the last known holder, whose lease may have expired. `unknown`: the key store has not responded,
+ * or has not issued this token.
+ */
 export type TokenVerdict = 'holder' | 'stale' | 'lapsed' | 'unknown'
 
 /** The partitions of a topic share one, and so its rechecks. Times are monotonic. */

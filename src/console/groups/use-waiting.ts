@@ -63,7 +63,7 @@ export function useWaiting(
   })
 }
 
-/** Asking first keeps denials out of the audit log. */
+/** Checks the permissions first, which keeps denials out of the audit log. */
 async function readable(admin: Admin, partitions: GroupPartition[]): Promise<GroupPartition[]> {
   if (partitions.length === 0) return []
   const topics = [...new Set(partitions.map(({ topic }) => topic))]

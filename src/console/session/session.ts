@@ -16,7 +16,7 @@ export interface Session {
   readonly user: string | null
 }
 
-/** Reads give up early: the next poll repeats them, and a dead broker must not freeze the page. */
+/** A short timeout for reads. The next poll repeats them, and a dead broker must not freeze the page. */
 export const READ = { timeoutMs: 4000 } as const
 export const TOKEN_USER = 'Token holder'
 const POLL_MS = 2000

@@ -108,7 +108,10 @@ export class Balancer {
     }
   }
 
-  /** Call every round of the controller. The work continues in the background, so a silent broker delays no fencing. */
+  /**
+   * Call every round of the controller. The work continues in the background, so an unresponsive broker
+   * delays no fencing.
+   */
   tick(): void {
     const image = this.#host.image()
     if (this.#isRoundDue || !isVersionFinalized(image, VersionLevel.BALANCER)) return

@@ -193,7 +193,7 @@ class Changes {
     if (change !== null) this.records.push({ kind: 'partitionChange', topicId, partitionId, ...change })
   }
 
-  /** @returns False if the move must go on, because the original replicas alone would be too few in sync. */
+  /** @returns False if the move must continue, because the original replicas alone would be too few in sync. */
   revert(move: Move): boolean {
     const partition = partitionOf(this.#image, move)
     if (partition === undefined || !isMoving(partition) || !isSameList(finalReplicas(partition), move.to))

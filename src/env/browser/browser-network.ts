@@ -1,9 +1,9 @@
 /**
  * The network port over the browser's `WebSocket`: `ws://` and `wss://`, one binary message per Kafka message.
  *
- * Two things a browser does not offer are made up for. It cannot stop reading, so a paused connection keeps what
- * arrives, up to a bound, past which it closes; a client pauses only while its user is busy and asks for no more than
- * it can hold. And it tells of no drain, so `bufferedAmount` is looked at while it is high.
+ * Two things a browser does not offer are made up for. It cannot stop reading, so a paused connection keeps
+ * what arrives, up to a bound, past which it closes; a client pauses only while its user is busy and asks for
+ * no more than it can hold. It also has no drain event, so `bufferedAmount` is polled while it is high.
  */
 import { assert } from '../../base/assert.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -116,7 +116,7 @@ class BrowserConnection implements Connection {
   readonly id = nextConnectionId()
   readonly transport = 'websocket'
   readonly subprotocol = SUBPROTOCOL
-  /** A page is not told. */
+  /** A web page cannot find this out. */
   readonly isLoopback = false
   readonly remote: string
   onMessage: (message: Uint8Array) => void = () => undefined

@@ -3,8 +3,9 @@
  *
  *   chunk 0: 256 bytes | chunk 1: 512 bytes | ... doubling ... | every later chunk: 1 MiB
  *
- * Small files stay small, large ones waste at most a chunk, and cutting gives chunks back at once. Reads copy:
- * the bytes past a later cut are written anew, so a view would change under its reader (faults.md ND-7).
+ * Small files stay small, large ones waste at most a chunk, and truncation frees chunks at once. Reads return
+ * copies: the bytes past a later truncation are overwritten, so a view would change under its reader
+ * (faults.md ND-7).
  *
  * Data plane: one copy on the way in, one on the way out.
  */
@@ -59,7 +60,7 @@ export class ChunkedBytes {
     return out
   }
 
-  /** Cuts, or extends with zeros. */
+  /** Truncates, or extends with zeros. */
   truncate(size: number): void {
     if (!Number.isSafeInteger(size) || size < 0) broken(`A size is a whole number of bytes: got ${size}`)
     const before = this.#size

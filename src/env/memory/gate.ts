@@ -1,9 +1,10 @@
 /**
- * What a process in this process is paused by: everything that comes to it from outside (timers, messages, ends of disk
- * operations) passes its gate. While the gate is shut they wait, and then come one a turn, in order.
+ * Pauses an emulated process that runs inside this one. All its external events (timers, messages, completed
+ * disk operations) pass through its gate. While the gate is shut, the events wait. Afterwards they are
+ * delivered in order, one per turn.
  *
- * What it has begun in its present turn goes on to its end, and it shares one thread with everybody else: a pause is not the
- * lack of a processor.
+ * Work that the process has begun in the current turn runs to its end, and all emulated processes share one
+ * thread. A pause therefore does not model a lack of CPU time.
  */
 import type { Clock } from '../clock.ts'
 
@@ -55,7 +56,10 @@ export class Gate {
   }
 }
 
-/** The clock of a process that may be paused: its timers wait while it is. Time goes on meanwhile. */
+/**
+ * The clock of a process that may be paused: its timers wait while it is. Time keeps passing during the
+ * pause.
+ */
 export function gatedClock(clock: Clock, gate: Gate): Clock {
   return {
     wallTimeMs: () => clock.wallTimeMs(),

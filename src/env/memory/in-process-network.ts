@@ -196,7 +196,7 @@ class InProcessConnection implements Connection {
     this.#clock.endOfTurn(() => this.#deliver())
   }
 
-  /** Delivers what is there now; what is sent in answer to it comes in the next turn. */
+  /** Delivers the messages that are queued now. Replies to them are delivered in the next turn. */
   #deliver(): void {
     this.#isDelivering = false
     const messages = this.#inbox

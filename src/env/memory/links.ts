@@ -34,7 +34,7 @@ export class Links {
     this.#delays.set(linkName(from, to), delayMs)
   }
 
-  /** Ends all cuts and delays; what waits goes on its way. */
+  /** Restores all links and removes all delays. Waiting messages are then delivered. */
   heal(): void {
     this.#cut.clear()
     this.#delays.clear()
@@ -57,7 +57,11 @@ export class Links {
     return pipe
   }
 
-  /** The network as the process of that name has it. @param nameOf - Whose a URL is; null: of nobody with a link. */
+  /**
+   * The network as the named process sees it.
+   *
+   * @param nameOf - Returns the process that owns a URL, or null if no process with a link owns it.
+   */
   networkOf(name: string, network: Network, nameOf: (url: string) => string | null): Network {
     return {
       listen: (options, accept) => network.listen(options, accept),
@@ -70,7 +74,10 @@ export class Links {
     }
   }
 
-  /** Rejects when the caller's patience ends: a cut link may heal, but what was sent into it is lost. */
+  /**
+   * Rejects at the caller's timeout. A cut link may heal, but a connection attempt that was sent into it is
+   * lost.
+   */
   #noAnswer(url: string, options: ConnectOptions): Promise<never> {
     return new Promise((_resolve, reject) => {
       const end = (error: NetworkError) => {

@@ -5,7 +5,7 @@
  * Invariants:
  * - Operations take effect at once, in call order, and settle in a later microtask.
  * - Memory is bounded: what would pass `capacityBytes` fails with `FILE_NO_SPACE`, after nothing was written.
- * - A removed file's memory is given back when its last handle is closed, as on a real file system.
+ * - A removed file's memory is freed when its last handle is closed, as on a real file system.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../clock.ts'
@@ -14,7 +14,10 @@ import { FileError } from '../files.ts'
 import { pathParts } from '../paths.ts'
 import { ChunkedBytes } from './chunked-bytes.ts'
 
-/** A node that only tests need not be told: half of what Node's own heap is usually given, off that heap. */
+/**
+ * The default capacity, which spares test brokers a setting. It is half of Node's usual heap limit, and is
+ * allocated outside that heap.
+ */
 const CAPACITY_BYTES_DEFAULT = 2 * 1024 ** 3
 
 export interface MemoryFileSystemOptions {
@@ -33,7 +36,7 @@ interface MemoryContents {
   readonly kind: 'file'
   readonly bytes: ChunkedBytes
   modifiedMs: number
-  /** Open handles plus one while it has a name. At 0 the memory is given back. */
+  /** Open handles plus one while it has a name. At 0 the memory is freed. */
   references: number
 }
 
@@ -177,7 +180,7 @@ export class MemoryFileSystem implements FileSystem {
     contents.modifiedMs = this.#clock.wallTimeMs()
   }
 
-  /** Gives up one reference; the last one frees the memory. For `MemoryFile`. */
+  /** Releases one reference; the last one frees the memory. For `MemoryFile`. */
   release(contents: MemoryContents): void {
     contents.references--
     assert(contents.references >= 0, 'A file has no fewer than 0 references')

@@ -1,9 +1,9 @@
 /**
- * A disk in trouble, around one that is well: slow, stuck, full or failing, as a test wants it.
+ * Wraps a healthy file system and injects disk faults for tests: slow, stuck, full or failing.
  *
- * An operation has its effect when it is called, and ends later: after those on the same file that were called before it. So
- * what a process that dies has under way is in the files, as with a page cache; what a power cut would take from them is not
- * simulated here, for memory knows no sync (`src/env/sim/` does).
+ * An operation has its effect when it is called, and ends later: after those on the same file that were
+ * called before it. So the operations in progress of a process that dies are in the files, as with a page
+ * cache. The losses of a power cut are not simulated here, because memory has no sync (`src/env/sim/` does).
  */
 import type { Clock } from '../clock.ts'
 import type { File, FileSystem, OpenMode } from '../files.ts'
@@ -136,7 +136,7 @@ export class DiskTrouble {
     return Math.max(afterMs, nowMs + drawnMs)
   }
 
-  /** Settles as `work` did, at `endMs` or when the disk answers again. */
+  /** Settles as `work` did, at `endMs` or when the disk's stall ends. */
   async at<T>(endMs: number, work: Promise<T> | T): Promise<T> {
     const { clock, gate } = this.#ports
     const ended = new Promise<void>((resolve) => {
@@ -197,7 +197,7 @@ class TroubledFile implements File {
   readonly #mode: OpenMode
   /** When the last operation that changes it ends. */
   #endMs = 0
-  /** Set by a failed append until `truncate` says where to go on. */
+  /** Set by a failed append, until `truncate` defines the file's length again. */
   #failure: FileError | null = null
 
   constructor(file: File, trouble: DiskTrouble, path: string, mode: OpenMode) {

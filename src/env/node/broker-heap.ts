@@ -51,7 +51,8 @@ export function tuneBrokerHeap(): void {
   // On busy cores, waiting for the helper threads takes longer than the collection: up to 9 ms.
   setFlagsFromString('--no-parallel-scavenge')
   if (collectYoung !== null || !NEEDS_YOUNG_COLLECTIONS) return
-  // V8 has no other way to ask, and gives this one to contexts that are made while the flag is set.
+  // V8 offers no other way to request a collection. It exposes `gc` to contexts that are created while the
+  // flag is set.
   setFlagsFromString('--expose-gc')
   const gc = runInNewContext('globalThis.gc') as ((options: { readonly type: 'minor' }) => void) | undefined
   setFlagsFromString('--no-expose-gc')

@@ -32,11 +32,11 @@ const UNUSABLE_ADDRESS: ReadonlySet<string> = new Set(['EADDRNOTAVAIL', 'EAFNOSU
 
 type OpenSocket = () => DirectReads
 
-/** One attempt: how it is begun, and how it is given up. */
+/** One connection attempt. Calling it starts the attempt, and returns a function that aborts it. */
 type Attempt = (
   resolve: (connection: Connection) => void,
   reject: (error: NetworkError) => void,
-) => /* gives up */ () => void
+) => /* aborts the attempt */ () => void
 
 type WebSocketModules = readonly [typeof Ws, typeof WebSocketConnections]
 
@@ -53,7 +53,7 @@ export function dial(
   const limits: ConnectionLimits = {
     messageBytesMax: options.messageBytesMax,
     sendHighWaterBytes: options.sendHighWaterBytes,
-    // What the other side owes is the business of whoever asked it something.
+    // No deadlines here: the code that sends a request applies its own timeout.
     idleMs: Infinity,
     messageMs: Infinity,
     sendStallMs: Infinity,
@@ -255,7 +255,7 @@ function parse(url: string): URL {
   try {
     target = new URL(url)
   } catch {
-    // Not a URL at all; told below.
+    // Not a URL at all. That is reported below.
   }
   const isKnown = target !== null && ['tcp:', 'ws:', 'wss:'].includes(target.protocol)
   if (
@@ -284,7 +284,7 @@ function tlsFailed(target: URL, reason: string, cause?: Error): NetworkError {
   )
 }
 
-/** A name with several addresses is refused only if none of them stayed silent. */
+/** A name with several addresses counts as refused only if none of the addresses was unresponsive. */
 function isRefusal(error: Error): boolean {
   const attempts: readonly unknown[] =
     'errors' in error && Array.isArray(error.errors) ? error.errors : [error]

@@ -1,16 +1,18 @@
 /**
  * Reads of a socket, past its stream.
  *
- * Node makes a buffer of 64 KiB for every read, and what belongs to a larger message is then copied out of it. V8 counts the buffers,
- * and marks its heap anew for every few of them: 40 times while a consumer read 512 MiB of 1 KiB records. Here what belongs to a message
- * under way is read into the message itself:
+ * Node makes a buffer of 64 KiB for every read, and what belongs to a larger message is then copied out of
+ * it. V8 counts the buffers, and starts a marking pass over its heap for every few of them: 40 times while a
+ * consumer read 512 MiB of 1 KiB records. Here the bytes of a partly received message are read into the
+ * message itself:
  *
- *   socket ─┬─ message under way ──> reader.room() ─────────────> reader.filled()
+ *   socket ─┬─ partial message ────> reader.room() ─────────────> reader.filled()
  *           └─ else ───────────────> scratch ──> a copy of it ──> reader.push(), or the stream
  *
  * Invariants:
  * - Bytes keep their order. What is in the stream, as during the handshake of a WebSocket, is looked at before anything is read past it.
- * - The reader hears nothing while the socket is paused: what is read then waits in the stream, which bounds it.
+ * - The reader gets no bytes while the socket is paused: what is read then waits in the stream, which bounds
+ *   it.
  * - Nothing writes zero bytes to a TLS socket once a reader has started. Node then decrypts within the write, which may be within a read.
  *
  * Data plane.
@@ -47,7 +49,7 @@ export interface Reader {
   push(chunk: Uint8Array): void
   /** Memory that the next bytes may be read into; null: they are to be pushed. */
   room(): Uint8Array | null
-  /** So many of the next bytes are in `room`. */
+  /** Records that this many bytes were read into the buffer from `room`. */
   filled(bytes: number): void
 }
 
@@ -59,7 +61,7 @@ export class DirectReads {
   #reader: Reader | null = null
   /** Where the next bytes are put. */
   #place: Uint8Array = scratch
-  /** Given away up to `#blockEnd`, and never written over. */
+  /** The bytes up to `#blockEnd` have been handed to readers, and are never overwritten. */
   #block = Buffer.alloc(0)
   #blockEnd = 0
 
@@ -102,7 +104,8 @@ export class DirectReads {
   }
 
   /**
-   * A server cannot be told where its sockets are to read to, so the connection moves to a socket that can.
+   * Moves an accepted connection to a new socket. Node's server has no option for the read buffer of its
+   * sockets, but a new socket has.
    *
    * @param accepted - Paused since it was made, and handed over. On a runtime whose sockets are not made as Node's are, it stays the
    *   socket, and all its bytes go by way of the stream.
@@ -155,7 +158,7 @@ export class DirectReads {
 
   /** Null while bytes go by way of the stream. */
   #direct(): Reader | null {
-    // Node asks for a place while the socket is being made.
+    // Node requests a read buffer while the socket is still being constructed.
     return this.#reader === null || this.socket.readableLength > 0 ? null : this.#reader
   }
 }

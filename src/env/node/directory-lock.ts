@@ -1,9 +1,10 @@
 /**
- * The exclusive right to a data directory, held by a socket that is bound for life.
+ * The exclusive lock on a data directory, held by a socket that stays bound as long as the process runs.
  *
- * Node offers no `flock`, and a file with a process id in it goes stale: after kill -9 nobody can tell a dead
- * holder from a live one whose id was given out again. A listening socket is closed by the kernel however its
- * process dies, and binding is atomic. And it can be asked: whoever connects is told who the holder is.
+ * Node offers no `flock`, and a file with a process id in it goes stale: after kill -9, a dead holder cannot
+ * be distinguished from a live process that has reused its ID. A listening socket is closed by the kernel
+ * however its process dies, and binding is atomic. The socket also sends the holder's identity to any process
+ * that connects.
  *
  * - Linux: first an abstract socket named after the directory's device and inode, so that every path to it gives
  *   the same name. It leaves nothing behind, and of two starters one binds. Abstract names belong to a network
@@ -29,7 +30,10 @@ import { FileError } from '../files.ts'
 import { errnoOf } from './file-errors.ts'
 
 const LOCK_NAME = '.lock'
-/** A holder answers from its event loop, which may be busy; the answer is for a message only. */
+/**
+ * How long to wait for the holder's identity. The holder responds from its event loop, which may be busy, and
+ * the identity is needed only for an error message.
+ */
 const HOLDER_ANSWER_MS = 500
 const HOLDER_TEXT_MAX = 200
 /** `sun_path` holds 108 bytes with its final zero. */
@@ -42,7 +46,10 @@ export interface DirectoryLock {
   release(): Promise<void>
 }
 
-/** @throws {FileError} `FILE_LOCKED` when another owner lives. @throws Other errors as the system gives them. */
+/**
+ * @throws {FileError} `FILE_LOCKED` if a live process holds the lock. @throws Other errors as the system
+ *   gives them.
+ */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const stat = await fs.stat(directory, { bigint: true })
   if (!stat.isDirectory())
@@ -95,7 +102,7 @@ async function lockByOpening(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** Takes `.lock` in the directory; from whoever died with it if need be. */
+/** Binds `.lock` in the directory, and replaces a stale one that a dead process has left. */
 async function takeSocketFile(directory: string): Promise<DirectoryLock> {
   const path = `${directory}/${LOCK_NAME}`
   const ownPath = `${path}-${randomUUID()}`
@@ -182,10 +189,10 @@ async function inodeOf(path: string): Promise<bigint | null> {
   }
 }
 
-/** Binds a socket that tells whoever connects who holds it, and that does not keep the process alive. */
+/** Binds a socket that sends this process's identity to each connection. It does not keep the process alive. */
 async function listen(name: string, directory: string): Promise<Server> {
   const server = createServer((socket) => {
-    socket.on('error', () => undefined) // The one who asked has gone; there is nothing to tell it.
+    socket.on('error', () => undefined) // The peer has disconnected, so nothing needs to be sent.
     socket.end(describeSelf())
     socket.unref()
   })
@@ -199,11 +206,14 @@ async function listen(name: string, directory: string): Promise<Server> {
     if (errnoOf(error) !== 'EADDRINUSE') throw error
     throw locked(directory, (await askHolder(name)) ?? '')
   }
-  server.on('error', () => undefined) // An accept that failed costs an asker its answer, not the lock.
+  server.on('error', () => undefined) // A failed accept loses one query, not the lock.
   return server
 }
 
-/** What the holder says of itself, or null when nobody listens. Silence of one that listens is an empty text. */
+/**
+ * The holder's description of itself, or null if no process listens. The text is empty if the holder listens
+ * but does not respond.
+ */
 function askHolder(name: string): Promise<string | null> {
   return new Promise((resolve) => {
     let text = ''
@@ -220,7 +230,8 @@ function askHolder(name: string): Promise<string | null> {
     })
     socket.on('end', () => finish(text))
     socket.on('error', (error) => {
-      // Only these mean that nobody is there. Anything else (no right to connect, a full backlog) is a live holder.
+      // Only these errors mean that no process listens. Any other, such as a denied connection or a full
+      // backlog, means a live holder.
       finish(['ECONNREFUSED', 'ENOENT', 'ENOTSOCK'].includes(errnoOf(error)) ? null : text)
     })
   })

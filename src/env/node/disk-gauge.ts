@@ -1,5 +1,5 @@
 /**
- * Decides whether the disk answers fast enough to be called on the main thread.
+ * Decides whether the disk is fast enough to be called on the main thread.
  *
  * A write into the page cache takes 4 to 16 µs as a synchronous call and 25 to 40 µs more, at 3 to 7 times the CPU,
  * through the threadpool (limits-and-peers.md A1f). But when the kernel throttles a writer, or pages are cold, a

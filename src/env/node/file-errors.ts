@@ -45,8 +45,9 @@ export function toReadError(error: unknown, prefix: string, path: string): FileE
 }
 
 /**
- * As `toFileError`, for a failed sync, which is a failed device whatever the system says. On thin volumes and NFS it may find only
- * now that there is no room, and mark the pages clean all the same: a second sync that succeeds would prove nothing.
+ * Converts the error of a failed sync. Unlike in `toFileError`, it always counts as a device failure,
+ * whatever its code. On thin volumes and NFS, a sync may detect a lack of space and still mark the pages
+ * clean, so a second sync that succeeds would prove nothing.
  */
 export function toSyncError(error: unknown, prefix: string, path: string): FileError {
   return because(error, 'FILE_IO', prefix, path)

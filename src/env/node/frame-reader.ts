@@ -11,7 +11,8 @@
  * instead of 2.1 to 2.2 on a slow machine.
  *
  * Invariants:
- * - `onMessage` and `passOn` are called in the order of the stream, so that what a control frame says comes in its place.
+ * - `onMessage` and `passOn` are called in the order of the stream, so that a control frame takes effect at
+ *   its place in the stream.
  * - A message over the bound ends the stream at its header, also when it is the last of several fragments that is too much.
  * - After a close frame, which ends the conversation, nothing is looked at.
  */
@@ -37,11 +38,11 @@ export interface FrameReaderOptions {
   /** Whether frames have to be masked: those that a client sends. */
   readonly isMasked: boolean
   readonly messageBytesMax: number
-  /** Told a whole message, handed over. */
+  /** Called with each whole message. The callee takes ownership. */
   readonly onMessage: (message: Uint8Array) => void
-  /** Told bytes that are for `ws`, handed over. */
+  /** Called with the bytes that `ws` must parse. The callee takes ownership. */
   readonly passOn: (bytes: Uint8Array) => void
-  /** Told that a message is over the bound; nothing more is looked at. */
+  /** Called when a message exceeds the size limit. No further bytes are parsed. */
   readonly onTooLong: (reason: string) => void
 }
 
@@ -53,12 +54,12 @@ export class FrameReader {
   /** The beginning of a header that is cut by the end of a chunk. */
   readonly #header = new Uint8Array(HEADER_BYTES_MAX)
   #headerCount = 0
-  /** Bytes still to come of a frame that is passed on. */
+  /** The missing bytes of a frame that is being forwarded to `ws`. */
   #passingBytes = 0
   #isPassingClose = false
-  /** What `ws` was given since it last had nothing under way. */
+  /** The bytes forwarded to `ws` since it last had no partial message. */
   #passedBytes = 0
-  /** Announced so far of the message that is under way in fragments; null when none is. */
+  /** The total announced length so far of the fragmented message being received; null if there is none. */
   #fragmentedBytes: number | null = null
   #isMuted = false
   #isOver = false
@@ -74,7 +75,7 @@ export class FrameReader {
     return isMidFrame || this.#fragmentedBytes !== null
   }
 
-  /** Memory held for the message under way, here or by `ws`, in bytes. */
+  /** Memory held for the message being received, here or by `ws`, in bytes. */
   get bufferedBytes(): number {
     return this.#message.bufferedBytes + this.#passedBytes
   }
@@ -90,7 +91,7 @@ export class FrameReader {
     this.#message.pool = pool
   }
 
-  /** No message is told any more; `ws` still hears the rest, such as the peer's goodbye. */
+  /** Stops delivering messages. `ws` still gets the other frames, such as the peer's close frame. */
   mute(): void {
     this.#isMuted = true
   }
@@ -106,13 +107,17 @@ export class FrameReader {
     return this.#message.room(spareBytes)
   }
 
-  /** So many of the next bytes are in `room`. */
+  /** Records that this many bytes were read into the buffer from `room`. */
   filled(bytes: number): void {
     const message = this.#isOver ? null : this.#message.filled(bytes)
     if (message !== null && !this.#isMuted) this.#options.onMessage(message)
   }
 
-  /** Takes the next bytes, which are handed over. @returns No fault: those are told with their close codes. */
+  /**
+   * Parses the next bytes, and takes ownership of them.
+   *
+   * @returns Always null, because protocol errors are reported with their close codes.
+   */
   push(chunk: Uint8Array): null {
     let position = 0
     while (position < chunk.length && !this.#isOver) {
@@ -143,8 +148,8 @@ export class FrameReader {
   /**
    * Reads the header at `start`.
    *
-   * @returns Where the payload begins, if this is a message that is taken here; `start`, if the frame is passed on from there,
-   *   or is too long.
+   * @returns Where the payload begins, if this is a message that is taken here; `start`, if the frame is
+   *   forwarded to `ws` from there, or is too long.
    */
   #beginFrame(bytes: Uint8Array, start: number): number {
     const first = bytes[start]!

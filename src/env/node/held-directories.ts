@@ -1,9 +1,10 @@
 /**
  * Keeps a process from taking another directory for the one that it has locked.
  *
- * Whoever removes a data directory under a running broker and starts anew leaves the old one its open files; and by name that one
- * would find what is there now: logs of the same names, of which two brokers would then write the same files. So every use of a name
- * in a locked directory first looks whether its path still leads to the directory that was locked.
+ * An operator may remove the data directory of a running broker and start a new broker there. The old broker
+ * keeps its open files, but its paths now lead to the new broker's logs of the same names. Two brokers would
+ * then write the same files. So every use of a name in a locked directory first checks that the path still
+ * leads to the directory that was locked.
  *
  * Limit: between that look and the use there are microseconds, since Node cannot open a name relative to an open directory.
  */
@@ -23,12 +24,13 @@ export class HeldDirectories {
   readonly #held = new Set<HeldDirectory>()
 
   /**
-   * Takes a lock, and watches over its directory until it is given back.
+   * Takes a lock, and watches over its directory until the lock is released.
    *
    * @param path - Absolute. @throws What `lock` throws, and errors of the system.
    */
   async hold(path: string, lock: () => Promise<DirectoryLock>): Promise<DirectoryLock> {
-    // An inode number is given out again once nobody has the directory open. Windows opens none, and never gives one out again.
+    // Keep the directory open, because its inode number can be reused once no process has it open. Windows
+    // cannot open a directory, and never reuses the number.
     const fd = process.platform === 'win32' ? null : openSync(path, constants.O_RDONLY)
     const letGo = (): void => {
       if (fd !== null) closeSync(fd)

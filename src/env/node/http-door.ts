@@ -28,7 +28,7 @@ import { receiverOptions } from './websocket-connection.ts'
 const HEAD_BYTES_MAX = 16 * 1024
 const HEADERS_MAX = 100
 const FORWARDING_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-real-ip']
-/** Where a WebSocket is opened unless the options say otherwise. */
+/** The default path of the WebSocket endpoint. */
 const ROOT = '/'
 const TOO_MANY_HEADERS = '431 Request Header Fields Too Large'
 
@@ -37,7 +37,7 @@ export interface HttpDoor {
   accept(socket: Socket): void
 }
 
-/** @param onWebSocket - Gets each upgraded connection, and whether a proxy passed it on for somebody else. */
+/** @param onWebSocket - Gets each upgraded connection, and whether a proxy forwarded it for another client. */
 export function openHttpDoor(
   options: ListenOptions,
   logger: Logger,
@@ -61,7 +61,7 @@ export function openHttpDoor(
   )
   server.keepAliveTimeout = httpIdleMs
   server.maxHeadersCount = HEADERS_MAX + 1 // Node drops those above without a word; one more shows that there are.
-  // What is malformed or too large gets Node's own short answer, and no more.
+  // A malformed or oversized request gets only Node's own short response.
   server.on('clientError', (error, socket) => {
     const status =
       'code' in error && error.code === 'HPE_HEADER_OVERFLOW'
@@ -127,7 +127,10 @@ function refusalOf(request: IncomingMessage, options: ListenOptions): string | n
   return chosenProtocol(request, options) === null ? '400 Subprotocol kafka Required' : null
 }
 
-/** Whoever offers `kafka` is a client, whatever else it offers; beside it one may offer the form that suits it better. */
+/**
+ * Chooses the subprotocol. A peer that offers `kafka` is a client, whatever else it offers. It may also offer
+ * `kafka-by-address`, which then takes precedence.
+ */
 function chosenProtocol(request: IncomingMessage, options: ListenOptions): Subprotocol | null {
   const offered = (request.headers['sec-websocket-protocol'] ?? '').split(',').map((name) => name.trim())
   if (offered.includes('kafka-by-address')) return 'kafka-by-address'
@@ -136,7 +139,10 @@ function chosenProtocol(request: IncomingMessage, options: ListenOptions): Subpr
   return mayBePeer && offered.includes('millrace-peer') ? 'millrace-peer' : null
 }
 
-/** Proxies on this machine make everybody look local; the usual ones tell. */
+/**
+ * Whether the request has a forwarding header. A proxy on this machine makes every client look local, but the
+ * common proxies add such a header.
+ */
 function isProxied(request: IncomingMessage): boolean {
   return FORWARDING_HEADERS.some((name) => request.headers[name] !== undefined)
 }

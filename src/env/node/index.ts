@@ -22,8 +22,9 @@ export interface NodeEnvOptions {
   /** Gets each line, without its end; standard error by default, which leaves standard output to commands. */
   readonly logTo?: (line: string) => void
   /**
-   * Its timers, listeners and what those accept do not keep the process alive: it is somebody else's, such as a test's, which ends when
-   * that one has done. Whoever waits for something of a guest must see to it that the process does (`src/node/held.ts`). Default false.
+   * Whether the environment runs inside another program's process, such as a test's, which should end when
+   * that program is done. Its timers, listeners and accepted connections then do not keep the process alive.
+   * Code that waits for a guest must keep the process alive itself (`src/node/held.ts`). Default false.
    */
   readonly isGuest?: boolean
 }

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module'
 import * as zlib from 'node:zlib'
 import { REUSED_BYTES_MAX, ReusedDecoder, type Engine } from './reused-decoder.ts'
 
-/** CRC-32C of `bytes`, going on from `seed` (the CRC of what comes before). */
+/** CRC-32C of `bytes`, continuing from `seed` (the CRC of what comes before). */
 export type Crc32c = (bytes: Uint8Array, seed?: number) => number
 
 /** The native CRC-32C, or null where it is not installed or has no binary for this platform. */

@@ -2,7 +2,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { CallContext } from '../call-context.ts'
 
-/** A function that returns a promise passes it on within this many microtasks, also through several layers. */
+/**
+ * A function that returns a promise propagates its result within this many microtasks, even through several
+ * layers.
+ */
 const LINK_TURNS = 8
 const FRAMES_MAX = 100
 

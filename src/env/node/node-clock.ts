@@ -1,10 +1,10 @@
 /**
  * The clock port over Node's timers.
  *
- * Timers keep the process alive on purpose: whoever waits for a retry or a linger expects it to happen even while
- * no socket is open. So an owner cancels its timers when it closes; a process that does not end after `close` has
- * found a timer that somebody forgot. Listeners and pending file work keep it alive as usual; the directory lock
- * does not. A guest is another matter: see `NodeEnvOptions.isGuest`.
+ * Timers keep the process alive on purpose: code that waits for a retry or a linger expects it to happen even
+ * while no socket is open. So an owner cancels its timers when it closes; a process that does not end after
+ * `close` has a leaked timer. Listeners and pending file work keep it alive as usual; the directory lock does
+ * not. A guest is another matter: see `NodeEnvOptions.isGuest`.
  */
 import { runInThisContext } from 'node:vm'
 import type { Cancel, Clock } from '../clock.ts'
@@ -12,10 +12,10 @@ import type { Cancel, Clock } from '../clock.ts'
 /** Node fires longer timers after 1 ms (faults.md ND-5). */
 export const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** A timer that fires so much too late, in ms, shows that the process stood still: stopped, swapped out, or at work. */
+/** A timer that fires this many ms late shows that the process was stalled: suspended, swapped out or busy. */
 const STOOD_STILL_MS = 20
 
-/** Rounds of one turn: more than any request needs, and an end to tasks that go on adding tasks. */
+/** The most rounds in one turn. It is more than any request needs, and stops tasks that keep adding tasks. */
 const ROUNDS_MAX = 8
 
 /** For microtasks: `queueMicrotask` makes an `AsyncResource` for each. */
@@ -80,8 +80,8 @@ export class NodeClock implements Clock {
   }
 
   /**
-   * What came while the process stood still is read first: a deadline must not be missed by an answer that is there. Timers
-   * behind such a late one wait, too, so that they keep their order.
+   * Whether input must be read before a late timer runs. After a stall, a response that has already arrived
+   * must not miss its deadline. The timers after the late one wait too, so that they keep their order.
    */
   #isInputFirst(lateMs: number): boolean {
     if (lateMs > STOOD_STILL_MS && !this.#isReadingFirst) {
@@ -92,8 +92,9 @@ export class NodeClock implements Clock {
   }
 
   /**
-   * After the poll phase: every socket that was readable in this turn has been read by then. What the tasks and the promises
-   * they settle add runs in the same turn, in rounds: answers are made in one and sent in the next, with no poll between.
+   * After the poll phase: every socket that was readable in this turn has been read by then. What the tasks
+   * and the promises they settle add runs in the same turn, in rounds: responses are built in one and sent in
+   * the next, with no poll between.
    */
   endOfTurn(task: () => void): void {
     this.#turnTasks.push(task)

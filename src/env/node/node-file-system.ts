@@ -51,7 +51,7 @@ const FLAGS: Readonly<Record<OpenMode, number>> = {
  * machine stay below that together.
  */
 const UNSYNCED_SHARE = 1 / 40
-/** Several seconds of a slow disk: whoever syncs something else waits for that, once. */
+/** The limit on unsynced bytes: several seconds of a slow disk. A sync of another file waits that long, once. */
 const UNSYNCED_BYTES_MAX = 2 ** 29
 
 export class NodeFileSystem implements FileSystem {
@@ -249,8 +249,9 @@ export class NodeFileSystem implements FileSystem {
 }
 
 /**
- * With its parents. Not by Node's own `recursive`: where a parent is there and takes nothing (/proc, the directory of an
- * automounter), that one tries for ever, at full speed and deaf to signals.
+ * Creates a directory with its parents. It avoids Node's `recursive` option. If a parent exists but accepts
+ * no entries (/proc, the directory of an automounter), that option retries forever, at full speed and without
+ * handling signals.
  */
 async function makeDirectories(path: string, isParentMade = false): Promise<void> {
   try {

@@ -6,8 +6,8 @@
  * gathered into the next call. A short count is not an error (faults.md ND-6): the rest is written by further calls
  * until all is there or one fails. Syncs always go to the threadpool.
  *
- * `fdatasync` also makes a grown size durable; on Apple's systems libuv turns it into F_FULLFSYNC, which is the
- * one that reaches the platter there.
+ * `fdatasync` also makes a grown size durable; on Apple's systems libuv turns it into F_FULLFSYNC, which is
+ * the call that reaches durable storage there.
  */
 import * as fs from 'node:fs'
 import { promisify } from 'node:util'
@@ -56,7 +56,10 @@ export class NodeFile implements File {
   readonly #waiting: WaitingAppend[] = []
   #isWriting = false
   #hasRead = false
-  /** Set by a failed append until `truncate` says where to go on: bytes after it would be in the wrong place. */
+  /**
+   * Set by a failed append, until `truncate` defines the file's length again. Later appends would land at the
+   * wrong position.
+   */
   #failure: FileError | null = null
   /** The operations that `close` has to wait for. */
   #pendingCount = 0
@@ -183,7 +186,8 @@ export class NodeFile implements File {
   async #readByPool(position: number, length: number, memory: Uint8Array | undefined): Promise<Uint8Array> {
     let wanted = length
     if (memory === undefined && length > SYNC_READ_BYTES_MAX && position + length > this.#endPosition) {
-      // A long read past the end that is known is cut to what is there first, so that it takes no memory for nothing.
+      // A long read past the known end is first limited to the file's size, so that it allocates no needless
+      // memory.
       const { size } = await fstat(this.#fd)
       wanted = Math.max(0, Math.min(length, size - position))
     }

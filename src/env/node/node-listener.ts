@@ -7,9 +7,10 @@
  *
  * A TLS port accepts only a TLS hello, and then applies the same rule to the first decrypted byte.
  *
- * Connections are counted from their first moment, also those that have not said a byte, in all and by address; one
- * over a bound is closed before anything is spent on it. Whoever has not sent a whole message in `handshakeMs`
- * is closed, on whatever path it got stuck (faults.md X1, X18). See `keepsUnusedConnections` for the exception.
+ * Connections are counted from their first moment, also those that have not sent a byte, in all and by
+ * address; one over a bound is closed before anything is spent on it. A connection that has not sent a whole
+ * message in `handshakeMs` is closed, on whatever path it got stuck (faults.md X1, X18). See
+ * `keepsUnusedConnections` for the exception.
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'

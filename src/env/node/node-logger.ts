@@ -71,7 +71,10 @@ function fieldText(value: Exclude<LogFields[string], undefined>, withStack: bool
   return /^[\w.:/@+-]+$/.test(value) ? value : quote(value)
 }
 
-/** Causes come along: the message says what was attempted, the cause what the system answered. */
+/**
+ * Formats an error with its causes. The message names what was attempted, and the cause is the system's
+ * error.
+ */
 function errorText(error: Error, withStack: boolean): string {
   const code = 'code' in error && typeof error.code === 'string' ? `${error.code}: ` : ''
   const own = code + error.message + (withStack && error.stack !== undefined ? `\n${error.stack}` : '')

@@ -1,9 +1,10 @@
 /**
- * What a connection over TCP and one over WebSocket have in common: life cycle, sending, and the deadlines that the
- * sweep of `deadlines.ts` asks about. The two transports are subclasses because that is all they differ in: how bytes
- * become messages and the reverse, and how to say goodbye.
+ * What a connection over TCP and one over WebSocket have in common: life cycle, sending, and the deadlines
+ * that the sweep of `deadlines.ts` checks. The two transports are subclasses because that is all they differ
+ * in: how bytes become messages and the reverse, and how to close gracefully.
  *
- * Life: open -> closing (we said so; what was sent still leaves, nothing is delivered) -> closed (`onClose`).
+ * Lifecycle: open -> closing (closed by this side; queued data is still sent, but nothing is delivered) ->
+ * closed (`onClose`).
  */
 import type { Socket } from 'node:net'
 import { BufferPool } from '../../base/buffer-pool.ts'
@@ -47,7 +48,7 @@ export interface ConnectionLimits {
   readonly earlyCloseHint?: string
 }
 
-/** Finds the messages in what a socket receives; memory is as `MessageAssembler` tells it. */
+/** Finds the messages in the bytes that a socket receives. It reports its memory as `MessageAssembler` does. */
 export interface MessageParser {
   /** Whether a message has begun and is not whole. */
   readonly isMidMessage: boolean
@@ -61,14 +62,14 @@ export interface MessageParser {
 }
 
 /**
- * Bytes after which a connection is not read until all others that have something to say were. libuv alone would read
- * up to 2 MiB of one socket before it looks at the next; with a hundred floods an honest peer waited for seconds.
- * Resting costs some 3 µs, so 256 KiB keep it below 2 % of what the bytes themselves cost. Large messages first use the
- * allowance of `BulkReads`.
+ * After this many bytes, a connection is not read again until all other readable connections have been read.
+ * libuv alone would read up to 2 MiB of one socket before it looks at the next; with a hundred floods an
+ * honest peer waited for seconds. Resting costs some 3 µs, so 256 KiB keep it below 2 % of what the bytes
+ * themselves cost. Large messages first use the allowance of `BulkReads`.
  */
 const BYTES_BETWEEN_RESTS = 256 * 1024
 
-/** A peer that was told goodbye has this long to take what was sent and to say it too. */
+/** How long a peer has to read the remaining data and close its side, after this side has closed. */
 const GOODBYE_MS = 5_000
 /** Largest share of `idleMs` that a peer has to answer a ping. */
 const PONG_MS_MAX = 15_000
@@ -97,7 +98,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   #isResting = false
   /** Not read until there is memory for its message. */
   #isWaiting = false
-  /** Those that the message under way counts among. */
+  /** The tracker of unfinished messages in which the message being received is counted. */
   #unfinished: UnfinishedMessages | null = null
   #bytesSinceRest = 0
   readonly #bulkReads: BulkReads
@@ -394,9 +395,9 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   protected abstract stopReading(): void
   protected abstract startReading(): void
-  /** Asks the peer for a sign of life; false when the transport knows no such question. */
+  /** Sends a ping. Returns false if the transport has no pings. */
   protected abstract ping(): boolean
-  /** Sends a sign of life that needs no answer, if the transport has one. */
+  /** Sends an unsolicited pong as a keep-alive, if the transport has pongs. */
   protected abstract pong(): void
   /** Ends the conversation in good order; everything sent has been given to the socket. */
   protected abstract sayGoodbye(): void

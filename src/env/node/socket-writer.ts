@@ -20,8 +20,9 @@ const SMALL_BYTES = 1024
 /** Small pieces are copied into blocks of this size; what is left of one serves the next turn. */
 const BLOCK_BYTES = 16 * 1024
 /**
- * So many messages leave without waiting for the end of the turn, and the peer begins with them while the rest are made. Otherwise
- * all requests that are under way go round in step, and each side rests while the other works (`cluster-requests`).
+ * Once this many messages are queued, they are sent without waiting for the end of the turn. The peer then
+ * works on them while the rest are built. Otherwise all requests in flight would move in lockstep, and each
+ * side would idle while the other works (`cluster-requests`).
  */
 const GATHERED_MAX = 64
 /** The largest write on Windows. A reader must take this much within the stall timeout. */
@@ -52,7 +53,7 @@ export class SocketWriter {
   #callbacks: (() => void)[] = []
   #isOverHighWater = false
   #endsAfterFlush: (() => void) | null = null
-  /** For `isStalled`: what was unsent when it was asked last, and since when that has not changed. */
+  /** For `isStalled`: the unsent bytes at its last call, and the time since which that number has not changed. */
   #lastUnsentBytes = 0
   #unsentSinceMs = 0
 
@@ -158,7 +159,7 @@ export class SocketWriter {
     const last = pieces.length - 1
     if (last > 0) socket.cork()
     for (let index = 0; index < last; index++) socket.write(pieces[index]!)
-    // A callback costs a tick, and only who was told to hold back waits for one.
+    // A callback costs a tick, so it is added only if a sender is waiting for it.
     if (this.#callbacks.length > 0) socket.write(pieces[last]!, this.#afterWrite(this.#callbacks.splice(0)))
     else socket.write(pieces[last]!, this.#isOverHighWater ? this.#onWritten : undefined)
     if (last > 0) socket.uncork()

@@ -54,7 +54,7 @@ export class TcpConnection extends SocketConnection {
   }
 
   protected pong(): void {
-    // The Kafka protocol has no sign of life.
+    // The Kafka protocol has no keep-alive message.
   }
 
   protected sayGoodbye(): void {

@@ -22,7 +22,7 @@ import type { RequestMemory } from '../network.ts'
 
 const UNLIMITED: RequestMemory = { limitBytes: Infinity, usedBytes: 0, onRelease: () => undefined }
 
-/** Twice what producers put into a request unless told otherwise. */
+/** Twice the default request size of producers. */
 const USUAL_BYTES_MAX = 2 * 1024 * 1024
 /** For so long a message may hold memory that others wait for: a batch of 1 MB takes that at 1.6 Mbit/s. */
 export const PATIENCE_MS = 5_000

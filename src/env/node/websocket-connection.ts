@@ -1,9 +1,10 @@
 /**
  * A connection over WebSocket (RFC 6455): one binary message per Kafka message, without its length.
  *
- * `ws` does the handshake, pings and the closing. Messages go past it: on their way in (`frame-reader.ts`) unless their
- * sender masks or cuts them, as browsers do; and on their way out, where a message in pieces becomes one frame, its header
- * written here and its pieces given to the socket as they are, while `ws.send` would want them joined.
+ * `ws` does the handshake, pings and the closing. Messages go past it: on their way in (`frame-reader.ts`)
+ * unless their sender masks or fragments them, as browsers do; and on their way out, where a message in
+ * pieces becomes one frame, its header written here and its pieces given to the socket as they are, while
+ * `ws.send` would want them joined.
  *
  * Server to client on loopback, 2 cores, Node 20, GB/s (CPU-seconds per GB, both ends), by size of message:
  *
@@ -28,7 +29,10 @@ import type { ConnectionLimits } from './socket-connection.ts'
 import { isLoopbackSocket, SocketConnection } from './socket-connection.ts'
 import { MASK_KEY_BYTES, maskRandomly } from './websocket-mask.ts'
 
-/** A message in more fragments than this is a flood (faults.md X15): browsers cut at 100 KiB and more. */
+/**
+ * A message in more fragments than this is a flood (faults.md X15): browsers use fragments of 100 KiB and
+ * more.
+ */
 const FRAGMENTS_MAX = 1024
 /** Chunks of one frame that may wait: as many fragments of a network's smallest packets as the bound fills, or this. */
 const CHUNKS_MIN = 1024
@@ -64,10 +68,10 @@ export function receiverOptions(messageBytesMax: number) {
   }
 }
 
-/** Which end of a connection this is, and what its upgrade told. */
+/** Which end of a connection this is, and the properties of its upgrade request. */
 export interface WebSocketSide {
   readonly isClient: boolean
-  /** The upgrade was passed on for somebody else. */
+  /** Whether a proxy forwarded the upgrade for another client. */
   readonly isProxied: boolean
   /** For a client: use random masking keys instead of 0. */
   readonly masksRandomly?: boolean
@@ -96,7 +100,7 @@ export class WebSocketConnection extends SocketConnection {
     this.#masksRandomly = side.masksRandomly === true
     this.#webSocket = webSocket
     this.#isProxied = side.isProxied
-    this.subprotocol = webSocket.protocol as Subprotocol // `ws` takes none but what was offered, and the door none but ours.
+    this.subprotocol = webSocket.protocol as Subprotocol // `ws` accepts only an offered subprotocol, and the HTTP server only ours.
     const passOn = takeOver(socket)
     this.#frames = new FrameReader({
       isMasked: !side.isClient,
@@ -113,7 +117,8 @@ export class WebSocketConnection extends SocketConnection {
       if (this.state === 'open') this.close(error.message)
     })
     webSocket.on('message', (data: Buffer, isBinary: boolean) => this.#onPassed(data, isBinary))
-    // Before `ws` hears of it, which then looks at what was not read: bytes from the middle of anything.
+    // This runs before the close listener of `ws`, which would parse the unread bytes. Those can start in the
+    // middle of a frame.
     socket.prependOnceListener('close', () => webSocket.removeAllListeners('message'))
     this.start(this.#frames, reads)
   }
@@ -160,7 +165,7 @@ export class WebSocketConnection extends SocketConnection {
   }
 
   protected pong(): void {
-    // Unsent bytes are a sign of life already, and pongs must not pile up behind them.
+    // Unsent bytes will serve as a keep-alive, and pongs must not pile up behind them.
     if (this.bufferedBytes === 0) this.#webSocket.pong()
   }
 
@@ -185,7 +190,7 @@ export class WebSocketConnection extends SocketConnection {
   }
 }
 
-/** `ws` listens for what its socket receives; from here on it hears what it is told. @returns How it is told. */
+/** Detaches `ws` from the socket's data events. @returns A function that feeds bytes to `ws` instead. */
 function takeOver(socket: Socket): (bytes: Uint8Array) => void {
   const listeners = socket.listeners('data')
   socket.removeAllListeners('data')

@@ -20,12 +20,18 @@ import { clientOptions } from './tls/context.ts'
 import { receiverOptions } from './websocket-connection.ts'
 import { fillMaskKey } from './websocket-mask.ts'
 
-/** As kafkajs asks of its own sockets, in ms: a peer whose machine is gone is noticed. */
+/**
+ * The TCP keep-alive delay that kafkajs sets on its own sockets, in ms. It detects a peer whose machine is
+ * gone.
+ */
 const KEEP_ALIVE_MS = 60_000
-/** In ms: who ends a stream wants nothing any more, so a peer that does not say goodbye is soon left. Not in ws's types. */
+/**
+ * A short close timeout, in ms. A caller that ends a stream needs nothing more from it, so a peer that does
+ * not complete the close is soon disconnected. The option is missing from the types of `ws`.
+ */
 const GOODBYE = { closeTimeout: 1000 }
 
-/** What is asked for, the best first: brokers that do not know that speak the other. */
+/** The subprotocols to offer, the preferred one first. Brokers that do not know the first use the second. */
 const SUBPROTOCOLS: Subprotocol[] = ['kafka-by-address', 'kafka']
 
 /** Codes of RFC 6455 section 7.4 with which a stream just ends, as TCP would: normal, going away, none given, cut off. */
@@ -43,7 +49,7 @@ export interface WebSocketStreamOptions {
 class WebSocketStream extends Duplex {
   readonly #webSocket: WebSocket
   readonly #cutter: LengthPrefixDecoder
-  /** Whole messages of the write under way. */
+  /** The whole messages of the write in progress. */
   readonly #messages: Uint8Array[] = []
   #socket: Socket | null = null
   #isUnreferenced = false
@@ -69,7 +75,7 @@ class WebSocketStream extends Duplex {
       if (!this.writableEnded && !this.destroyed) onConnect()
     })
     webSocket.on('error', (error) => {
-      // Of a stream that was given up before it opened, nobody wants to hear that it did not.
+      // If the caller ended the stream before it opened, the failure to open is not reported.
       this.destroy(this.writableEnded ? undefined : error)
     })
     webSocket.on('message', (message: Buffer) => {

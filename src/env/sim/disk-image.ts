@@ -5,10 +5,11 @@
  *   file      := durable bytes | live bytes | pending: (write position bytes | cut size)*
  *   directory := durable names | live names | pending, in the image: (name -> inode or none)* per operation
  *
- * Live is what a running process sees (the page cache); durable is what the platter holds. A sync moves pending to
- * durable; a power cut takes durable plus a subset of pending. An operation on names is atomic, even a rename
- * between directories, and syncing any directory it touched makes it durable: a journal's transaction. That a new
- * file's name needs a sync of its directory is stricter than ext4 and is what POSIX promises.
+ * Live is what a running process sees (the page cache); durable is what the storage medium holds. A sync
+ * moves pending to durable; a power cut takes durable plus a subset of pending. An operation on names is
+ * atomic, even a rename between directories, and syncing any directory it touched makes it durable: a
+ * journal's transaction. That a new file's name needs a sync of its directory is stricter than ext4 and is
+ * what POSIX promises.
  *
  * Pure but for its draws, which come from the stream it is given.
  */
@@ -50,7 +51,10 @@ export interface FileInode {
   pending: FileOperation[]
   /** The cache shows bytes that a failed sync has dropped: `live` is not durable plus pending. */
   showsDroppedPages: boolean
-  /** Somebody has damaged it: who compares disks must not take that for what a process wrote. */
+  /**
+   * Whether a fault has corrupted the file. A comparison of disks must not mistake that for data that a
+   * process wrote.
+   */
   isRotten: boolean
   modifiedMs: number
 }
@@ -203,7 +207,7 @@ export function copyDurable({ durable, modifiedMs }: DirectoryInode): DirectoryI
   return copy
 }
 
-/** What is rotten in it is so in the copy. */
+/** Copies a file's durable state. The copy of a corrupt file is marked as corrupt too. */
 function copyOfFile({ durable, modifiedMs, isRotten }: FileInode): FileInode {
   return { ...newFile(modifiedMs), durable: copyOf(durable), live: copyOf(durable), isRotten }
 }

@@ -11,7 +11,10 @@ export interface SimEvent extends EventLabel {
   readonly tie: number
   /** Count of events before it: makes the order total. */
   readonly sequence: number
-  /** The life whose code it runs: it does not happen after its end, and waits while it is paused. Null: the world's own. */
+  /**
+   * The process incarnation whose code the event runs. The event is dropped after that process has ended, and
+   * waits while it is paused. Null for the simulation's own events.
+   */
   readonly process: SimProcess | null
   /** Null once cancelled. */
   task: (() => void) | null

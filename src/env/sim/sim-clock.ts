@@ -1,8 +1,8 @@
 /**
  * A node's clock: true virtual time seen through drift and jumps (faults.md F-CLK).
  *
- * `SimTime` belongs to the machine and outlives a crash; `SimClock` is the port for one life of its process.
- * Invariant: monotonic time never goes back, whatever is done to the wall clock or the drift.
+ * `SimTime` belongs to the machine and outlives a crash; `SimClock` is the port for one incarnation of its
+ * process. Invariant: monotonic time never goes back, whatever is done to the wall clock or the drift.
  */
 import { assert, broken } from '../../base/assert.ts'
 import type { Cancel, Clock } from '../clock.ts'
@@ -51,8 +51,8 @@ export class SimTime {
   }
 
   /**
-   * True ms until this clock has advanced by `delayMs`. The sum of times may round to an instant a hair too early, at which
-   * whoever looks at the clock would wait again, and again for no time at all.
+   * True ms until this clock has advanced by `delayMs`. The sum of the times may round to an instant slightly
+   * too early. Code that then reads the clock would wait again, repeatedly and for no time at all.
    */
   trueDelay(delayMs: number): number {
     const { nowMs } = this.#simulation

@@ -1,11 +1,11 @@
 /**
  * Both ends of a simulated connection, and the two byte streams between them.
  *
- * Messages become length-prefixed bytes by the code that production runs on TCP; the bytes are cut at seeded places, each
- * piece arrives after a seeded delay, in order. A direction has a window: what the receiver has not read and what is
- * on its way is at most that much, the rest waits at the sender and counts as its `bufferedBytes`. While a link is
- * cut its pieces wait, as TCP's retransmission makes them, and come when it heals. Over WebSocket a silent peer is
- * pinged first, and answers if its process runs and reads.
+ * Messages become length-prefixed bytes by the code that production runs on TCP; the bytes are split at
+ * seeded places, each piece arrives after a seeded delay, in order. A direction has a window: what the
+ * receiver has not read and what is on its way is at most that much, the rest waits at the sender and counts
+ * as its `bufferedBytes`. While a link is cut its pieces wait, as TCP's retransmission makes them, and come
+ * when it heals. Over WebSocket an idle peer is pinged first, and responds if its process runs and reads.
  */
 import { BufferPool, holdersOf } from '../../base/buffer-pool.ts'
 import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
@@ -19,11 +19,11 @@ import type { SimProcess } from './sim-node.ts'
 const WINDOW_BYTES = 64 * 1024
 /** Kept apart in time, so that the order within a connection never depends on a tie. */
 const MINIMAL_STEP_MS = 1e-6
-/** A peer that was told goodbye has this long to answer it, as with real sockets. */
+/** How long a peer has to close its side after this side has closed, as with real sockets. */
 const GOODBYE_MS = 5_000
 /** Largest share of `idleMs` that a peer has to answer a ping, as with real sockets. */
 const PONG_MS_MAX = 15_000
-/** A write is cut into at most this many pieces. */
+/** A write is split into at most this many pieces. */
 const PIECES_MAX = 8
 
 export interface SimConnectionLimits {
@@ -35,7 +35,7 @@ export interface SimConnectionLimits {
   readonly firstMessageByMs: number
 }
 
-/** What travels: bytes, a question for a sign of life and its answer, or the end of the stream. */
+/** The data on a link: bytes, a ping, a pong, or the end of the stream. */
 type Segment = Uint8Array | 'ping' | 'pong' | 'end'
 
 export class SimConnection implements Connection {
@@ -188,7 +188,7 @@ export class SimConnection implements Connection {
     this.#readLater()
   }
 
-  /** The connection is over on this side: by a reset, a fault, or when both have said goodbye. */
+  /** Ends the connection on this side: after a reset or a fault, or when both sides have closed. */
   stop(reason: string): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
@@ -330,7 +330,10 @@ export class SimConnection implements Connection {
     return fault
   }
 
-  /** The peer read something; told without delay, since only the sizes of buffers depend on it. */
+  /**
+   * The peer has read some data. This is reported without delay, because only the sizes of buffers depend on
+   * it.
+   */
   #onWindowMoved(): void {
     if (this.#state !== 'closed' && this.process.isAlive) this.#pump()
   }
@@ -351,7 +354,8 @@ export class SimConnection implements Connection {
   #onPeerEnded(): void {
     if (this.#state === 'open') {
       this.close()
-      // What did not fit into the window is dropped, and the peer, which has said its goodbye, is told so.
+      // The data that did not fit the window is dropped. The peer, which has already closed its side, gets a
+      // reset.
       if (this.#waiting.length > 0) this.#network.sendReset(this)
       this.stop('closed by the peer')
     } else {
@@ -389,7 +393,10 @@ export class SimConnection implements Connection {
     })
   }
 
-  /** When the peer has been silent for too long, or for so long that it is asked for a sign of life. */
+  /**
+   * The time of the next idle deadline: when the peer is pinged, or when it has been unresponsive for too
+   * long.
+   */
   #silentByMs(nowMs: number): number {
     const { idleMs } = this.#limits
     const askedByMs = this.#lastReceivedMs + idleMs
@@ -397,7 +404,10 @@ export class SimConnection implements Connection {
     return (this.#pingedAtMs ?? nowMs) + Math.min(idleMs, PONG_MS_MAX)
   }
 
-  /** The fault of the peer by which a deadline has passed, or null. Over WebSocket a silent one is asked first. */
+  /**
+   * Returns the reason if the peer has missed a deadline, or null. Over WebSocket an idle peer is pinged
+   * first.
+   */
   #checkDeadlines(nowMs: number): string | null {
     const { idleMs, messageMs, sendStallMs, firstMessageByMs } = this.#limits
     if (this.#waitingBytes > 0 && nowMs - this.#lastProgressMs >= sendStallMs) {

@@ -1,9 +1,9 @@
 /**
- * A node's disk: the image, how long operations take, and the faults a test may switch on. The file port of each
- * life of the node's process (`sim-files.ts`) works on it through `perform`.
+ * A node's disk: the image, how long operations take, and the faults a test may switch on. The file port of
+ * each incarnation of the node's process (`sim-files.ts`) works on it through `perform`.
  *
- * An operation is called, takes a drawn time, and has its effect at its end, all at once. A crash in between leaves
- * of the operations under way a seeded first part done, for a write perhaps a first part of its bytes.
+ * An operation takes a random time, and has its whole effect at its end. After a crash, a seeded prefix of
+ * the operations in progress has taken effect, and perhaps a prefix of the bytes of one write.
  */
 import { FileError } from '../files.ts'
 import type { ChunkedBytes } from '../memory/chunked-bytes.ts'
@@ -110,11 +110,12 @@ export class SimDisk {
   readonly image = new DiskImage()
   latency: DiskLatency = USUAL_LATENCY
   /**
-   * How likely the cache lets go, before the next life of the process, of a file's pages that a failed sync has left in it: 1
-   * for a machine whose operator empties the cache first, as docs/operations/recovery.md says.
+   * The probability that the page cache evicts the pages that a failed sync has left in it, before the
+   * process restarts. It is 1 for a machine whose operator drops the cache first, as
+   * docs/operations/recovery.md advises.
    */
   evictionChance = 0.5
-  /** Bytes that can still be written before the disk is full (faults.md F-FULL). Removing files gives bytes back. */
+  /** Bytes that can still be written before the disk is full (faults.md F-FULL). Removing files frees bytes. */
   freeBytes = VOLUME_BYTES
   /** The size that the volume reports, from which a broker derives its reserve. @internal */
   totalBytes = VOLUME_BYTES
@@ -176,7 +177,7 @@ export class SimDisk {
     )
   }
 
-  /** Flips one bit of a file, on the platter and in the cache (faults.md F-ROT). `bit` is from 0 to 7. */
+  /** Flips one bit of a file, in durable storage and in the cache (faults.md F-ROT). `bit` is from 0 to 7. */
   flipBit(path: string, position: number, bit: number): void {
     this.#rot(path, (bytes) => {
       if (position >= bytes.size) return
@@ -186,7 +187,7 @@ export class SimDisk {
     })
   }
 
-  /** Zeroes a part of a file, on the platter and in the cache, as far as it reaches (faults.md F-ROT). */
+  /** Zeroes a part of a file, in durable storage and in the cache, as far as it reaches (faults.md F-ROT). */
   zero(path: string, position: number, length: number): void {
     this.#rot(path, (bytes) => {
       const count = Math.min(length, bytes.size - position)
@@ -194,7 +195,10 @@ export class SimDisk {
     })
   }
 
-  /** Cuts a file, on the platter and in the cache; what was not synced is lost with the rest (faults.md F-ROT). */
+  /**
+   * Truncates a file, in durable storage and in the cache; what was not synced is lost with the rest
+   * (faults.md F-ROT).
+   */
   cutOff(path: string, size: number): void {
     this.#rot(path, (bytes) => {
       if (size < bytes.size) bytes.truncate(size)
@@ -313,7 +317,8 @@ export class SimDisk {
 
   onProcessKilled(): void {
     this.#cutShort()
-    // The cache lives on, but it may let go of pages at any time; a failed sync left some that are nowhere else.
+    // The page cache survives the process, but may evict pages at any time. A failed sync has left some pages
+    // that exist nowhere else.
     for (const file of this.image.files())
       if (this.#random.chance(this.evictionChance)) this.image.evictCleanPages(file)
   }
@@ -323,7 +328,7 @@ export class SimDisk {
     this.image.powerCut(modes, this.#random)
   }
 
-  /** Of what was under way, the first few are done, and one in part. */
+  /** Interrupts the operations in progress: the first few take effect, and one more takes effect in part. */
   #cutShort(): void {
     const performing = this.#performing
     this.#performing = []
@@ -336,7 +341,7 @@ export class SimDisk {
       try {
         operation.effect(isWhole ? 1 : share)
       } catch {
-        // Nobody is left to be told.
+        // The process is dead, so no caller can get the error.
       }
     })
   }

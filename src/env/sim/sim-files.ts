@@ -1,7 +1,7 @@
 /**
- * The file port on a simulated disk, for one life of a node's process. Checks and effects of an operation happen
- * together, at its end; buffers are read then and not before, so a caller that changes a borrowed buffer too early
- * is found out.
+ * The file port on a simulated disk, for one incarnation of a node's process. Checks and effects of an
+ * operation happen together, at its end; buffers are read then and not before, so a caller that changes a
+ * borrowed buffer too early is found out.
  */
 import type { File, FileStat, FileSystem, OpenMode } from '../files.ts'
 import { FileError } from '../files.ts'
@@ -191,7 +191,7 @@ class SimFile implements File {
   readonly #path: string
   readonly #mode: OpenMode
   readonly #underWay = new Set<Promise<unknown>>()
-  /** Set by a failed append until `truncate` says where to go on. */
+  /** Set by a failed append, until `truncate` defines the file's length again. */
   #failure: FileError | null = null
   #isClosed = false
 
@@ -302,7 +302,10 @@ class SimFile implements File {
   }
 }
 
-/** What takes the place of a file and is the same, byte for byte, was written from it: rot that was there is still there. */
+/**
+ * Whether a replacement file is identical to the old one. It then counts as a copy, which inherits any
+ * corruption.
+ */
 function isCopy({ live }: FileInode, { live: copy }: FileInode): boolean {
   const { size } = live
   if (size !== copy.size) return false

@@ -26,9 +26,15 @@ import type { Simulation } from './simulation.ts'
 
 /** First port given out for port 0, and the first that a client is shown to come from. */
 const FREE_PORTS_FROM = 1024
-/** Share of the writes that are cut up: each piece is an event, and in a second of a busy cluster there are hundreds. */
+/**
+ * Share of the writes that are split into pieces: each piece is an event, and in a second of a busy cluster
+ * there are hundreds.
+ */
 const CUT_RATE = 0.03
-/** A system repeats a dial that nobody answers after 1, 3, 7 and 15 s, so these are the waits in between. */
+/**
+ * The waits between the attempts of a dial. An operating system repeats an unanswered dial after 1, 3, 7 and
+ * 15 s.
+ */
 const DIAL_AGAIN_MS = [1000, 2000, 4000, 8000] as const
 const TRANSPORTS: ReadonlyMap<string, Transport> = new Map<string, Transport>([
   ['tcp', 'tcp'],
@@ -174,7 +180,7 @@ export class SimNetwork {
     return listening === undefined ? null : { process: listening.process, http: listening.options.http }
   }
 
-  /** The port for one life of a node's process. */
+  /** The port for one incarnation of a node's process. */
   portFor(process: SimProcess, clock: Clock): Network {
     return {
       listen: (options, accept) => this.#listen(process, clock, options, accept),
@@ -182,7 +188,10 @@ export class SimNetwork {
     }
   }
 
-  /** @param isKill - The machine lives on and its kernel resets the connections; without power nobody does. */
+  /**
+   * @param isKill - True if the machine keeps running, so its kernel resets the connections. After a power
+   *   cut, no reset is sent.
+   */
   onProcessDied(process: SimProcess, isKill: boolean): void {
     for (const [address, listening] of this.#listening) {
       if (listening.process === process) this.#listening.delete(address)
@@ -205,7 +214,7 @@ export class SimNetwork {
     return from === to ? drawn / 10 : drawn
   }
 
-  /** Cuts some of the writes at seeded places; the others arrive in as few pieces as the window allows. */
+  /** Splits some of the writes at seeded places; the others arrive in as few pieces as the window allows. */
   cutInPieces(bytes: Uint8Array, piecesMax: number, pieceBytesMax: number): Uint8Array[] {
     const pieces: Uint8Array[] = []
     let position = 0
@@ -320,7 +329,7 @@ export class SimNetwork {
             target === null || !target.hasPower || this.isCut(node.name, name) || this.isCut(name, node.name)
           if (isDeaf || this.#dropping.has(linkName(node.name, name))) {
             const againMs = DIAL_AGAIN_MS[attempt]
-            if (againMs === undefined) return // Then only time tells.
+            if (againMs === undefined) return // Only the caller's timeout ends the dial now.
             this.#simulation.schedule(againMs, what, () => {
               if (!isOver && process.isAlive) dial(attempt + 1)
             })
@@ -397,7 +406,7 @@ export class SimNetwork {
     listening.open.add(server)
     serverProcess.schedule(0, 'net accept', () => {
       if (server.isClosed) return
-      // The process stood still meanwhile, and its first act after that was to listen no more.
+      // The process was paused meanwhile, and closed the listener as soon as it resumed.
       if (listening.isClosed) server.close('the listener was closed')
       else listening.accept(server)
     })

@@ -1,9 +1,9 @@
 /**
- * A simulated machine (`SimNode`) and one life of the process on it (`SimProcess`).
+ * A simulated machine (`SimNode`) and one incarnation of the process on it (`SimProcess`).
  *
- * Nodes share nothing but the simulation. A crash ends the life: its later events are ignored, what its code
- * still asks of its ports never answers, and its locks and connections are gone. The disk stays with the node.
- * `restart` begins the next life with fresh ports.
+ * Nodes share nothing but the simulation. A crash ends the incarnation: its later events are ignored, calls
+ * of its ports never complete, and its locks and connections are gone. The disk stays with the node.
+ * `restart` begins the next incarnation with fresh ports.
  */
 import { BufferPool } from '../../base/buffer-pool.ts'
 import { assert } from '../../base/assert.ts'
@@ -38,7 +38,10 @@ export class SimProcess {
     this.label = `${node.name}#${generation}`
   }
 
-  /** An event of this life: it does not happen once the life has ended, and waits while the node is paused. */
+  /**
+   * Schedules an event of this incarnation. The event is dropped once the process has ended, and waits while
+   * the node is paused.
+   */
   schedule(delayMs: number, what: string, task: () => void, about = ''): Cancel {
     if (!this.isAlive) return () => undefined
     return this.node.simulation.schedule(delayMs, what, task, this, about)
@@ -53,7 +56,7 @@ export class SimNode {
   readonly time: SimTime
   /** Draws for what the node does to itself when it dies. */
   readonly faults: Prng
-  /** Events that its processes have asked for so far. */
+  /** The number of events that the node's processes have scheduled so far. */
   scheduledCount = 0
   readonly #turns: Prng
   #process: SimProcess
@@ -73,7 +76,7 @@ export class SimNode {
     this.#env = this.#makeEnv()
   }
 
-  /** The ports of the present life; of the last one while the node is down. */
+  /** The ports of the current incarnation, or of the last one while the node is down. */
   get env(): Env {
     return this.#env
   }
@@ -82,12 +85,12 @@ export class SimNode {
     return this.#process.isAlive
   }
 
-  /** Whether the machine's kernel answers, be the process up or not. */
+  /** Whether the machine's kernel responds, regardless of whether the process is up. */
   get hasPower(): boolean {
     return this.#hasPower
   }
 
-  /** Paths of the files that the present life has open, for tests that look for leaks. */
+  /** Paths of the files that the current incarnation has open, for tests that look for leaks. */
   get openFiles(): readonly string[] {
     return [...this.#process.openFiles.values()]
   }
@@ -106,13 +109,13 @@ export class SimNode {
     this.disk.onProcessKilled()
   }
 
-  /** Power is lost: of what was not synced, what the modes (default: seeded) say survives (faults.md F-PWR). */
+  /** Cuts the power. `modes` decides which unsynced data survives; by default the seed does (faults.md F-PWR). */
   powerCut(modes: PowerCutModes = {}): void {
     this.#die('power cut', false)
     this.disk.onPowerCut(modes)
   }
 
-  /** Begins the next life and returns its ports. */
+  /** Begins the next incarnation and returns its ports. */
   restart(): Env {
     assert(!this.isUp, `Cannot restart ${this.name}: it is up`)
     this.#hasPower = true

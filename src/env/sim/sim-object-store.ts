@@ -1,8 +1,8 @@
 /**
- * The object store port for one life of a simulated process.
+ * The object store port for one incarnation of a simulated process.
  *
- * A request is two events: it reaches the bucket, whether or not its sender still lives, and the reply reaches the sender.
- * Unlike the S3 adapter it never retries, so callers see every fault.
+ * A request is two events: it reaches the bucket, whether or not its sender is still running, and the reply
+ * reaches the sender. Unlike the S3 adapter it never retries, so callers see every fault.
  */
 import type { Cancel } from '../clock.ts'
 import {

@@ -2,9 +2,10 @@
  * The deterministic simulation: nodes, their disks, clocks and links under one scheduler with virtual time. A run
  * is a function of its seed (docs/development/simulation.md, faults.md 7).
  *
- * Loop: take the earliest event, set the virtual time, run it, let every promise chain it woke settle, do what was put off
- * to its end and let that settle, run the checks. Promise jobs have a fixed order, so what is nondeterministic in real life
- * (timers, completions of disk and network) is exactly what comes out of the heap.
+ * Loop: take the earliest event, set the virtual time, run it, let every promise chain it woke settle, do
+ * what was put off to its end and let that settle, run the checks. Promise jobs have a fixed order, so what
+ * is nondeterministic in production (timers, completions of disk and network) is exactly what comes out of
+ * the heap.
  *
  * The real `setImmediate` below is how promise chains settle: it runs when the microtask queue is empty, however long the
  * chains were, and its own order against other real events does not matter because nothing else real is awaited inside a
@@ -106,7 +107,7 @@ export class Simulation {
     return new Prng(this.seed, salt)
   }
 
-  /** The node of that name; made, with an empty disk and running, when it is asked for first. */
+  /** The node of that name; the first call creates it, running and with an empty disk. */
   node(name: string): SimNode {
     let node = this.#nodes.get(name)
     if (node === undefined) {
@@ -127,7 +128,7 @@ export class Simulation {
     return this.#nodes.get(name) ?? null
   }
 
-  /** The ports of the present life of a node. */
+  /** The ports of the current incarnation of a node. */
   env(name: string): Env {
     return this.node(name).env
   }
@@ -136,7 +137,8 @@ export class Simulation {
    * Puts an event on the heap, at least `delayMs` from now.
    *
    * @param what - Names it in the trace, and `about` what it works on. Best texts that exist: each new one costs a hash.
-   * @param process - Whose code it runs; it does not happen once that life has ended, and waits while it is paused.
+   * @param process - The incarnation whose code the event runs. The event is dropped once that process has
+   *   ended, and waits while it is paused.
    */
   schedule(
     delayMs: number,
@@ -287,7 +289,7 @@ export class Simulation {
     }
   }
 
-  /** Goes on until an event has happened, or, before any does, the end is reached: then true. */
+  /** Steps until an event has happened. Returns true if `isOver` holds before any event does. */
   #advance(isOver: () => boolean): boolean {
     while (!this.#hasHappened) {
       if (isOver()) return true

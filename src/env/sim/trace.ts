@@ -4,9 +4,9 @@
  *
  *   event := time: the 64 bits of the number of ms | owner | what | about        three texts, each by a hash of its own
  *
- * An event costs no text: its labels are constants, or live as long as what they name, so each is hashed once a run and
- * looked up from then on; a line is put together only for whoever keeps lines, or asks for one. Formatting and hashing
- * lines took a sixth of a simulated cluster's time.
+ * An event costs no text: its labels are constants, or live as long as what they name, so each is hashed once
+ * a run and looked up from then on; a line is put together only if lines are kept, or one is requested.
+ * Formatting and hashing lines took a sixth of a simulated cluster's time.
  */
 
 /** What an event is called, in three parts: whose it is, what it is, and what it is about; the first and last may be empty. */
@@ -21,7 +21,7 @@ export function formatLabel({ owner, what, about }: EventLabel): string {
 }
 
 export class Trace {
-  /** Lines `time owner what about`, kept only when the simulation was told to. */
+  /** Lines `time owner what about`, kept only if the simulation's options request it. */
   readonly lines: string[] = []
   readonly #keepsLines: boolean
   readonly #hashes = new Map<string, number>()

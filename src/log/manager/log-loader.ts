@@ -211,7 +211,10 @@ async function emptyJournal(
   await removeJournalFiles(ports, setAside, dataDirectory.path, journal, damagedPaths)
 }
 
-/** A read error may be transient, and giving up on the journal cannot be undone. */
+/**
+ * Reads the journal, with retries. A read error may be transient, and discarding the journal cannot be
+ * undone.
+ */
 async function readJournalWithRetries(
   { clock, files }: LogManagerPorts,
   path: string,

@@ -65,7 +65,7 @@ interface Ports {
 }
 
 interface Search {
-  /** How often each batch is still missing. Null if the search has been given up. */
+  /** How often each batch is still missing. Null if the search was abandoned. */
   missing: Map<string, number> | null
   lastMatch: EpochOffset | null
   nextOffset: number
@@ -210,7 +210,10 @@ function match(search: Search, missing: Map<string, number>, chunk: Uint8Array):
   }
 }
 
-/** Leaves out what a leader assigns: the offset, the epoch and the append time. A coordinator writes a marker anew when it retries. */
+/**
+ * Leaves out what a leader assigns: the offset, the epoch and the append time. A coordinator builds a new
+ * marker when it retries.
+ */
 function identityOf(bytes: Uint8Array, position: number): string {
   const header = readBatchHeader(bytes, position)
   const producer = [header.producerId, header.producerEpoch]

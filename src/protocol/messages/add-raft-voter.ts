@@ -1,7 +1,8 @@
 /**
  * AddRaftVoter (API key 80): gives a node and its disk a vote in the metadata quorum (KIP-853).
  *
- * v1 says whether to answer before the change is committed; not served: here an answer means that it is.
+ * v1 can request a response before the change is committed. It is not served, because here a response means
+ * that the change is committed.
  */
 import { array, int16, int32, message, string, struct, uint16, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

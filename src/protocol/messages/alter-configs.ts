@@ -1,7 +1,7 @@
 /**
  * AlterConfigs (API key 33): replaces the whole configuration of topics and brokers (KIP-133).
  *
- * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
+ * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

@@ -18,7 +18,7 @@ export const AlterPartitionReassignmentsRequest = message(
         partitions: array(
           struct({
             partitionIndex: int32(),
-            replicas: array(int32(), { nullable: '0+', fallback: null }), // null: as it was before the move under way
+            replicas: array(int32(), { nullable: '0+', fallback: null }), // null: cancel the reassignment in progress
           }),
         ),
       }),

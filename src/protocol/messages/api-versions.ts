@@ -1,10 +1,10 @@
 /**
  * ApiVersions (API key 18): which APIs, in which versions, and which features the broker has. The first request of a client.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 flexible (KIP-482), name of the client
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 flexible (KIP-482), name of the client
  * software (KIP-511), features (KIP-584) · v4 features may begin at level 0 (KIP-584, KAFKA-17011)
  *
- * The answer's header never has tags, and a version that the broker does not serve is answered in v0: see frame.ts.
+ * The response's header never has tags, and a version that the broker does not serve gets a response in v0: see frame.ts.
  */
 import { array, bool, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
 import type { Infer, InferInput } from '../schema/fields.ts'

@@ -1,6 +1,6 @@
 /**
- * BrokerHeartbeat (API key 63): a broker shows the controller that it lives, and what it wants (KIP-631). Between brokers
- * only.
+ * BrokerHeartbeat (API key 63): a broker renews its session with the controller, and requests changes of its
+ * state (KIP-631). Between brokers only.
  *
  * v1 directories that failed (KIP-858). Version 2, about directories that take no new partitions, is not served: there is
  * nothing to cordon off here.

@@ -1,6 +1,7 @@
 /**
- * ConsumerGroupHeartbeat (API key 68): the one request of members of the consumer protocol (KIP-848). It joins, leaves, says what
- * changed since the last one, says what the member owns, and is answered with what the member shall own.
+ * ConsumerGroupHeartbeat (API key 68): the one request of members of the consumer protocol (KIP-848). With it
+ * a member joins, leaves, and reports its changes and the partitions that it owns. The response has the
+ * member's assignment.
  *
  * v1 subscription by regular expression; the member makes its own id (KIP-1082)
  */

@@ -1,7 +1,7 @@
 /**
  * CreatePartitions (API key 37): gives topics more partitions (KIP-195).
  *
- * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482) · v3 THROTTLING_QUOTA_EXCEEDED (KIP-599)
+ * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482) · v3 THROTTLING_QUOTA_EXCEEDED (KIP-599)
  */
 import { array, bool, int16, int32, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

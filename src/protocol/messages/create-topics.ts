@@ -1,9 +1,9 @@
 /**
  * CreateTopics (API key 19): creates topics, or checks whether it could.
  *
- * v2 throttle time (KIP-124) · v3 throttles after the answer (KIP-219) · v4 -1 takes the broker's default number of
- * partitions and replicas (KIP-464) · v5 flexible (KIP-482), the answer tells partitions, replicas and configuration
- * (KIP-525) · v6 THROTTLING_QUOTA_EXCEEDED (KIP-599) · v7 topic id in the answer (KIP-516)
+ * v2 throttle time (KIP-124) · v3 throttles after the response (KIP-219) · v4 -1 takes the broker's default number of
+ * partitions and replicas (KIP-464) · v5 flexible (KIP-482), the response has partitions, replicas and configuration
+ * (KIP-525) · v6 THROTTLING_QUOTA_EXCEEDED (KIP-599) · v7 topic id in the response (KIP-516)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, int8, message, string, struct, uuid } from '../schema/fields.ts'

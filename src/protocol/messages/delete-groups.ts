@@ -1,7 +1,7 @@
 /**
  * DeleteGroups (API key 42): deletes groups without members, and their offsets.
  *
- * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
+ * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

@@ -1,7 +1,7 @@
 /**
  * DeleteRecords (API key 21): moves the log start offset of partitions forward (KIP-107).
  *
- * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482)
+ * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482)
  */
 import { array, int16, int32, int64, message, string, struct } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

@@ -1,7 +1,7 @@
 /**
  * DeleteTopics (API key 20): deletes topics and all that is in them.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 TOPIC_DELETION_DISABLED (KIP-322) ·
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 TOPIC_DELETION_DISABLED (KIP-322) ·
  * v4 flexible (KIP-482) · v5 error message, THROTTLING_QUOTA_EXCEEDED (KIP-599) · v6 by name or by topic id (KIP-516)
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'

@@ -1,7 +1,7 @@
 /**
  * DescribeConfigs (API key 32): the configuration of topics and brokers, and where each value comes from (KIP-133).
  *
- * v1 source and synonyms (KIP-226) · v2 throttles after the answer (KIP-219) · v3 type and documentation (KIP-569) ·
+ * v1 source and synonyms (KIP-226) · v2 throttles after the response (KIP-219) · v3 type and documentation (KIP-569) ·
  * v4 flexible (KIP-482)
  */
 import { array, bool, int16, int32, int8, message, string, struct } from '../schema/fields.ts'

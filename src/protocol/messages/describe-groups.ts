@@ -1,7 +1,7 @@
 /**
  * DescribeGroups (API key 15): state and members of classic groups.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 authorized operations (KIP-430) · v4 static members
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 authorized operations (KIP-430) · v4 static members
  * (KIP-345) · v5 flexible (KIP-482) · v6 GROUP_ID_NOT_FOUND for what is no group, error message (KIP-1043)
  */
 import { array, bool, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'
@@ -41,7 +41,7 @@ export const DescribeGroupsResponse = message(
             memberAssignment: bytes(), // empty unless stable
           }),
         ),
-        authorizedOperations: int32({ versions: '3+', fallback: -2147483648 }), // the fallback: was not asked for
+        authorizedOperations: int32({ versions: '3+', fallback: -2147483648 }), // the fallback: not requested
       }),
     ),
   },

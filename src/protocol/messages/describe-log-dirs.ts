@@ -1,7 +1,7 @@
 /**
  * DescribeLogDirs (API key 35): what lies in a broker's log directories, and how large it is (KIP-113).
  *
- * v1 throttles after the answer (KIP-219) · v2 flexible (KIP-482) · v3 error code for the whole answer · v4 total and
+ * v1 throttles after the response (KIP-219) · v2 flexible (KIP-482) · v3 error code for the whole response · v4 total and
  * usable bytes (KIP-827) · v5 cordoned directories (KIP-1066)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
@@ -21,7 +21,8 @@ export const DescribeLogDirsRequest = message(
       }),
       { nullable: '0+' },
     ), // null: all
-    // Ours: whose directories, where an address does not say it; -1: those of the broker that gets the request.
+    // Our own field: the broker to describe, for clients that cannot address one. -1 means the broker that
+    // gets the request.
     brokerId: int32({ versions: '2+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )

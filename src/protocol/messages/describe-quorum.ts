@@ -1,5 +1,6 @@
 /**
- * DescribeQuorum (API key 55): who votes in the metadata quorum, who leads it, how far everybody is (KIP-595).
+ * DescribeQuorum (API key 55): the voters of the metadata quorum, its leader, and the progress of each
+ * replica (KIP-595).
  *
  * v1 times of the last fetches (KIP-836) · v2 messages, directory ids and addresses of nodes (KIP-853)
  */

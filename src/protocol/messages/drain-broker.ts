@@ -1,6 +1,7 @@
 /**
- * DrainBroker (API key 1001, Millrace's own): moves the replicas of one broker to others, some with each request; to be asked
- * again until nothing is left there, and the broker can be stopped and unregistered.
+ * DrainBroker (API key 1001, Millrace's own): moves the replicas of one broker to others, some with each
+ * request; the client repeats the request until nothing is left there, and the broker can be stopped and
+ * unregistered.
  */
 import { int16, int32, message, string } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

@@ -2,17 +2,18 @@
  * Fetch (API key 1): reads record batches from partitions, waiting for them if asked to. Followers replicate with it.
  *
  * v4 isolation level and aborted transactions (KIP-98) · v5 log start offset (KIP-107) · v6 KAFKA_STORAGE_ERROR
- * (KIP-112) · v7 fetch sessions (KIP-227) · v8 throttles after the answer (KIP-219) · v9 leader epoch for fencing
+ * (KIP-112) · v7 fetch sessions (KIP-227) · v8 throttles after the response (KIP-219) · v9 leader epoch for fencing
  * (KIP-320) · v10 Zstandard (KIP-110) · v11 rack and preferred read replica (KIP-392) · v12 flexible (KIP-482), last
  * fetched epoch and diverging epoch (KIP-595) · v13 topic ids instead of names (KIP-516) · v14 tiered storage error
  * (KIP-405) · v15 replica epoch (KIP-903) · v16 endpoints of current leaders (KIP-951) · v17 directory id (KIP-853) ·
  * v18 high watermark that the follower knows (KIP-1166)
  *
- * `durableOffset` is ours and between brokers only: what a follower has made durable, up to which the leader may count on it.
- * Kafka takes the fetch offset for that, which would make a follower wait for its disk before it asks for more. So is `isFull`: the
- * follower finds no room for what comes next. And `inFlightCount`: how many earlier requests of the session had no response when
- * this one was sent. A release that does not send it has at most two. `isUnread` is set while no consumer reads the session's
- * partitions from the follower, so that a new high watermark is not urgent.
+ * `durableOffset` is ours and between brokers only: what a follower has made durable, up to which the leader
+ * may count on it. Kafka takes the fetch offset for that, which would make a follower wait for its disk
+ * before it asks for more. So is `isFull`: the follower has no disk space for the next write. And
+ * `inFlightCount`: how many earlier requests of the session had no response when this one was sent. A release
+ * that does not send it has at most two. `isUnread` is set while no consumer reads the session's partitions
+ * from the follower, so that a new high watermark is not urgent.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import {

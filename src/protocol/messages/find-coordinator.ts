@@ -1,7 +1,7 @@
 /**
- * FindCoordinator (API key 10): which broker answers for a group or for a transactional id.
+ * FindCoordinator (API key 10): which broker coordinates a group or a transactional id.
  *
- * v1 kind of key, throttle time, error message · v2 throttles after the answer (KIP-219) · v3 flexible (KIP-482) ·
+ * v1 kind of key, throttle time, error message · v2 throttles after the response (KIP-219) · v3 flexible (KIP-482) ·
  * v4 several keys at once (KIP-699) · v5 TRANSACTION_ABORTABLE (KIP-890) · v6 share groups (KIP-932)
  */
 import { array, int16, int32, int8, message, string, struct } from '../schema/fields.ts'

@@ -1,9 +1,10 @@
 /**
- * Forward (API key 1002, Millrace's own): a broker passes on a whole request of a client to the broker that must answer it, and
- * gets the whole answer. Between brokers only.
+ * Forward (API key 1002, Millrace's own): a broker forwards a client's whole request to the broker that must
+ * handle it, and gets the whole response. Between brokers only.
  *
- * Request and answer are frames as clients send and get them, header included: whoever passes them on looks at none of what is
- * in the answer, and record batches stay the bytes that they are. A request inside is one of a client in every respect.
+ * The request and the response are frames as clients send and receive them, including the header. The
+ * forwarding broker does not decode the response, and record batches are not re-encoded. The inner request is
+ * treated as a client's in every respect.
  *
  * v1 the client's principal and throttle time
  */
@@ -14,8 +15,8 @@ export const ForwardRequest = message(
   'ForwardRequest',
   { versions: '0-1', flexible: '0+' },
   {
-    listenerName: string(), // by which the client came: answers name addresses of it
-    answerBytesMax: int32(), // of records in the answer; one batch always fits
+    listenerName: string(), // the client's listener, whose addresses the response advertises
+    answerBytesMax: int32(), // the limit on records in the response; one batch always fits
     request: records(), // header and body
     user: string({ versions: '1+', fallback: 'ANONYMOUS', ignorable: true }),
     scope: struct(

@@ -1,7 +1,7 @@
 /**
- * Heartbeat (API key 12): a member of a classic group is alive, and learns whether it must join anew.
+ * Heartbeat (API key 12): a member of a classic group renews its session, and learns whether it must rejoin.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482)
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482)
  */
 import { int16, int32, message, string } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'

@@ -1,8 +1,9 @@
 /**
- * JoinGroup (API key 11): a member of a classic group takes part in the next generation. The answer comes when all have joined;
- * the leader's has what every member can do, so that it can assign.
+ * JoinGroup (API key 11): a member of a classic group takes part in the next generation. The response comes
+ * when all members have joined. The leader's response has every member's metadata, so that it can compute the
+ * assignment.
  *
- * v1 rebalance time-out · v2 throttle time (KIP-124) · v3 throttles after the answer (KIP-219) · v4 a first join without an id
+ * v1 rebalance time-out · v2 throttle time (KIP-124) · v3 throttles after the response (KIP-219) · v4 a first join without an id
  * is sent back with one (KIP-394) · v5 static members (KIP-345) · v6 flexible (KIP-482) · v7 protocol type (KIP-559) ·
  * v8 reason (KIP-800) · v9 a leader that comes back may be told not to assign (KIP-814)
  */

@@ -1,7 +1,7 @@
 /**
  * LeaveGroup (API key 13): takes members out of a classic group at once, without waiting for their sessions to end.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 several, and static ones by instance id
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 several, and static ones by instance id
  * (KIP-345) · v4 flexible (KIP-482) · v5 reason (KIP-800)
  */
 import { array, int16, int32, message, string, struct } from '../schema/fields.ts'
@@ -15,7 +15,7 @@ export const LeaveGroupRequest = message(
     memberId: string({ versions: '0-2', fallback: '' }),
     members: array(
       struct({
-        memberId: string(), // empty: whoever has the instance id
+        memberId: string(), // empty: the member that has the instance id
         groupInstanceId: string({ nullable: '3+', fallback: null }),
         reason: string({ versions: '5+', nullable: '5+', ignorable: true, fallback: null }),
       }),

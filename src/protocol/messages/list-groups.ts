@@ -1,7 +1,7 @@
 /**
  * ListGroups (API key 16): the groups that a broker coordinates.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 flexible (KIP-482) · v4 by state (KIP-518) ·
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 flexible (KIP-482) · v4 by state (KIP-518) ·
  * v5 by type (KIP-848)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
@@ -14,7 +14,8 @@ export const ListGroupsRequest = message(
   {
     statesFilter: array(string(), { versions: '4+', fallback: [] }), // empty: all
     typesFilter: array(string(), { versions: '5+', fallback: [] }), // empty: all
-    // Ours: whose groups, where an address does not say it; -1: those of the broker that gets the request.
+    // Our own field: the broker whose groups to list, for clients that cannot address one. -1 means the
+    // broker that gets the request.
     brokerId: int32({ versions: '3+', tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )

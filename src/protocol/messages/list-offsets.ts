@@ -1,7 +1,7 @@
 /**
  * ListOffsets (API key 2): resolves a timestamp to an offset, per partition.
  *
- * v1 one offset and its timestamp (KIP-79) · v2 isolation level (KIP-98) · v3 throttles after the answer (KIP-219) ·
+ * v1 one offset and its timestamp (KIP-79) · v2 isolation level (KIP-98) · v3 throttles after the response (KIP-219) ·
  * v4 leader epoch for fencing (KIP-320) · v5 OFFSET_NOT_AVAILABLE (KIP-207) · v6 flexible (KIP-482) · v7 offset of the
  * largest timestamp, as -3 (KIP-734) · v8 start of the local log, as -4 (KIP-405) · v9 last tiered offset, as -5
  * (KIP-1005) · v10 timeout for remote lookups (KIP-1075) · v11 earliest offset not yet uploaded, as -6 (KIP-1023)

@@ -14,7 +14,8 @@ export const ListTransactionsRequest = message(
     producerIdFilters: array(int64()),
     durationFilter: int64({ versions: '1+', fallback: -1 }), // ms
     transactionalIdPattern: string({ versions: '2+', nullable: '2+', fallback: null }),
-    // Ours: whose transactions, where an address does not say it; -1: those of the broker that gets the request.
+    // Our own field: the broker whose transactions to list, for clients that cannot address one. -1 means the
+    // broker that gets the request.
     brokerId: int32({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }),
   },
 )

@@ -3,16 +3,16 @@
  *
  * v1 controller, racks, internal topics; null asks for all topics where v0 used the empty array · v2 cluster id
  * (KIP-78) · v3 throttle time (KIP-124) · v4 asks whether topics may be created (KIP-204) · v5 offline replicas (KIP-112)
- * · v6 throttles after the answer (KIP-219) · v7 leader epoch (KIP-320) · v8 authorized operations (KIP-430) ·
+ * · v6 throttles after the response (KIP-219) · v7 leader epoch (KIP-320) · v8 authorized operations (KIP-430) ·
  * v9 flexible (KIP-482) · v10 topic ids (KIP-516) · v11 operations on the cluster move to DescribeCluster (KIP-700) ·
- * v12 lookup by topic id (KIP-516) · v13 error code for the whole answer (KIP-1102)
+ * v12 lookup by topic id (KIP-516) · v13 error code for the whole response (KIP-1102)
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { array, bool, int16, int32, message, reused, string, struct, uuid } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 
-/** Authorized operations that nobody asked for: the smallest int32. */
+/** The value of authorized operations that were not requested: the smallest int32. */
 export const OPERATIONS_NOT_ASKED = -2147483648
 
 export const MetadataRequest = message(

@@ -1,7 +1,7 @@
 /**
  * OffsetCommit (API key 8): how far a group has read.
  *
- * v2 retention of its own · v3 throttle time (KIP-124) · v4 throttles after the answer (KIP-219) · v5 without the retention
+ * v2 retention of its own · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 without the retention
  * (KIP-211) · v6 leader epoch (KIP-320) · v7 static members (KIP-345) · v8 flexible (KIP-482) · v9 members of the consumer
  * protocol, STALE_MEMBER_EPOCH (KIP-848) · v10 topic ids instead of names (KIP-848)
  */

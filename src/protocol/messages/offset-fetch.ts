@@ -1,7 +1,7 @@
 /**
  * OffsetFetch (API key 9): how far groups have read.
  *
- * v2 all topics (null), error of the whole · v3 throttle time (KIP-124) · v4 throttles after the answer (KIP-219) · v5 leader
+ * v2 all topics (null), error of the whole · v3 throttle time (KIP-124) · v4 throttles after the response (KIP-219) · v5 leader
  * epoch (KIP-320) · v6 flexible (KIP-482) · v7 waits for open transactions on demand (KIP-447) · v8 several groups
  * (KIP-709) · v9 members of the consumer protocol (KIP-848) · v10 topic ids instead of names (KIP-848)
  */

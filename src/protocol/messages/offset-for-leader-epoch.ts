@@ -40,7 +40,7 @@ export const OffsetForLeaderEpochResponse = message(
           struct({
             errorCode: int16(),
             partition: int32(),
-            leaderEpoch: int32({ ignorable: true, fallback: -1 }), // the largest one not above the one asked for
+            leaderEpoch: int32({ ignorable: true, fallback: -1 }), // the largest epoch at or below the requested one
             endOffset: int64({ fallback: -1 }),
           }),
         ),

@@ -2,11 +2,11 @@
  * Produce (API key 0): appends record batches to partitions.
  *
  * v3 transactional id and record batches v2 (KIP-98) · v4 KAFKA_STORAGE_ERROR (KIP-112) · v5 log start offset in the
- * answer · v7 Zstandard (KIP-110) · v8 errors per record (KIP-467) · v9 flexible (KIP-482) · v10 hint at the current
+ * response · v7 Zstandard (KIP-110) · v8 errors per record (KIP-467) · v9 flexible (KIP-482) · v10 hint at the current
  * leader (KIP-951) · v11 TRANSACTION_ABORTABLE (KIP-890) · v12 adds partitions to the transaction by itself (KIP-890) ·
  * v13 topic ids instead of names (KIP-516)
  *
- * With `acks` 0 there is no answer. Versions 0 to 2 are advertised and not served, see apis.ts.
+ * With `acks` 0 there is no response. Versions 0 to 2 are advertised and not served, see apis.ts.
  */
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { OWN_TAG_FIRST } from '../schema/check.ts'

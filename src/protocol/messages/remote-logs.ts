@@ -93,7 +93,10 @@ export const ReadProducerStateResponse = message('ReadProducerStateResponse', V0
   snapshot: bytes(),
 })
 
-/** Starts a restore point, unless one that began at `sinceMs` or later is under way or stored. Repeat it to follow the progress. */
+/**
+ * Starts a restore point, unless one that began at `sinceMs` or later is in progress or stored. Repeat it to
+ * follow the progress.
+ */
 export const CreateRestorePointRequest = message('CreateRestorePointRequest', V0, {
   sinceMs: int64(), // -1: now, on the controller's clock
 })

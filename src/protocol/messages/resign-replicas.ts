@@ -1,7 +1,8 @@
 /**
- * ResignReplicas (API key 1003, Millrace's own): a broker gives up replicas whose logs have failed or could not be opened, so that
- * others lead, and nobody counts on what is in them. Between brokers only. Kafka's way (AssignReplicasToDirs and the failed
- * directories of a heartbeat) speaks of whole directories, of which a broker here has one.
+ * ResignReplicas (API key 1003, Millrace's own): a broker resigns replicas whose logs have failed or could
+ * not be opened. Other replicas then lead, and no election relies on the resigned logs. Between brokers only.
+ * Kafka's way (AssignReplicasToDirs and the failed directories of a heartbeat) speaks of whole directories,
+ * of which a broker here has one.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
 import { array, bool, int16, int32, int64, message, string, struct, uuid } from '../schema/fields.ts'

@@ -31,7 +31,7 @@ export const SchemaRegistryResponse = message('SchemaRegistryResponse', VERSIONS
 
 export const ForwardSchemaRequestRequest = message('ForwardSchemaRequestRequest', VERSIONS, {
   ...request,
-  isFromBroker: bool(), // the sender asks for itself, and the remaining fields are unused
+  isFromBroker: bool(), // the broker sends its own request, and the remaining fields are unused
   user: string(),
   scope: struct(
     {

@@ -1,7 +1,8 @@
 /**
- * SyncGroup (API key 14): a member of a classic group asks what it was assigned; the leader's request says it.
+ * SyncGroup (API key 14): a member of a classic group fetches its assignment. The leader's request supplies
+ * the assignments.
  *
- * v1 throttle time (KIP-124) · v2 throttles after the answer (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482) ·
+ * v1 throttle time (KIP-124) · v2 throttles after the response (KIP-219) · v3 static members (KIP-345) · v4 flexible (KIP-482) ·
  * v5 protocol type and name (KIP-559)
  */
 import { array, bytes, int16, int32, message, string, struct } from '../schema/fields.ts'

@@ -1,6 +1,4 @@
-/**
- * UnregisterBroker (API key 64): removes a broker that is gone for good (KIP-631).
- */
+/** UnregisterBroker (API key 64): removes a broker that has left permanently (KIP-631). */
 import { int16, int32, message, string } from '../schema/fields.ts'
 import type { Infer } from '../schema/fields.ts'
 

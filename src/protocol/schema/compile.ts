@@ -178,7 +178,8 @@ class Generator {
       `  const count = ${count}(r, ${bytesMin})`,
       `  if (count < 0) return ${none}`,
       `  if (count === 0) return []`,
-      // Most have one item, and to push to an empty array makes room for 17.
+      // The array starts as a literal, because most have one item and a push to an empty array allocates 17
+      // slots.
       `  const items = [${this.#readExpression(path, items)}]`,
       `  for (let index = 1; index < count; index++) items.push(${this.#readExpression(path, items)})`,
       `  return items`,

@@ -22,6 +22,6 @@ function tryToCompile(): boolean {
     // eslint-disable-next-line @typescript-eslint/no-implied-eval -- the one way to find out
     return typeof new Function('return 0') === 'function'
   } catch {
-    return false // the host said no: that is the answer, not a failure
+    return false // the host forbids it, which is a result and not a failure
   }
 }

@@ -109,7 +109,7 @@ export const int32 = declare<number>('int32', 0)
 export const uint32 = declare<number>('uint32', 0)
 /** A safe integer in memory. */
 export const int64 = declare<number>('int64', 0)
-/** An upper bound in 64 bits: the largest 64-bit integer says that there is none, and is null in memory. */
+/** An upper bound in 64 bits: the largest 64-bit integer means that there is none, and is null in memory. */
 export const int64Bound = declare<number | null>('int64Bound', null)
 export const float64 = declare<number>('float64', 0)
 /** 22 characters of base64url. */
@@ -143,7 +143,7 @@ export interface Message<S extends Shape = Shape> {
   readonly versions: VersionRange
   /** Versions with compact lengths and tagged fields (KIP-482). */
   readonly flexible: VersionRange
-  /** By version; filled on first use by codec.ts, and by nobody else. */
+  /** The codecs by version. Only codec.ts fills this, on first use. */
   readonly codecs: (Codec | undefined)[]
 }
 

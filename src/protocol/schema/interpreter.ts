@@ -200,7 +200,7 @@ const RECORDS_WRITES: readonly Write[] = [
 /** Never called: a field that is not carried comes as its fallback. */
 const NOT_CARRIED: Codec = { read: () => undefined, write: () => undefined }
 
-/** As `fallbackOf`; what cannot be changed is not made anew each time. */
+/** As `fallbackOf`, but an immutable fallback is created only once. */
 function beginWithFallback(field: Field): Read {
   const fallback = fallbackOf(field)
   return isObject(fallback) ? () => fallbackOf(field) : () => fallback

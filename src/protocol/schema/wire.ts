@@ -13,7 +13,7 @@ import type { ByteReader } from '../../bytes/byte-reader.ts'
 import type { ByteWriter } from '../../bytes/byte-writer.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 
-/** Longest string in bytes: what the plain form's int16 can say. The compact form keeps to it, too. */
+/** Longest string in bytes: what the plain form's int16 can express. The compact form keeps to it, too. */
 const STRING_BYTES_MAX = 0x7fff
 /** A tagged field takes at least a tag and a size. */
 const TAGGED_BYTES_MIN = 2

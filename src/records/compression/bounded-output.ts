@@ -33,7 +33,8 @@ export class BoundedOutput {
 
   /**
    * @param source - The compressed bytes.
-   * @param capacity - Room to begin with; a good guess saves copies. The caller has made sure that the input can need it.
+   * @param capacity - The initial capacity; a good guess saves copies. The caller has made sure that the
+   *   input can need it.
    * @param sizeMax - Bytes that may ever come out.
    * @param isBorrowed - The result need only be valid until the next borrowed output, so it can use shared memory.
    */

@@ -21,12 +21,12 @@ export interface Codec {
   compress(bytes: Uint8Array, level?: number): Uint8Array
 
   /**
-   * Inflates a block.
+   * Decompresses a block.
    *
-   * @param sizeMax - Bytes that may come out. Inflating stops there: memory taken is at most this, plus the codec's
-   *   window, whatever the input claims.
-   * @throws {RecordError} `RECORDS_TOO_LARGE` past `sizeMax`; `RECORDS_COMPRESSED_MALFORMED` for input that is cut,
-   *   damaged or not of this codec.
+   * @param sizeMax - Bytes that may come out. Decompression stops there: memory taken is at most this, plus
+   *   the codec's window, whatever the input claims.
+   * @throws {RecordError} `RECORDS_TOO_LARGE` past `sizeMax`; `RECORDS_COMPRESSED_MALFORMED` for input that
+   *   is truncated, damaged or not of this codec.
    */
   decompress(bytes: Uint8Array, sizeMax: number): Uint8Array
 

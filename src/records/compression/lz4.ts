@@ -9,7 +9,7 @@
  *
  *   sequence := literal size: 4 bits | match size - 4: 4 bits | [more literal size] | literal
  *               | distance: 16 | [more match size]
- *     15 in a size field goes on in the bytes after it, up to the first below 255; a block's last sequence ends
+ *     15 in a size field continues in the bytes after it, up to the first below 255; a block's last sequence ends
  *     with its literal.
  *
  * Reading takes every variant: several frames, all block sizes, linked blocks, stored blocks, skippable frames; it

@@ -15,7 +15,7 @@ export const MATCH_BYTES_MIN = 4
 const HASH_BITS_MAX = 14
 const HASH_BITS_MIN = 8
 
-/** Positions are stored plus one, so that 0 says that there is none. */
+/** Positions are stored plus one, so that 0 means that there is none. */
 const table = new Int32Array(1 << HASH_BITS_MAX)
 
 /** The golden ratio as a 32-bit fraction: spreads four bytes over the upper bits (Knuth, 6.4). */
@@ -98,7 +98,10 @@ export function matchLength(source: Uint8Array, earlier: number, position: numbe
   return length
 }
 
-/** How far to go on after a miss: one byte, and one more for every 64 bytes without a match, so that noise is cheap. */
+/**
+ * How far to advance after a miss: one byte, plus one for every 64 bytes without a match. This makes
+ * incompressible data cheap.
+ */
 export function stepAfterMiss(bytesSinceMatch: number): number {
   return 1 + (bytesSinceMatch >> 6)
 }

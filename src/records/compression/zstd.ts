@@ -38,7 +38,8 @@ export async function loadZstd(canWrite: boolean): Promise<Codec> {
       if (measured.sizeClaimed !== null && measured.sizeClaimed > sizeMax) throw tooLarge('zstd', sizeMax)
       if (measured.sizeMax === 0) return new Uint8Array(0)
       const inflated = decoder.decode(bytes, Math.max(1, Math.min(measured.sizeMax, sizeMax)))
-      // The decoder tells a fault of any kind by an empty result; with room to spare it cannot be for want of room.
+      // The decoder reports any error as an empty result. If the buffer had spare capacity, the cause cannot
+      // be the size limit.
       if (inflated.length > 0) return inflated
       throw measured.sizeMax > sizeMax ? tooLarge('zstd', sizeMax) : malformed('zstd', 'it is corrupt')
     },

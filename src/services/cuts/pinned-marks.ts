@@ -23,7 +23,7 @@ export class PinnedMarks {
   /** Oldest first. */
   readonly #cuts = new Map<string, PinnedCut>()
 
-  /** @returns False, after releasing the marks, if there is no room for them. */
+  /** @returns False, after releasing the marks, if there is no capacity for them. */
   add(cutId: string, owner: string, marks: readonly PinnedMark[]): boolean {
     if (marks.length === 0) return true
     for (const [id, cut] of this.#cuts)

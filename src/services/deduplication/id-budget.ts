@@ -1,5 +1,5 @@
 /**
- * The memory for the IDs of all partitions that a broker leads, and what health says about it.
+ * The memory for the IDs of all partitions that a broker leads, and the health findings about it.
  *
  * A topic may hold as much as stays free, so a busy one leaves memory for the others. The partitions of which the broker is the
  * preferred leader and those that it has taken over are counted apart, so a failover does not take a topic past its limit.

@@ -135,7 +135,7 @@ export class GroupCoordination {
     }
   }
 
-  /** The committed offsets and the positions of share groups that the metrics have room for. */
+  /** The committed offsets and the positions of share groups that fit within the limit on metrics. */
   *reportedPositions(): IterableIterator<CommittedPlace | SharePlace> {
     let count = 0
     for (const positions of [this.#committed(), this.sharePlaces()]) {

@@ -1,13 +1,13 @@
 /**
- * The answers that refuse a whole request about groups: this broker is not their coordinator, or not yet, or it cannot tell
- * whether what was asked has happened.
+ * Builds the responses that reject a whole group request. The cause is that this broker is not the
+ * coordinator, is still loading, or does not know the outcome of the request.
  */
 import { joinFault, syncFault } from './state/classic/answers.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 
-/** Requests that only the coordinator of their groups can answer. */
+/** The requests that only a group's coordinator can handle. */
 export const GROUP_APIS = [
   'ConsumerGroupDescribe',
   'ConsumerGroupHeartbeat',
@@ -23,7 +23,7 @@ export const GROUP_APIS = [
 ] as const satisfies readonly ApiName[]
 export type GroupApi = (typeof GROUP_APIS)[number]
 
-/** Version of OffsetFetch from which the answer as a whole has room for an error, and from which it is about several groups. */
+/** The first OffsetFetch version with a top-level error code, and the first that covers several groups. */
 const FETCH_ERROR_SINCE_VERSION = 2
 const FETCH_SEVERAL_SINCE_VERSION = 8
 
@@ -108,10 +108,10 @@ const refusals: Refusals = {
   }),
 }
 
-/** In place of the operations that a client may do, when it did not ask which. */
+/** The value of the authorized operations when the client did not request them. */
 const NOT_ASKED = -2_147_483_648
 
-/** The answer to a request when nothing of it was done, or when what was done is not known. */
+/** The error response for a request that had no effect, or whose effect is unknown. */
 export function refuseGroupRequest<A extends GroupApi>(
   api: A,
   request: RequestOf<A>,

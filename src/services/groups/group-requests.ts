@@ -1,7 +1,7 @@
 /**
- * Requests about one group: OffsetCommit (8), JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), OffsetDelete (47)
- * and ConsumerGroupHeartbeat (68, KIP-848). The shard that holds the group answers; a broker that does not coordinate it says
- * so, and the client looks for the one that does.
+ * Requests about one group: OffsetCommit (8), JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup
+ * (14), OffsetDelete (47) and ConsumerGroupHeartbeat (68, KIP-848). The shard that holds the group handles
+ * them. Any other broker returns an error, and the client looks for the coordinator.
  *
  * JoinGroup and SyncGroup may wait for other members, for minutes. Later requests of the connection wait with them, as in Kafka;
  * the wait ends with the connection, and when the broker stops.
@@ -21,7 +21,7 @@ type OneGroupApi = {
   [A in GroupApi]: 'groupId' extends keyof RequestOf<A> ? (A extends 'OffsetFetch' ? never : A) : never
 }[GroupApi]
 
-/** How a shard answers a request. */
+/** How a shard handles a request. */
 type Ask<A extends OneGroupApi> = (
   shard: GroupShard,
   request: RequestOf<A>,
@@ -55,7 +55,7 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupS
   }
 }
 
-/** As `askGroup`, for an answer that may come late: nobody is left to wait for it when the connection ends. */
+/** As `askGroup`, for a response that may be delayed. The wait ends when the connection does. */
 function waitFor<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupServices> {
   const handle = askGroup(api, ask)
   return async (services, request, context) => {
@@ -65,7 +65,7 @@ function waitFor<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupSe
   }
 }
 
-/** The answer, or `refuse`'s if the shard cannot give one any more. */
+/** The shard's response, or the error response from `refuse` if the shard can no longer respond. */
 export async function answerOr<R>(answer: Promise<R>, refuse: (error: ErrorName) => R): Promise<R> {
   try {
     return await answer
@@ -82,7 +82,7 @@ function clientOf({ apiVersion, clientId, clientHost }: RequestContext, access: 
   return { ...client, visibleTopics: { version: access.version, includes } }
 }
 
-/** The answer, or null as soon as nobody waits for it any more. */
+/** The response, or null as soon as the connection is closing. */
 function untilEnd<R>({ connection }: RequestContext, answer: Promise<R>): Promise<R | null> {
   if (connection.isEnding) return Promise.resolve(null)
   return new Promise((resolve, reject) => {

@@ -10,7 +10,7 @@ import type { PermitRequest } from './rate-schedule.ts'
 
 /** How long permits can be spent, in ms: time for a worker to fetch, but too little to save up a burst. */
 const PERMIT_MS = 500
-/** The pause after getting none, in ms. It is random, so that no partition always asks first. */
+/** The pause after getting none, in ms. It is random, so that no partition always requests first. */
 const RETRY_MS = { min: 250, spread: 500 }
 /** How soon a waiting fetch notices that the group was resumed, in ms. */
 const RESUME_CHECK_MS = 200

@@ -15,7 +15,7 @@ export interface ReadAheadSource {
 
 /**
  * @param nowMs - Wall clock, taken before the window's delays last ended.
- * @param isEnough - Is asked before each batch.
+ * @param isEnough - Called before each batch.
  * @returns Whether another call can get further.
  * @throws {LogError | FileError | RecordError}
  */

@@ -8,7 +8,7 @@ export interface RegistryCall {
   /** The path and the query. */
   readonly target: string
   readonly body: Uint8Array
-  /** Null: the broker asks for itself. */
+  /** Null if the broker makes the request for itself. */
   readonly requester: Requester | null
   readonly timeoutMs: number
   /** Resolves when the response has left, or never will. Absent: the caller accounts for the response once it has it. */

@@ -14,7 +14,7 @@ const needs =
   (access, input) =>
     access.require(operation, input.scope)
 
-/** The handler shows only what the client may read, or the response is the same for everybody. */
+/** The handler shows only what the client may read, or the response is the same for all clients. */
 const anyClient: Authorize = () => undefined
 
 const withReferences =

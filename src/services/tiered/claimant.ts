@@ -2,9 +2,10 @@
  * Claims the bucket for the cluster, and proves with each heartbeat that no copy of the cluster uses it (docs/development/faults.md
  * O6, O8). Runs on the active controller. Control plane.
  *
- * Two copies that start from the same state both pass the first check. They then overwrite each other's heartbeat, so at least one
- * reads a place that its history lacks. That one stops writing and watches: if the heartbeat goes on it records a conflict, and
- * otherwise it continues alone in a new generation. The other deletes nothing during its first heartbeats, which covers that time.
+ * Two copies that start from the same state both pass the first check. They then overwrite each other's
+ * heartbeat, so at least one reads a place that its history lacks. That one stops writing and watches: if the
+ * other copy's heartbeat continues, it records a conflict, and otherwise it continues alone in a new
+ * generation. The other deletes nothing during its first heartbeats, which covers that time.
  */
 import type { SerialQueue } from '../../base/serial-queue.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -110,7 +111,8 @@ export class Claimant {
   /**
    * Continues in the generation after `owner`, and keeps every earlier object for the other history. Call it on the queue.
    *
-   * @param isChosen - By an operator. The other claimants then give up. @returns Whether it succeeded. @throws {ObjectStoreError}
+   * @param isChosen - By an operator. The other claimants then withdraw. @returns Whether it succeeded.
+   *   @throws {ObjectStoreError}
    */
   async branch(owner: Owner, isChosen: boolean): Promise<boolean> {
     const { controller, bucket, clusterId } = this.#parts

@@ -35,7 +35,7 @@ const LANE_COUNT = 3
 /** The reads of one object, which end in part of a batch. Reusing them halves an uploading leader's garbage collection. */
 const FREE_BYTES_MAX = 1.25 * OBJECT_BYTES
 const BACKOFF = { initialMs: 100, maxMs: 5000 }
-/** A cut is given up when one of its uploads has failed for this long: its marks stop compaction. */
+/** A cut is abandoned when one of its uploads has failed for this long, because its marks block compaction. */
 const FAILING_MS_MAX = 20_000
 /** Bounds on a response to a poll. What does not fit is reported as unknown, or found by the daily listing. */
 const PRODUCERS_MAX = 100_000

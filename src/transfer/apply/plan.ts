@@ -16,7 +16,8 @@ export async function planSteps(
   const userSteps = users === null ? [] : await planUsers(client, users, options)
   const aclSteps = acls === null ? [] : await planAcls(client, acls, options)
   const isOwn = ({ differences }: Step): boolean => differences[0]?.name === options.username
-  // A login does not arrive before its limits. ACLs, and then this user's own password, can end its right to go on.
+  // Quotas are applied before users, so that no login exists without its limits. ACLs and this user's own
+  // password come last, because they can remove its right to continue.
   return [
     ...topicSteps,
     ...quotaSteps,

@@ -129,7 +129,8 @@ export async function planAcls(
       differences: missing.map((acl) => differenceOf('create', acl)),
       run: () => aclKind.write(client, missing, {}),
     })
-  // Grants go before the denials that limit them. Those on the cluster go last, because they can end this user's right to go on.
+  // Grants go before the denials that limit them. Those on the cluster go last, because they can end this
+  // user's right to continue.
   const rankOf = ({ resourceType, permission }: Acl): number =>
     2 * Number(resourceType === 'CLUSTER') + Number(permission === 'DENY')
   surplus.sort((a, b) => rankOf(a) - rankOf(b))

@@ -144,7 +144,7 @@ async function pass(
     isEmptyTrusted: revision !== null && revision % REVISION_MARGIN > 0,
     async confirmGone(keys) {
       if (revision === null) return []
-      // A listing leaves out what the user may not read; a get says so.
+      // A listing leaves out the keys that the user may not read, whereas a get reports the denial.
       const gone = await mapConcurrently(keys, CALLS_AT_ONCE, (key) =>
         round.source
           .keys()

@@ -63,7 +63,8 @@ export async function versionItems(kind: FollowedKind<Version>, pair: RegistryPa
       return refusals
     },
     async confirmGone(ids) {
-      // A listing leaves out what the user may not read; a request for the version says so.
+      // A listing leaves out the versions that the user may not read, whereas a request for the version
+      // reports the denial.
       const gone = await mapConcurrently(ids, REQUESTS_AT_ONCE, (id) => {
         const { subject, version } = target.get(id)!
         return findOrNull(registry.getVersion(subject, version, { deleted: true, signal })).then(

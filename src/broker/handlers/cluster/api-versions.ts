@@ -41,7 +41,10 @@ export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVe
 
 const ownClients = new WeakSet<object>()
 
-/** Whether the client calls itself Millrace's. That is assumed for a forwarded request, which does not say. */
+/**
+ * Whether the client calls itself Millrace's. That is assumed for a forwarded request, which does not carry
+ * that information.
+ */
 export function isOwnClient({ channel, isForwarded }: RequestContext): boolean {
   return isForwarded || ownClients.has(channel)
 }

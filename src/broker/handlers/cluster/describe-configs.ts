@@ -1,8 +1,8 @@
 /**
  * DescribeConfigs (API key 32): the settings in force of topics, groups, this broker and its loggers, with where each comes from.
  *
- * A sensitive value is never sent. A broker that is not this one cannot be asked about here: its static settings are
- * known to itself only.
+ * A sensitive value is never sent. Another broker's settings cannot be described here, because only that
+ * broker knows its static settings.
  */
 import type {
   DescribeConfigsRequest,
@@ -82,7 +82,10 @@ export function handleDescribeConfigs(
   }
 }
 
-/** Resources that are named several times are answered once, with all their settings (docs/development/faults.md X2). */
+/**
+ * Removes duplicate resources. A resource that is listed several times is described once, with all its
+ * settings (docs/development/faults.md X2).
+ */
 function eachOnce(resources: readonly ResourceRequest[]): ResourceRequest[] {
   const byName = new Map<string, ResourceRequest>()
   for (const resource of resources) {

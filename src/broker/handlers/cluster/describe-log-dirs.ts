@@ -1,6 +1,7 @@
 /**
- * DescribeLogDirs (API key 35): the data directory, what each partition takes of it, and the room that is left
- * (KIP-827). A request that names another broker was not passed on to it: it is not there, or the client reaches it itself.
+ * DescribeLogDirs (API key 35): the data directory, the size of each partition in it, and the free space
+ * (KIP-827). A request that names another broker reaches this handler only if it was not forwarded: that
+ * broker is absent, or the client can reach it directly.
  */
 import { COMMIT, PACKAGE_VERSION } from '../../../base/build-info.ts'
 import { within } from '../../../base/wait.ts'
@@ -21,7 +22,7 @@ import { onCluster } from './cluster-rules.ts'
 import { BY_STATE } from '../api-limits.ts'
 import { READ_ONLY } from '../api-declaration.ts'
 
-/** Of a replica that has not heard from its leader yet (Kafka's INVALID_OFFSET_LAG). */
+/** The lag of a replica that has had no response from its leader yet (Kafka's INVALID_OFFSET_LAG). */
 const UNKNOWN_LAG = -1
 /** A follower reports its new log start offset before it has deleted the segments below it. */
 const TRIM_WAIT_MS = 2000

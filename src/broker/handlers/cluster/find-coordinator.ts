@@ -31,7 +31,7 @@ const SHARE_KEY_TYPE = 2
 const NO_COORDINATOR = { nodeId: -1, host: '', port: -1 }
 /** Version from which several keys may be asked for (KIP-699). */
 const SEVERAL_SINCE_VERSION = 4
-/** Keys in a request: what tools ask for in one go, and an answer of 10 MB at worst. */
+/** The most keys in one request. It covers what tools request at once, and limits the response to 10 MB. */
 const KEYS_MAX = 10_000
 
 export const findCoordinatorApi = anyBroker<'FindCoordinator'>(authorize, handleFindCoordinator, {

@@ -1,6 +1,6 @@
 /**
- * DescribeTopicPartitions (API key 75): topics and partitions in pages (KIP-966), ordered by topic name, then index.
- * A page ends at a partition; the cursor of the answer names the next one.
+ * DescribeTopicPartitions (API key 75): topics and partitions in pages (KIP-966), ordered by topic name, then
+ * index. A page ends at a partition; the cursor in the response names the next one.
  */
 import type {
   DescribeTopicPartitionsRequest,

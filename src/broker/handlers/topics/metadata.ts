@@ -1,14 +1,15 @@
 /**
  * Metadata (API key 3): brokers, and topics with their partitions and leaders.
  *
- * - Addresses are as client-addresses.ts says; a broker without the listener that was asked is not shown.
+ * - client-addresses.ts chooses the addresses. A broker that lacks the listener of the request is not listed.
  * - A partition that this broker leads and cannot serve, since its log failed or could not be opened, has no leader to be
  *   shown: LEADER_NOT_AVAILABLE, and the replica here is offline.
  * - Version 0 asks for all topics with an empty list, later ones with null.
- * - A topic that is named several times is answered once, as in Kafka.
- * - A missing topic is created when both the request and the configuration allow it. Unlike Kafka, which answers
- *   LEADER_NOT_AVAILABLE and lets the client ask again, the answer waits until the topic can be used. The broker's own topics
- *   are not created so, since they need settings of their own (coordinator/offsets-topic.ts).
+ * - A topic that is named several times is listed once, as in Kafka.
+ * - A missing topic is created when both the request and the configuration allow it. Kafka returns
+ *   LEADER_NOT_AVAILABLE and lets the client retry; here the response waits until the topic can be used.
+ *   Internal topics are not created this way, because they need settings of their own
+ *   (services/groups/offsets-topic.ts).
  */
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import type { ClusterImage, TopicImage } from '../../../metadata/cluster-image.ts'
@@ -38,7 +39,7 @@ const TOPIC_IDS_SINCE_VERSION = 12
 /** Version from which a client says whether a missing topic may be created; older ones always want it. */
 const CREATION_FLAG_SINCE_VERSION = 4
 const NO_LEADER = -1
-/** Time for the creation of missing topics, in ms: as long as clients wait for an answer. */
+/** The timeout for creating missing topics, in ms. It equals the request timeout of clients. */
 const CREATION_TIMEOUT_MS = 30_000
 
 /** A topic's partitions are described and encoded once for each change of them or of a broker, however many clients ask. */
@@ -86,7 +87,8 @@ export function clusterFields(
   })
   const controllerId = advertisedControllerId(services)
   if (services.isHeard()) return { brokers, clusterId, controllerId }
-  // A broker that is cut off cannot forward changes, so it must not attract them. Any other broker is a better guess.
+  // An isolated broker cannot forward changes, so it must not attract them. Any other broker is a better
+  // guess.
   const other =
     services.controller.leaderId === null ? brokers.find(({ nodeId }) => nodeId !== config.nodeId) : undefined
   return { brokers, clusterId, controllerId: other?.nodeId ?? controllerId, cutOffNodeId: config.nodeId }
@@ -107,7 +109,7 @@ export function allowsAutoCreation(
   )
 }
 
-/** What a topic is asked for by: its id, where there is one. */
+/** The key that identifies a requested topic: its ID if the request has one, and otherwise its name. */
 function keyOf({ name, topicId }: WantedTopic): string {
   return topicId === ZERO_UUID ? `name ${name}` : topicId
 }
@@ -163,7 +165,8 @@ function describeWanted(
 ): TopicResponse {
   const isById = topicId !== ZERO_UUID
   if (apiVersion < TOPIC_IDS_SINCE_VERSION && (isById || name === null)) {
-    // Versions 10 and 11 have room for an id and cannot ask by it; nor can their answer leave the name out.
+    // Versions 10 and 11 have a field for the topic ID, but do not support lookup by ID. Their response
+    // cannot omit the name either.
     return missing(name ?? '', topicId, errorCode('INVALID_REQUEST'))
   }
   const topic = isById ? image.topicsById.get(topicId) : image.topicsByName.get(name ?? '')

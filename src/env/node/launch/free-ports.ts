@@ -1,4 +1,4 @@
-/** Ports that nobody listens on, for processes that must know of each other before they start. */
+/** Finds unused ports, for processes that must know each other's addresses before they start. */
 import { createServer } from 'node:net'
 import type { AddressInfo, Server } from 'node:net'
 

@@ -12,7 +12,7 @@ export const PORT_TAKEN = 'port taken'
 /** To the broker, which responds with its `ProbeStatus`. */
 export const STATUS = 'status'
 
-/** What `/readyz` and `/syncz` say. */
+/** The results of `/readyz` and `/syncz`. */
 export interface ProbeStatus {
   readonly isReady: boolean
   readonly isInSync: boolean

@@ -22,7 +22,7 @@ import type { S3Target } from './s3-errors.ts'
 import { S3Session } from './s3-session.ts'
 import { allocate, SLICE_BYTES, slices } from './slices.ts'
 
-/** With which stores that lack DeleteObjects answer it. */
+/** The errors with which stores that lack DeleteObjects respond to it. */
 const UNSUPPORTED = [
   'NotImplemented',
   'MethodNotAllowed',

@@ -79,7 +79,7 @@ export class S3Session {
         // The default checksums are trailers, which several stores reject. A header replaces them.
         requestChecksumCalculation: 'WHEN_REQUIRED',
         responseChecksumValidation: 'WHEN_REQUIRED',
-        // The SDK can retry neither a streamed request nor a cut response body.
+        // The SDK can retry neither a streamed request nor a truncated response body.
         maxAttempts: 1,
         expectContinueHeader: false,
         // The mode `auto` would query the instance metadata service.

@@ -2,10 +2,11 @@
  * The groups of a shard, of both protocols: made by records of the log or by a first join, found by name, gone when the log
  * has nothing of them any more.
  *
- * A group is of one kind at a time. While it has members, it becomes one of the other kind in one batch of records
- * (consumer/conversion.ts). Once it is empty, members of the other one may join under its name; then a group of
- * each kind has it for a while, of which one is empty, and what the log has of that one is removed by housekeeping.ts, not
- * at once: until the new group is in the log, the old one says since when nobody has read (docs/development/faults.md G7).
+ * A group is of one kind at a time. While it has members, it becomes one of the other kind in one batch of
+ * records (consumer/conversion.ts). Once it is empty, members of the other one may join under its name; then
+ * a group of each kind has it for a while, of which one is empty, and what the log has of that one is removed
+ * by housekeeping.ts, not at once: until the new group is in the log, the old one records since when the
+ * group has had no consumer (docs/development/faults.md G7).
  *
  * Invariant: of two groups of one name, at most one has members.
  */
@@ -129,7 +130,7 @@ export class GroupRegistry {
     }
   }
 
-  /** Removes from memory what the log says nothing of. */
+  /** Removes a classic group from memory if the log has no record of it. */
   dropClassic(groupId: string): void {
     const group = this.#classic.get(groupId)
     if (group === undefined || !isBlank(group)) return
@@ -179,7 +180,10 @@ export class GroupRegistry {
     this.#consumer.clear()
   }
 
-  /** In place of the one that has the name, which is empty: nothing that it was about goes on. */
+  /**
+   * Creates a classic group. It replaces the empty group of that name, which is closed with all its pending
+   * work.
+   */
   #beginClassic(groupId: string, ...[value, pendingIds]: Parameters<Successor['begin']>): void {
     this.#classic.get(groupId)?.close('REBALANCE_IN_PROGRESS')
     const group = new ClassicGroup(this.#context, groupId)
@@ -198,7 +202,7 @@ export class GroupRegistry {
   }
 }
 
-/** Whether the log says nothing of the group, and it has no member that it might be about to. */
+/** Whether the log has no record of the group, and the group has no member that could cause one. */
 function isBlank(group: ClassicGroup): boolean {
   return group.isEmpty && group.stateName === 'Empty' && group.tombstones().length === 0
 }

@@ -4,13 +4,13 @@
  *
  * Invariants (docs/development/faults.md):
  * - State changes by `replay` alone, of the log and of what is written alike.
- * - G3: what a member asks for is refused unless it is one, in the present generation or epoch.
- * - G4, G5: an answer that tells of state, or that something was written, leaves when all that was written before it is committed.
- *   What merely refuses a member is told at once.
+ * - G3: a member's request is rejected unless the sender is a member of the current generation or epoch.
+ * - G4, G5: a response that reveals state, or confirms a write, is sent when all earlier writes are
+ *   committed. A plain rejection of a member is sent at once.
  * - G9: fetched offsets, descriptions, lists, and the reasons why a deletion is refused pass the read barrier.
  *
- * Methods of members (join to leave, heartbeats) answer failures of the log themselves. All others reject with
- * CoordinatorFailure, whose `error` is for the whole request.
+ * Methods of members (join to leave, heartbeats) turn failures of the log into error responses themselves.
+ * All others reject with CoordinatorFailure, whose `error` is for the whole request.
  *
  * A classic group that a member of the consumer protocol joins becomes one of that protocol, and goes back when the last such
  * member is gone, as `group.consumer.migration.policy` allows. In between its classic members are that group's. Offsets stay.
@@ -55,7 +55,7 @@ export interface GroupClient {
   readonly visibleTopics?: VisibleTopics
 }
 
-/** What OffsetFetch asks of one group, in the form of v8. */
+/** The part of an OffsetFetch request for one group, in the form of v8. */
 export interface OffsetQuery {
   readonly groupId: string
   /** Of a member of the consumer protocol, else null. */
@@ -73,13 +73,13 @@ export type ListedGroup = ResponseOf<'ListGroups'>['groups'][number]
 /** First versions of OffsetCommit and OffsetFetch that name topics by id. */
 const COMMIT_BY_ID_VERSION = 10
 const FETCH_BY_ID_VERSION = 10
-/** First version of OffsetCommit that may be told that there is no such group. */
+/** The first OffsetCommit version that can get GROUP_ID_NOT_FOUND. */
 const COMMIT_GROUP_NOT_FOUND_VERSION = 9
-/** First version of DescribeGroups that is told so; earlier ones are told of a dead group. */
+/** The first DescribeGroups version that gets GROUP_ID_NOT_FOUND. Earlier versions get a group in state Dead. */
 const DESCRIBE_GROUP_NOT_FOUND_VERSION = 6
 /** First version of LeaveGroup in which several may leave at once (KIP-345). */
 const LEAVE_MANY_VERSION = 3
-/** In place of the operations that a client may do, when it did not ask which. */
+/** The value of the authorized operations when the client did not request them. */
 const OPERATIONS_NOT_ASKED = -2_147_483_648
 /** Epoch with which a member of the consumer protocol joins. */
 const JOIN_EPOCH = 0
@@ -176,7 +176,7 @@ export class GroupShard {
 
   // Members of the classic protocol
 
-  /** Answered when the next generation begins, so perhaps after minutes. */
+  /** Handles JoinGroup. The response waits until the next generation begins, which can take minutes. */
   async joinGroup(request: RequestOf<'JoinGroup'>, client: GroupClient): Promise<ResponseOf<'JoinGroup'>> {
     const { groupId, memberId } = request
     const refuse = (error: ErrorName): ResponseOf<'JoinGroup'> =>
@@ -265,7 +265,8 @@ export class GroupShard {
         'Cannot create the group: the coordinator has reached its group limit',
       )
     const answer = groups.obtainConsumer(groupId).heartbeat(request, client)
-    // What a heartbeat writes is replayed within the call: the log says nothing of a group whose first member was refused.
+    // A heartbeat's records are replayed within the call. So a group that is still blank had its first member
+    // rejected, and can be dropped.
     groups.dropConsumer(groupId)
     return answer
   }
@@ -464,7 +465,7 @@ export class GroupShard {
     // The group last: a deletion that was cut short can be repeated.
     const records = [...this.#offsets.removeAll(groupId), ...this.#groups.tombstones(groupId)]
     const written = writeInPieces(this.#context, records)
-    // In this turn, before anybody can join anew.
+    // Drop the group in this turn, before any member can join it again.
     this.#groups.dropClassic(groupId)
     this.#groups.dropConsumer(groupId)
     await written
@@ -485,7 +486,8 @@ export class GroupShard {
     const group = this.#groups.find(groupId)
     if (group !== null) return group.findCommitFault(member, apiVersion, false, partitions)
     if (this.shareGroups.find(groupId) !== null) return 'GROUP_ID_NOT_FOUND'
-    // Without a group there can be no member of it; anybody else may commit (tools, and consumers that assign themselves).
+    // A group that does not exist has no members. Non-members may still commit: tools, and consumers that
+    // assign their own partitions.
     if (member.generationIdOrMemberEpoch < 0) return null
     if (this.#offsets.has(groupId) || hasCopies(this.#context.image())) return 'UNKNOWN_MEMBER_ID'
     return apiVersion >= COMMIT_GROUP_NOT_FOUND_VERSION ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION'

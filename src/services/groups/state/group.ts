@@ -1,6 +1,6 @@
 /**
- * What groups of both protocols offer to the shard that holds them. What members ask of a group differs between the two, and
- * is found in classic/ and consumer/.
+ * What groups of both protocols offer to the shard that holds them. The requests of members differ between
+ * the two, and are handled in classic/ and consumer/.
  */
 import type { ErrorName } from '../../../protocol/errors.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
@@ -8,7 +8,10 @@ import type { CoordinatorRecord } from './records/coordinator-record.ts'
 export interface Group {
   readonly groupId: string
   readonly kind: 'classic' | 'consumer'
-  /** As ListGroups and the descriptions say it: Empty, PreparingRebalance … or Empty, Assigning, Reconciling, Stable, Dead. */
+  /**
+   * The state's name in ListGroups and in descriptions: Empty, PreparingRebalance … or Empty, Assigning,
+   * Reconciling, Stable, Dead.
+   */
   readonly stateName: string
   /** `consumer` for consumers; empty while a classic group has never had a member. */
   readonly protocolType: string
@@ -33,7 +36,10 @@ export interface Group {
     isTransactional: boolean,
     partitions: Iterable<CommittedPartition>,
   ): ErrorName | null
-  /** Why committed offsets must not be told, or null. `memberId` is null and the epoch negative for no member. */
+  /**
+   * Why committed offsets must not be returned, or null. `memberId` is null and the epoch negative for no
+   * member.
+   */
   findFetchFault(member: { readonly memberId: string | null; readonly memberEpoch: number }): ErrorName | null
   /** Why the group cannot be deleted, such as NON_EMPTY_GROUP, or null. */
   findDeleteFault(): ErrorName | null
@@ -42,7 +48,7 @@ export interface Group {
   tombstones(): CoordinatorRecord[]
   /** The log was read to its end: starts the sessions of the members found in it. */
   loaded(): void
-  /** Ends all timers, and answers all who wait with the error. Nothing is called afterwards. */
+  /** Ends all timers, and fails all waiting requests with the error. Nothing is called afterwards. */
   close(error: ErrorName): void
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a shard does by itself from time to time: forgets offsets that nobody needs any more, groups that have neither members
- * nor offsets, and what is left of groups whose name another one has taken.
+ * A shard's periodic cleanup. It removes expired offsets, groups that have neither members nor offsets, and
+ * the remains of groups whose name another group has taken.
  *
  * Invariants (docs/development/faults.md):
  * - G7: offsets go only after the retention without a member that reads them (offset-store.ts), by a clock that jumps of the wall

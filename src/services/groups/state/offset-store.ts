@@ -1,17 +1,20 @@
 /**
- * The committed offsets of all groups of a shard: decides what a request writes, and folds what was written. It answers
- * from the state as it stands; whoever sends the answer waits until that is committed (shard-context.ts).
+ * The committed offsets of all groups of a shard: decides what a request writes, and folds what was written.
+ * It responds from the current state, and the caller waits until that state is committed before it sends the
+ * response (shard-context.ts).
  *
  * Invariants (docs/development/faults.md):
- * - G4: what is told of a partition is what its last record says. Nothing else goes back, or away, but by a record.
+ * - G4: the offset returned for a partition is that of its last record. Only a record can lower or remove an
+ *   offset.
  * - G7: nothing that a member of the group reads expires.
- * - CG-9: an offset answers only for the topic that it was committed for. A topic that was deleted, and one that was created
- *   anew under the name, have no offsets, before their records are removed as well as after. The image that this is
- *   judged by is never older than the one the offset was committed in: whoever leads the shard has seen its own
- *   election, which came after all that earlier leaders saw while they led.
+ * - CG-9: an offset is valid only for the topic that it was committed for. A topic that was deleted, and one
+ *   that was recreated under the name, have no offsets, before their records are removed as well as after.
+ *   The image that this is judged by is never older than the one the offset was committed in: the shard's
+ *   leader has seen its own election, which came after all that earlier leaders saw while they led.
  *
- * A commit by name cannot say which topic it means: it goes to the one that has the name here now. Retention that a commit
- * asks for itself (before v5) is not heeded: the record that would carry it has no room for the topic id.
+ * A commit by name cannot say which topic it means: it goes to the one that has the name here now. Retention
+ * that a commit asks for itself (before v5) is not heeded: the record that would carry it has no field for
+ * the topic id.
  */
 import { REDRIVE_GROUP_SUFFIX } from '../../../records/dead-letter-marks.ts'
 import { utf8Size } from '../../../bytes/utf8.ts'
@@ -151,7 +154,7 @@ export class OffsetStore {
     }
   }
 
-  /** The records of those offsets that can be committed, and the answer for each. */
+  /** The records of those offsets that can be committed, and the result for each. */
   commit(
     groupId: string,
     topics: readonly CommitTopic[],
@@ -253,7 +256,7 @@ export class OffsetStore {
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
       const current = image.topicsByName.get(topic)
-      // Asked once for a topic: it may have to look at every member.
+      // Checked once per topic, because the check may visit every member.
       const isRead = hasMembers && group.isSubscribedTo(topic)
       for (const [index, offset] of partitions) {
         // A tombstone would also remove the pending offset.
@@ -346,7 +349,10 @@ function unknownPartitionError(topic: TopicImage | undefined, byId: boolean): Er
   return topic === undefined && byId ? 'UNKNOWN_TOPIC_ID' : 'UNKNOWN_TOPIC_OR_PARTITION'
 }
 
-/** Whether an offset was committed for the topic that has the name now. Records before v4 do not say, and are believed. */
+/**
+ * Whether an offset was committed for the topic that has the name now. Records before v4 have no topic ID,
+ * and are assumed to match.
+ */
 function isOf(topic: TopicImage | undefined, offset: CommittedOffset): boolean {
   return topic !== undefined && (offset.topicId === topic.id || offset.topicId === ZERO_UUID)
 }

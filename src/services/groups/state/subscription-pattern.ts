@@ -1,10 +1,11 @@
 /**
- * The door to `re2js`: regular expressions that clients subscribe with (KIP-848), in RE2's syntax as in Kafka, matched in time
- * linear in the name, whatever the expression (docs/development/decisions/0005-linear-time-patterns.md).
+ * The regular expressions that clients subscribe with (KIP-848). This is the only module that imports
+ * `re2js`. As in Kafka, they have RE2's syntax, and are matched in time linear in the name, whatever the
+ * expression (docs/development/decisions/0005-linear-time-patterns.md).
  *
- * Linear still has a factor: the size of the compiled program. Both the text and the program are bounded, so that the most
- * hostile expression costs tens of milliseconds to compile and as much for the longest topic name; who matches many names
- * does it in slices (consumer/pattern-resolver.ts).
+ * Linear still has a factor: the size of the compiled program. Both the text and the program are bounded, so
+ * that the most hostile expression costs tens of milliseconds to compile and as much for the longest topic
+ * name; a caller that matches many names does it in slices (consumer/pattern-resolver.ts).
  */
 import { RE2JS } from 're2js'
 
@@ -30,7 +31,7 @@ export class SubscriptionPattern {
     try {
       program = RE2JS.compile(text)
     } catch (error) {
-      // Whatever the parser throws at a text, it says that the text is no expression.
+      // Any error from the parser means that the text is not a valid expression.
       return `Cannot subscribe with a regular expression: ${error instanceof Error ? error.message : String(error)}`
     }
     const size = program.programSize()

@@ -28,7 +28,7 @@ const CANDIDATES_MAX = 200_000
 export interface Sweep extends KeepRules {
   readonly basisKey: string
   readonly newestKey: string
-  /** Asked before each deletion. A sweep that ends early leaves the rest to the next. */
+  /** Called before each deletion. A sweep that ends early leaves the rest to the next. */
   readonly mayContinue: () => boolean
 }
 

@@ -18,7 +18,10 @@ import { locateBlocks } from './segment-object.ts'
 const PARALLEL_MAX = 8
 /** For each partition; the count includes the rest. */
 const PROBLEMS_MAX = 20
-/** Each further attempt reads only the objects that are new, so it is far shorter than the life of a point. */
+/**
+ * Each further attempt reads only the objects that are new, so it is far shorter than the lifetime of a
+ * restore point.
+ */
 const ATTEMPTS_MAX = 10
 
 export interface BucketReport {

@@ -1,9 +1,11 @@
 /**
- * What a server-side assignor (KIP-848) is: a pure function from subscriptions, topics and the last target assignment to the
- * next one. It decides who shall have a partition; when its present owner has let go of it is the reconciler's business.
+ * What a server-side assignor (KIP-848) is: a pure function from subscriptions, topics and the last target
+ * assignment to the next one. It decides which member should own a partition. The reconciler decides when the
+ * current owner has revoked it.
  *
  * Invariants of every assignor (faults.md G2):
- * - Each partition of each topic that anybody subscribes to is given once, to a member that subscribes to the topic.
+ * - Each partition of each topic with a subscriber is assigned once, to a member that subscribes to the
+ *   topic.
  * - The result depends on the input alone, not on the order of members in it.
  */
 import { assignByRange } from './range.ts'
@@ -23,7 +25,7 @@ export interface AssignorMember {
 
 export interface AssignorInput {
   readonly members: readonly AssignorMember[]
-  /** Number of partitions of each topic that anybody subscribes to, by id. */
+  /** The partition count of each subscribed topic, by topic ID. */
   readonly partitionCounts: ReadonlyMap<string, number>
 }
 

@@ -1,7 +1,8 @@
 /**
- * The `range` assignor: each topic is cut into contiguous ranges, one for each subscriber in order. Topics with as many
- * partitions and the same subscribers are cut alike, so that partition 5 of one and of the other are with the same member
- * (co-partitioning, for joins). The price: a member that joins or leaves shifts the ranges of those after it.
+ * The `range` assignor: each topic is divided into contiguous ranges, one for each subscriber in order.
+ * Topics with as many partitions and the same subscribers are divided alike, so that partition 5 of one and
+ * of the other are with the same member (co-partitioning, for joins). The price: a member that joins or
+ * leaves shifts the ranges of those after it.
  *
  * Members are put in order by instance id, else member id, so that a static member that restarts keeps its ranges.
  */

@@ -1,8 +1,9 @@
 /**
  * The `uniform` assignor: as even as can be, moving as little as can be.
  *
- * Members that all subscribe to the same topics get shares that differ by one at most, and the number of partitions that
- * move is the least possible: whoever has more than its share gives the surplus, nobody else gives anything.
+ * Members that all subscribe to the same topics get shares that differ by one at most, and the number of
+ * partitions that move is the least possible: only members with more than their share lose partitions, and
+ * only the surplus.
  *
  * With differing subscriptions every partition stays where it is if it may, new ones go to the least loaded subscriber, and
  * then partitions move from a member to another one with at least two fewer until none such is left. Each move makes the sum
@@ -53,7 +54,10 @@ class Plan {
     this.isHomogeneous = this.#subscribers.every(({ length }) => length === members.length)
   }
 
-  /** Everybody keeps what is still there and subscribed to; of two who claim a partition, the first. */
+  /**
+   * Lets each member keep the partitions that still exist and that it subscribes to. If two members claim a
+   * partition, the first keeps it.
+   */
   keepCurrent(): void {
     const mayKeep = this.#subscribers.map((subscribers) => new Set(subscribers))
     for (const [member, current] of this.#current.entries()) {
@@ -75,7 +79,8 @@ class Plan {
     const partitionCount = this.#owners.reduce((sum, { length }) => sum + length, 0)
     const share = Math.floor(partitionCount / memberCount)
     const shares = new Int32Array(memberCount).fill(share)
-    // Whoever already has more than the lesser share gets the greater one first: it moves one partition less.
+    // Members that already exceed the smaller share get the larger share first, which moves one partition
+    // fewer.
     let extraCount = partitionCount % memberCount
     for (const hasMore of [true, false]) {
       for (let member = 0; member < memberCount && extraCount > 0; member++) {

@@ -1,4 +1,4 @@
-/** Answers of the classic group protocol in the shapes of their messages. */
+/** Builds the responses of the classic group protocol. */
 import { errorCode } from '../../../../protocol/errors.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { HeartbeatResponse } from '../../../../protocol/messages/heartbeat.ts'
@@ -9,7 +9,7 @@ import { NOTHING_ASSIGNED } from './classic-member.ts'
 import type { ClassicMember } from './classic-member.ts'
 import type { ReadonlyMemberTable } from './member-table.ts'
 
-/** What tells a generation that there is none. */
+/** The generation ID that means "no generation". */
 export const NO_GENERATION = -1
 /** First version of LeaveGroup in which several may leave at once (KIP-345). */
 export const LEAVE_MANY_VERSION = 3
@@ -49,7 +49,7 @@ export function leaveAnswer(error: ErrorName, members: LeaveGroupResponse['membe
   return { throttleTimeMs: 0, errorCode: errorCode(error), members }
 }
 
-/** What a group says of its generation. */
+/** The fields of a group that describe its generation. */
 export interface GenerationView {
   readonly generation: number
   readonly protocolType: string
@@ -57,7 +57,10 @@ export interface GenerationView {
   readonly members: ReadonlyMemberTable
 }
 
-/** Tells a member of the present generation; the leader of all members too, so that it can assign. */
+/**
+ * The JoinGroup response for the current generation. The leader's response also lists all members, so that it
+ * can compute the assignment.
+ */
 export function generationAnswer(group: GenerationView, member: ClassicMember): JoinGroupResponse {
   const { members, protocolName } = group
   const everyMember = () =>
@@ -79,7 +82,7 @@ export function generationAnswer(group: GenerationView, member: ClassicMember): 
   }
 }
 
-/** Tells a member what it was assigned in the present generation. */
+/** The SyncGroup response with a member's assignment in the current generation. */
 export function assignmentAnswer(group: GenerationView, member: ClassicMember): SyncGroupResponse {
   return {
     throttleTimeMs: 0,
@@ -90,7 +93,10 @@ export function assignmentAnswer(group: GenerationView, member: ClassicMember): 
   }
 }
 
-/** Whether a request that says what it takes the group for is wrong. Old versions do not say. */
+/**
+ * Whether a value in a request contradicts the group's. Old request versions omit the value, which is then
+ * null.
+ */
 export function isOther(said: string | null, actual: string | null): boolean {
   return said !== null && said !== actual
 }

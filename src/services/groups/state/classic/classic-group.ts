@@ -3,13 +3,15 @@
  * means in each state. JoinGroup is in join-handler.ts. Both only read the state; group-lifecycle.ts owns and changes it.
  *
  * Invariants:
- * - Who is not in the group, speaks for an instance that another process has taken over, or names another generation is
- *   refused (docs/development/faults.md G3). Members are known by the id they were given, never by client id or address.
- * - Every request is answered, by the end of its round at the latest.
- * - An assignment is told only in the generation it was made for, and only when it is committed; in between a sync gets
- *   REBALANCE_IN_PROGRESS, never an empty assignment.
- * - What tells of state is told when all that was written before is committed; what merely refuses is told at once.
- * - Asking again is harmless: a member whose answer was lost gets the same generation and the same assignment.
+ * - A request is rejected if its sender is not a member, uses an instance ID that another process has taken
+ *   over, or names another generation (docs/development/faults.md G3). Members are known by the id they were
+ *   given, never by client id or address.
+ * - Every request gets a response, by the end of its round at the latest.
+ * - An assignment is sent only in the generation it was made for, and only when it is committed; in between a
+ *   sync gets REBALANCE_IN_PROGRESS, never an empty assignment.
+ * - A response that reveals state is sent when all earlier writes are committed. A plain rejection is sent at
+ *   once.
+ * - A retry is harmless: a member whose response was lost gets the same generation and the same assignment.
  *
  * Methods decide in the turn of the call. None throws, and none rejects.
  *
@@ -43,7 +45,7 @@ import type { ClassicClient } from './join-handler.ts'
 import { leaveReasons } from './join-request.ts'
 import { TopicsOfMembers } from './subscribed-topics.ts'
 
-/** What DescribeGroups says of a group; the shard adds what the request asked for. */
+/** A group as DescribeGroups describes it. The shard adds the authorized operations, if requested. */
 export type ClassicDescription = Omit<DescribeGroupsResponse['groups'][number], 'authorizedOperations'>
 
 export class ClassicGroup implements Group {
@@ -102,7 +104,7 @@ export class ClassicGroup implements Group {
     this.#life.addPending(memberId, timeoutMs)
   }
 
-  /** Applies a record of this group; the last one says all. Null: it is no longer in the log. */
+  /** Applies a record of this group. Each record holds the group's whole state. Null is a tombstone. */
   replay(value: CoordinatorRecordOf<'GroupMetadata'>['value']): void {
     this.#life.replay(value)
   }
@@ -126,12 +128,12 @@ export class ClassicGroup implements Group {
 
   // Requests
 
-  /** JoinGroup: answered when the next generation begins, unless there is something else to say. */
+  /** Handles JoinGroup. The response usually waits until the next generation begins. */
   join(request: JoinGroupRequest, client: ClassicClient): Promise<JoinGroupResponse> {
     return this.#joins.join(request, client)
   }
 
-  /** SyncGroup: answered with the assignment once the leader has said it and it is committed. */
+  /** Handles SyncGroup. The response has the assignment, once the leader has supplied it and it is committed. */
   sync(request: SyncGroupRequest, apiVersion: number): Promise<SyncGroupResponse> {
     const refuse = (error: ErrorName) => Promise.resolve(syncFault(error))
     const life = this.#life
@@ -209,7 +211,7 @@ export class ClassicGroup implements Group {
     return whenCommitted(this.#context, answer, (error) => leaveAnswer(error, []))
   }
 
-  /** As it is now; to be told after what was written so far is committed. */
+  /** Describes the group's current state. The caller must send it only after all writes so far are committed. */
   describe(): ClassicDescription {
     const { state, members, protocolType, protocolName } = this.#life
     const isStable = state === 'Stable'
@@ -248,7 +250,7 @@ export class ClassicGroup implements Group {
       if (typeof found === 'string') return found
       if (generation !== life.generation) return 'ILLEGAL_GENERATION'
     } else if (!isTransactional) return 'UNKNOWN_MEMBER_ID' // Old versions of TxnOffsetCommit cannot name a member.
-    // Told a generation, and not yet what it has in it: it cannot have read anything.
+    // The member has its generation but not yet its assignment, so it cannot have read anything.
     return life.state === 'CompletingRebalance' && !isTransactional ? 'REBALANCE_IN_PROGRESS' : null
   }
 

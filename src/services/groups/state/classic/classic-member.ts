@@ -1,11 +1,9 @@
-/**
- * A member of a classic group: what it said when it joined, what it was assigned, and the answers it waits for.
- */
+/** A member of a classic group: the data from its JoinGroup, its assignment, and its waiting requests. */
 import { isSameBytes } from '../../../../bytes/is-same-bytes.ts'
 import type { JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
 import type { SyncGroupResponse } from '../../../../protocol/messages/sync-group.ts'
 
-/** A request that waits for its answer, and the version its answer must be in. Answered once, on every path. */
+/** A waiting request, and the API version of its response. It is completed exactly once, on every path. */
 export interface Waiter<Response> {
   readonly apiVersion: number
   readonly answer: (response: Response) => void
@@ -13,7 +11,7 @@ export interface Waiter<Response> {
 
 export const NOTHING_ASSIGNED = new Uint8Array(0)
 
-/** What a join says of a member. */
+/** The data that a JoinGroup request supplies about a member. */
 export interface MemberClaim {
   readonly clientId: string
   readonly clientHost: string
@@ -29,11 +27,14 @@ export class ClassicMember {
   /** Of a static member (KIP-345), else null. */
   readonly instanceId: string | null
   claim: MemberClaim
-  /** In the generation of the group; empty before the leader has said it. */
+  /** The member's assignment in the current generation. Empty until the leader has supplied it. */
   assignment: Uint8Array = NOTHING_ASSIGNED
   /** What DescribeGroups shows in CompletingRebalance, as in Kafka. Never sent to the member. */
   previousAssignment: Uint8Array = NOTHING_ASSIGNED
-  /** No join of it has been answered, so it may not know its id and cannot send heartbeats. */
+  /**
+   * True until the member gets its first JoinGroup response. Until then it may not know its ID, and cannot
+   * send heartbeats.
+   */
   isNew = true
   join: Waiter<JoinGroupResponse> | null = null
   sync: Waiter<SyncGroupResponse> | null = null
@@ -44,7 +45,7 @@ export class ClassicMember {
     this.claim = claim
   }
 
-  /** Whether it waits for an answer, which shows that it is alive as far as we can tell. */
+  /** Whether the member has a waiting request, which counts as evidence that it is alive. */
   get isWaiting(): boolean {
     return this.join !== null || this.sync !== null
   }
@@ -65,9 +66,9 @@ export interface ClassicPresent {
       Pick<ClassicMember, 'id' | 'instanceId' | 'claim' | 'assignment' | 'previousAssignment' | 'isNew'>
     >
   >
-  /** The last one that members were told of. */
+  /** The last generation that was sent to members. */
   readonly generation: number
-  /** The last number that was taken for a generation, told or not. */
+  /** The last generation number that was allocated, whether or not it was sent to members. */
   readonly numberTaken: number
   readonly protocolType: string
   readonly protocolName: string | null

@@ -26,7 +26,7 @@ const GENERATION_VERSION = 2
 const RACK_VERSION = 3
 /** Assignments have the same layout in every version up to this one. */
 const ASSIGNMENT_VERSION_MAX = 3
-/** What a subscription that does not say of which generation its partitions are is taken to say. */
+/** The generation assumed for a subscription that does not specify the generation of its owned partitions. */
 const NO_GENERATION = -1
 const GENERATION_BYTES = 4
 const NULL_LENGTH = -1
@@ -43,9 +43,12 @@ export interface NamedPartitions {
 
 export interface ConsumerSubscription {
   readonly topics: readonly string[]
-  /** What the member has when it joins and will not give up by itself: nothing with an eager assignor. */
+  /**
+   * The partitions that the member still owns when it joins, and will not revoke by itself. Empty with an
+   * eager assignor.
+   */
   readonly owned: readonly NamedPartitions[]
-  /** Of the generation in which it got them; -1 when it does not say. */
+  /** The generation in which the member got those partitions, or -1 if the subscription omits it. */
   readonly generation: number
   readonly rackId: string | null
 }

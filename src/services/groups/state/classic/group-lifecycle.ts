@@ -1,29 +1,36 @@
 /**
- * The life of a classic group from generation to generation: its state, the rounds in which members join and are assigned,
- * what is written of them, and the time-outs. What a request means in which state is classic-group.ts's.
+ * The lifecycle of a classic group from generation to generation: its state, the rounds in which members join
+ * and get assignments, the records that are written, and the timeouts. classic-group.ts defines what each
+ * request means in each state.
  *
  *                 join                    all joined, or time is up;           the leader's assignment
  *                                         the new generation is committed      is committed
  *      Empty ───────────► PreparingRebalance ───────────► CompletingRebalance ───────────► Stable
  *        ▲                   │          ▲                        │                            │
  *        └───────────────────┘          └────────────────────────┴────────────────────────────┘
- *          nobody is left                 a member joins, leaves, dies, or wants something else
+ *          no member is left              a member joins, leaves, dies, or wants something else
  *
- * Two things are written of a generation: that it begins, before any join is answered, and what its members are assigned,
- * before any sync is. The first record has no leader. Kafka does not write it, so that after a fail-over there the next
- * generation has a number that some members have been told already, for another set of members; here numbers never go back
- * or mean two things (docs/development/faults.md G1, G3). A coordinator that loads such a record asks everybody to join again.
+ * Each generation writes two records. The first marks its start, before any JoinGroup response. The second
+ * has the assignments, before any SyncGroup response. The first record has no leader, and Kafka does not
+ * write it. After a failover, Kafka can therefore reuse a generation number that some members have already
+ * received for another set of members. Here, generation numbers never decrease and are never reused
+ * (docs/development/faults.md G1, G3). A coordinator that loads a record without a leader makes all members
+ * rejoin.
  *
  * Invariants:
  * - Only the methods of this class change the group. Callers get read-only views.
- * - A generation, an assignment and an emptied group are told only when they are committed in this leader epoch.
- * - `state` is PreparingRebalance while `#begin` writes; whoever joins, changes or goes meanwhile makes it begin once more.
- * - A member that waits (join or sync) is answered when its round ends, whichever way, when it goes, and by `close`.
- * - Only members that were told the generation owe a sync; who owes one past the rebalance time-out is removed.
+ * - A generation, an assignment and an emptied group are revealed only when they are committed in this leader
+ *   epoch.
+ * - `state` is PreparingRebalance while `#begin` writes; a member that joins, changes or leaves meanwhile
+ *   makes it start again.
+ * - A member that waits (join or sync) gets a response when its round ends in any way, when it is removed,
+ *   and on `close`.
+ * - Only members that have received the generation must send SyncGroup. One that has not done so within the
+ *   rebalance timeout is removed.
  * - Members wait for the join of others only while `#joinTimer` or a write is there to end it.
  *
- * Soft state only, but for `record`, which is the fold of the log: the last record says all. The live state is built from it
- * by `load`, and written from then on.
+ * Soft state only, but for `record`, which is the fold of the log: the last record holds the whole state. The
+ * live state is built from it by `load`, and written from then on.
  *
  * @see KIP-62 (session and rebalance time-outs), KIP-134 (initial delay), KIP-345 (static members), KIP-814.
  */
@@ -53,18 +60,25 @@ export type ClassicState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance
  */
 export const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
-/** Shortest round, in ms: a member may ask for none, and a round that nobody can end in time would be begun for ever. */
+/**
+ * The minimum duration of a round, in ms. A member may request a timeout of 0, and a round that no member can
+ * complete in time would restart forever.
+ */
 const ROUND_MS_MIN = 1_000
 
 /** Longest wait for more members after a generation that was out of date when written, in ms. */
 const BEGIN_DELAY_MS_MAX = 1_000
 
-/** Generations are int32; after the last one it begins anew, once in the two thousand million rebalances of a group. */
+/**
+ * The largest generation, an int32. The number then wraps around, once in two thousand million rebalances of
+ * a group.
+ */
 const GENERATION_MAX = 2 ** 31 - 1
 
 /**
- * Ids given out and not used yet, of one group. The oldest goes when there are more: its client will be told that the id is
- * unknown, and asks for another one. Ids are used at once by clients that mean it.
+ * The most member IDs of one group that were issued and are not used yet. Beyond that the oldest is dropped:
+ * its client gets an error for an unknown ID, and requests another. Well-behaved clients use their ID at
+ * once.
  */
 export const PENDING_MEMBERS_MAX = 10_000
 
@@ -79,15 +93,15 @@ export class GroupLifecycle {
   /** The last record of the group in the log, or on its way into it; null when there is none. */
   #record: GroupRecordValue | null = null
   #state: ClassicState = 'Empty'
-  /** Wall clock, ms; null when nobody wrote down when the group came into this state. */
+  /** When the group entered its state, in wall-clock ms. Null if the record did not store that time. */
   #stateSinceMs: number | null = null
-  /** The last one that members were told of; 0 before the first. */
+  /** The last generation that was sent to members; 0 before the first. */
   #generation = 0
   /** Empty until the first member comes. */
   #protocolType = ''
   /** Of the generation; null before the first and without members. */
   #protocolName: string | null = null
-  /** What those who come after `close` are told. */
+  /** The error for requests that arrive after `close`. */
   #closedWith: ErrorName = 'COORDINATOR_NOT_AVAILABLE'
 
   /** Counts what changes the members or what they want, which makes a generation that is being written out of date. */
@@ -95,7 +109,7 @@ export class GroupLifecycle {
 
   readonly #context: GroupContext
   readonly #sessions: MemberSessions
-  /** The last number taken for a generation, told or not. */
+  /** The last generation number that was allocated, whether or not it was sent to members. */
   #numberTaken = 0
   /** The next generation is being written, or is about to be again. */
   #isBeginning = false
@@ -105,7 +119,7 @@ export class GroupLifecycle {
   readonly #joinTimer: RoundTimer
   /** Of the first round after Empty. */
   readonly #initialDelay: InitialDelay
-  /** Who was told the generation and has not asked for its assignment. */
+  /** The members that have received the generation and have not sent SyncGroup yet. */
   readonly #owingSync = new Set<string>()
   readonly #syncTimer: RoundTimer
   #isAssigning = false
@@ -200,7 +214,10 @@ export class GroupLifecycle {
     }
   }
 
-  /** Ends everything; all who wait are answered. Nothing is called afterwards, but writes may still come back. */
+  /**
+   * Closes the group and fails all waiting requests. No method is called afterwards, but pending writes may
+   * still complete.
+   */
   close(error: ErrorName): void {
     if (this.#state === 'Dead') return
     this.#enter('Dead')
@@ -251,14 +268,20 @@ export class GroupLifecycle {
     this.#members.update(member, claim)
   }
 
-  /** Lets a member, whose claim may have changed, wait for the next generation; begins a round if none is under way. */
+  /**
+   * Makes a member, whose claim may have changed, wait for the next generation. Starts a round if none is in
+   * progress.
+   */
   awaitNext(member: ClassicMember, waiter: Waiter<JoinGroupResponse>, reason: string): void {
     this.#changeCount++
     this.replaceJoin(member, waiter)
     this.rebalance(reason)
   }
 
-  /** Makes the join wait in place of an earlier one, whose sender has given up: an answer to it would only be late. */
+  /**
+   * Replaces the member's waiting JoinGroup with a new one. The client has abandoned the earlier request, so
+   * a response to it would come too late.
+   */
   replaceJoin(member: ClassicMember, waiter: Waiter<JoinGroupResponse>): void {
     const { isNew } = member
     this.#sessions.failJoin(member, 'REBALANCE_IN_PROGRESS')
@@ -267,7 +290,10 @@ export class GroupLifecycle {
     if (isNew) this.#sessions.startFor(member.id, NEW_MEMBER_JOIN_TIMEOUT_MS)
   }
 
-  /** Gives the place of a static member to another process; the one that had it is told so, if it waits (KIP-345). */
+  /**
+   * Transfers a static member's place to another process. A waiting request of the previous process is fenced
+   * (KIP-345).
+   */
   takeOver(member: ClassicMember, newId: string): void {
     const oldId = member.id
     this.#sessions.failJoin(member, 'FENCED_INSTANCE_ID')
@@ -280,7 +306,7 @@ export class GroupLifecycle {
     if (this.#owingSync.delete(oldId)) this.#owingSync.add(newId)
   }
 
-  /** Answers with `answer` when it is written that a stable group has the member under another id. */
+  /** Responds with `answer` once the stable group's record with the member's new ID is written. */
   answerTakeOver(member: ClassicMember, waiter: Waiter<JoinGroupResponse>, answer: JoinGroupResponse): void {
     this.replaceJoin(member, waiter)
     this.#takeOvers.add(member, answer)
@@ -300,7 +326,7 @@ export class GroupLifecycle {
     this.rebalance(`member ${first.id}${others} left: ${reasonOf(first)}`)
   }
 
-  /** Begins a round; if one is under way, looks whether it is complete. */
+  /** Starts a round. If one is in progress, checks whether it is complete. */
   rebalance(reason: string): void {
     switch (this.#state) {
       case 'Empty':
@@ -316,18 +342,18 @@ export class GroupLifecycle {
     }
   }
 
-  /** Starts the session of a member anew: it was heard of. */
+  /** Restarts a member's session timeout, after a request from that member. */
   touch(member: ClassicMember): void {
-    // A newcomer has no session before its join is answered, and must not cut its own time short.
+    // A new member has no session until its JoinGroup completes, and must not shorten its own join timeout.
     if (!member.isNew) this.#sessions.start(member)
   }
 
-  /** Notes that a member asked for its assignment. */
+  /** Records that a member has sent SyncGroup. */
   settleSync(member: ClassicMember): void {
     if (this.#owingSync.delete(member.id) && this.#owingSync.size === 0) this.#stopSyncRound()
   }
 
-  /** In CompletingRebalance: lets the sync wait for the assignment; the leader's says it. */
+  /** In CompletingRebalance: makes a SyncGroup wait for the assignment, which the leader's SyncGroup supplies. */
   awaitAssignment(
     member: ClassicMember,
     waiter: NonNullable<ClassicMember['sync']>,
@@ -421,7 +447,8 @@ export class GroupLifecycle {
     this.#generation = this.#takeNumber()
     this.#protocolName = null
     this.#enter('Empty')
-    // If it fails, nobody waits for it: members that the log still has go when their sessions end after a fail-over.
+    // No request waits for this write. If it fails, the members that remain in the log expire after a
+    // failover.
     const assigned = () => NOTHING_ASSIGNED
     this.#write(
       { generation: this.#generation, protocolName: null, leaderId: null, assigned },
@@ -448,9 +475,10 @@ export class GroupLifecycle {
   }
 
   /**
-   * Somebody came, changed or went while the generation was written, so it was of the past before it was told. Each miss of a
-   * round waits twice as long for more of them before it writes again: a storm of joins costs as many records as its
-   * length has binary digits, not one for each join (CG-10), and takes at most twice its time.
+   * Retries the start of a generation after a delay. A member joined, changed or left while the generation
+   * was being written, so it was obsolete before it was announced. The delay doubles with each such miss in a
+   * round. A burst of joins thus costs a logarithmic number of records, not one per join (CG-10), and takes
+   * at most twice its own duration.
    */
   #beginLater(): void {
     this.#isBeginning = true
@@ -489,7 +517,10 @@ export class GroupLifecycle {
 
   // Assigning
 
-  /** Writes what the leader assigned, then answers the syncs. Members it left out get nothing; names it invented are ignored. */
+  /**
+   * Writes what the leader assigned, then completes the SyncGroup requests. Members it left out get nothing;
+   * names it invented are ignored.
+   */
   #assign(said: SyncGroupRequest['assignments']): void {
     const { generation, protocolName } = this
     const members = this.#members
@@ -519,7 +550,7 @@ export class GroupLifecycle {
     })
   }
 
-  /** Those who were told the generation and never asked what they have are taken for dead. */
+  /** Removes the members that received the generation and never sent SyncGroup. They are presumed dead. */
   #expireSyncs(): void {
     const late = Array.from(this.#owingSync, (id) => this.#members.find(id)).filter(
       (member) => member !== undefined,
@@ -532,7 +563,7 @@ export class GroupLifecycle {
     this.#owingSync.clear()
   }
 
-  // Members and their answers
+  // Members and their responses
 
   /** The deadline of a member or of a pending id has come. */
   #expire(memberId: string): void {
@@ -548,7 +579,8 @@ export class GroupLifecycle {
     }
     const member = this.#members.find(memberId)
     if (member === undefined) return
-    // Who waits is silent because of us. Its session starts anew with the answer; a newcomer's join has had its time.
+    // A waiting member cannot send heartbeats, so it does not expire; its session restarts with the response.
+    // A new member does expire, because its join has timed out.
     if (member.isWaiting && !member.isNew) return
     this.#context.logger.info('Removing a member whose session expired', {
       event: 'group.session_expired',
@@ -558,7 +590,7 @@ export class GroupLifecycle {
     this.remove(member, 'its session expired')
   }
 
-  /** Takes a member out. What it waits for is answered in a way that lets it join as a new one, should it be alive. */
+  /** Removes a member. Its waiting requests get an error that lets it join as a new member, if it is alive. */
   #drop(member: ClassicMember, reason: string): void {
     this.#context.logger.info('Member left the group', {
       event: 'group.member_left',
@@ -588,7 +620,7 @@ export class GroupLifecycle {
     return this.#numberTaken
   }
 
-  /** Writes the group as it is, but for what `change` says; `done` is as in group-writer.ts. */
+  /** Writes the group's current state with `change` applied. `done` is as in group-writer.ts. */
   #write(change: RecordChange, done: (error: ErrorName | null) => void): void {
     const { protocolType } = this
     const members = this.#members

@@ -1,8 +1,9 @@
 /**
- * A classic group as the one record that says all of it, and its members back from there.
+ * Converts a classic group to the single record that holds its whole state, and restores its members from
+ * that record.
  *
- * A member is stored with its metadata for the protocol of the generation alone: it is the one it must go on supporting, and
- * what else it offers it says again when it rejoins.
+ * A member is stored with its metadata for the protocol of the generation alone: the member must keep
+ * supporting that protocol, and lists its other protocols again when it rejoins.
  *
  * `leader` is null in two records: of a group without members, and of a generation that has begun and is not assigned, in
  * which no member has an assignment (group-lifecycle.ts).

@@ -1,4 +1,4 @@
-/** Writes a classic group into the log of its shard, and says what became of it. */
+/** Writes a classic group to the log of its shard, and reports the outcome. */
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import { CoordinatorFailure } from '../../../../coordinator/shard-context.ts'
 import type { GroupContext } from '../group-context.ts'
@@ -8,9 +8,9 @@ import type { GroupSnapshot } from './group-record.ts'
 /**
  * Writes the group as it is in this turn.
  *
- * @param done - Called once, never within this call: with null when the record is committed, or with what to tell those who
- *   wait for it, when that will not be known. The group may be closed before, even within this call, since a write finds out
- *   who leads.
+ * @param done - Called once, never within this call: with null when the record is committed, or with the
+ *   error for the waiting requests if the commit cannot be confirmed. The group may be closed before, even
+ *   within this call, since a write finds out who leads.
  */
 export function writeGroup(
   context: GroupContext,

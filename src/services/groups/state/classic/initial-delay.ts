@@ -35,7 +35,7 @@ export class InitialDelay {
     })
   }
 
-  /** Somebody came: one more delay is worth it. */
+  /** Records that a new member has joined, which justifies one more delay. */
   noteNewcomer(): void {
     this.#hasNewcomer = true
   }

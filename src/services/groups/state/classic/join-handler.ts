@@ -100,9 +100,10 @@ export class JoinHandler {
   }
 
   /**
-   * Whether the group may have this member, beside those that keep their place whatever happens: in a round those that have
-   * joined it, else all members. So the last ones to rejoin go when the limit was lowered. Ids that were given out count
-   * against newcomers, or a limit could be passed by asking for many at once.
+   * Whether the group's size limit admits this member. During a round, only the members that have rejoined
+   * count against the limit; otherwise all members do. So if the limit was lowered, the last members to
+   * rejoin are removed. Issued member IDs count against new members, or a client could exceed the limit by
+   * requesting many IDs at once.
    */
   #hasRoom(known: ReadonlyMember | null, memberId: string): boolean {
     const { state, members, pendingIds } = this.#life
@@ -124,7 +125,10 @@ export class JoinHandler {
     return newMemberId(prefix, this.#context.random)
   }
 
-  /** A member that has its id joins again: for the round, because it wants something else, or since it missed the answer. */
+  /**
+   * Handles the JoinGroup of a known member. It rejoins for the current round, because its protocols changed,
+   * or because it lost the response.
+   */
   #rejoin(
     member: ReadonlyMember,
     claim: MemberClaim,
@@ -133,7 +137,7 @@ export class JoinHandler {
   ): Promise<JoinGroupResponse> {
     const life = this.#life
     const isSame = hasSameProtocols(member.claim, claim)
-    // A leader that joins again while all is stable wants to assign anew: topics have changed, for one.
+    // A leader that rejoins a stable group wants a new assignment, for example because topics have changed.
     const wantsNothing =
       isSame &&
       member.join === null &&
@@ -154,9 +158,9 @@ export class JoinHandler {
   }
 
   /**
-   * A static member comes back without its id (KIP-345). A stable group goes on if nothing changes for the others; the process
-   * then gets the assignment that its place has. Otherwise, and always when the leader may be at work on an assignment for the
-   * old id, all join again.
+   * Handles a static member that returns without its member ID (KIP-345). A stable group stays stable if
+   * nothing changes for the other members, and the new process gets the instance's assignment. Otherwise all
+   * members rejoin. They also rejoin if the leader may be computing an assignment for the old ID.
    */
   #takeOver(
     member: ReadonlyMember,
@@ -190,7 +194,8 @@ export class JoinHandler {
       }
       const answer = generationAnswer(life, member)
       const canSkip = apiVersion >= SKIP_ASSIGNMENT_VERSION && id === members.leaderId
-      // An old client that leads is told the leader's former id, or it would assign for a generation that is assigned.
+      // A leader with an old client version gets its former ID as the leader ID. Otherwise it would compute
+      // an assignment for a generation that already has one.
       life.answerTakeOver(
         member,
         waiter,

@@ -1,5 +1,5 @@
 /**
- * What a JoinGroup request asks for, checked before anything is kept of it, and copied out of its frame.
+ * Validates a JoinGroup request before any of it is stored, and copies its data out of the frame.
  *
  * Kafka bounds session time-outs alone. The other bounds keep what one member can make the coordinator hold, and write into
  * one record, to what clients need.
@@ -48,7 +48,7 @@ export function findJoinFault(request: JoinGroupRequest, config: GroupConfig): E
   return isTooLarge ? 'INVALID_REQUEST' : null
 }
 
-/** What the request says of its sender. A protocol that is named twice counts once, as it was named first. */
+/** The member's data from the request. If a protocol is listed twice, the first entry counts. */
 export function claimOf(
   request: JoinGroupRequest,
   client: { readonly clientId: string; readonly clientHost: string },

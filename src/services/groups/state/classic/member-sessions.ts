@@ -1,8 +1,9 @@
 /**
- * Sessions of the members of a classic group, and the answers that begin them anew: a member whose request waits is silent
- * because of us, so its session starts when it is answered, whatever the answer.
+ * The sessions of a classic group's members, and the responses that restart them. A member cannot send
+ * heartbeats while its request waits, so its session restarts with any response to that request.
  *
- * Invariant: only here is a waiter taken from a member, and it is answered in the same call.
+ * Invariant: only this class takes a waiting request from a member, and it completes the request in the same
+ * call.
  */
 import type { Clock } from '../../../../env/index.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
@@ -23,7 +24,7 @@ export class MemberSessions {
     this.#deadlines = new DeadlineQueue(clock, onEnd)
   }
 
-  /** Starts the session of a member, or starts it anew. */
+  /** Starts or restarts the session of a member. */
   start(member: ClassicMember): void {
     this.#deadlines.set(member.id, member.claim.sessionTimeoutMs)
   }
@@ -41,7 +42,7 @@ export class MemberSessions {
     this.#deadlines.clear()
   }
 
-  /** Answers the join that waits, if one does. From here on the member can know its id. */
+  /** Completes the member's waiting JoinGroup, if there is one. From then on, the member may know its ID. */
   answerJoin(member: ClassicMember, response: JoinGroupResponse): void {
     const waiter = this.#members.takeJoin(member)
     if (waiter === null) return
@@ -54,7 +55,7 @@ export class MemberSessions {
     if (member.join !== null) this.answerJoin(member, joinFault(error, member.id, member.join.apiVersion))
   }
 
-  /** Answers the sync that waits, if one does. */
+  /** Completes the member's waiting SyncGroup, if there is one. */
   answerSync(member: ClassicMember, response: SyncGroupResponse): void {
     const waiter = member.sync
     if (waiter === null) return

@@ -8,7 +8,7 @@
  * - `#idByInstance` has exactly the static members.
  * - `leaderId` names a member, or is null.
  *
- * A member's join waiter must be taken before it is removed, so that no request is left without an answer.
+ * A member's join waiter must be taken before it is removed, so that no request is left without a response.
  */
 import { assert } from '../../../../base/assert.ts'
 import type { JoinGroupResponse } from '../../../../protocol/messages/join-group.ts'
@@ -135,7 +135,7 @@ export class MemberTable implements ReadonlyMemberTable {
     this.#awaitingJoinCount++
   }
 
-  /** The join that waits, which the caller answers now; null if there is none. */
+  /** Takes the member's waiting JoinGroup, which the caller must complete now. Null if there is none. */
   takeJoin(member: ClassicMember): Waiter<JoinGroupResponse> | null {
     const waiter = member.join
     if (waiter === null) return null
@@ -177,7 +177,7 @@ export class MemberTable implements ReadonlyMemberTable {
   /**
    * Leaves the leader in place if it has joined, else makes the first one who has joined the leader.
    *
-   * @returns False when nobody has joined.
+   * @returns False if no member has joined.
    */
   electLeader(): boolean {
     const leader = this.leaderId === null ? undefined : this.#members.get(this.leaderId)

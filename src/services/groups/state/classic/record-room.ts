@@ -1,6 +1,7 @@
 /**
- * What fits the one record of a classic group, which is bounded by the largest batch that the log takes: known before members are
- * let in, or an assignment is begun, so that a group that is full is told so, and none finds that it cannot be written.
+ * Checks what fits in the single record of a classic group, whose limit is the largest batch that the log
+ * accepts. The check runs before a member is admitted or an assignment is accepted. A full group thus returns
+ * an error, instead of finding later that it cannot be written.
  *
  * Invariant: members that are let in fill half of it at most, so that the other half is there for what they are assigned.
  */
@@ -31,7 +32,7 @@ export class RecordRoom {
       batchBytesMax - GROUP_BYTES - NAMES_BYTES_MAX - utf8Size(groupId) - utf8Size(protocolType)
   }
 
-  /** Whether the group can have a member, known or new, with what it says of itself now. */
+  /** Whether the record has space for a known or new member with the data of its current request. */
   fits(
     known: ClassicMember | null,
     { groupInstanceId: instanceId, memberId }: Pick<JoinGroupRequest, 'groupInstanceId' | 'memberId'>,
@@ -40,11 +41,14 @@ export class RecordRoom {
     const id = memberId === '' ? `${instanceId ?? claim.clientId}${ID_SUFFIX}` : memberId
     const added = recordBytesOf({ id, instanceId: instanceId ?? known?.instanceId ?? null }, claim)
     const freed = known === null ? 0 : recordBytesOf(known, known.claim)
-    // Who is there and asks for no more stays, should the bound have been lowered.
+    // An existing member that needs no more space stays, even if the limit was lowered.
     return added <= freed || this.#members.recordBytes + added - freed <= this.#bytesMax * MEMBERS_SHARE
   }
 
-  /** Whether there is room for what the leader assigns. What is meant for nobody who is there counts as nothing. */
+  /**
+   * Whether the record has space for the leader's assignments. Assignments for unknown members are not
+   * counted.
+   */
   canHold(assignments: SyncGroupRequest['assignments']): boolean {
     const bytes = new Map<string, number>()
     for (const { memberId, assignment } of assignments) {

@@ -1,4 +1,4 @@
-/** One delayed task at a time: starting it anew takes the place of the one before. */
+/** A timer for one delayed task at a time. Starting it again replaces the previous task. */
 import type { Cancel, Clock } from '../../../../env/index.ts'
 
 export class RoundTimer {

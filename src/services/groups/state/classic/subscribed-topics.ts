@@ -31,7 +31,10 @@ export function readSubscribedTopics(metadata: Uint8Array): ReadonlySet<string> 
   }
 }
 
-/** Whether two members want the same topics; as far as that cannot be told, whether they say the same. */
+/**
+ * Whether two members subscribe to the same topics. If the metadata cannot be parsed, whether its bytes are
+ * equal.
+ */
 export function isSameSubscription(protocolType: string, a: Uint8Array, b: Uint8Array): boolean {
   const topicsA = protocolType === 'consumer' ? readSubscribedTopics(a) : null
   const topicsB = protocolType === 'consumer' ? readSubscribedTopics(b) : null
@@ -51,7 +54,7 @@ interface Subscribers {
 /** Looks topics up in the subscriptions of all members, which are read again when one of them has changed. */
 export class TopicsOfMembers {
   #changeCount = -1
-  /** Null if some member does not say. */
+  /** Null if the subscription of some member is unknown. */
   #topics: ReadonlySet<string> | null = null
 
   /** Whether a member reads the topic, whichever protocol wins, or may, since that is not known. */

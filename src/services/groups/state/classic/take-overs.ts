@@ -1,6 +1,6 @@
 /**
- * Static members of a stable group that came back as another process (KIP-345): their new id is written before they are
- * answered, and the group goes on.
+ * Static members of a stable group that came back as another process (KIP-345): their new ID is written
+ * before they get a response, and the group does not rebalance.
  *
  * Take-overs that come while one is being written share the next record, which names all members: a thousand members that
  * restart at once would else write each other a thousand times.
@@ -24,7 +24,7 @@ export class TakeOvers {
   readonly #context: GroupContext
   readonly #group: Stable
   readonly #sessions: MemberSessions
-  /** Who waits for the next record, with the answer. */
+  /** The members that wait for the next record, each with its response. */
   readonly #waiting = new Map<ClassicMember, JoinGroupResponse>()
   #isWriting = false
 
@@ -34,7 +34,7 @@ export class TakeOvers {
     this.#sessions = sessions
   }
 
-  /** Answers the member's join with `answer` when its id is written. */
+  /** Completes the member's JoinGroup with `answer` once its ID is written. */
   add(member: ClassicMember, answer: JoinGroupResponse): void {
     this.#waiting.set(member, answer)
     this.#write()
@@ -68,7 +68,7 @@ export class TakeOvers {
       this.#isWriting = false
       if (this.#group.state !== 'Stable' || this.#group.generation !== generation) return
       for (const { member, answer, waiter } of batch) {
-        if (member.join !== waiter) continue // It asked again, or is another process by now: a later record is its own.
+        if (member.join !== waiter) continue // The member has retried or was replaced, so it waits for a later record.
         if (error === null) this.#sessions.answerJoin(member, answer)
         else this.#sessions.failJoin(member, error)
       }

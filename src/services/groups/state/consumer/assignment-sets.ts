@@ -1,4 +1,4 @@
-/** Sets of partitions: as assignments (by topic id), and as requests, answers and records list them. */
+/** Sets of partitions: as assignments (by topic id), and as requests, responses and records list them. */
 import type { Assignment } from '../assignors/assignor.ts'
 
 /** One topic's entry in a list of partitions. */

@@ -1,4 +1,7 @@
-/** What a member that speaks the classic protocol says of itself, as a group of the consumer protocol keeps it. */
+/**
+ * The data that a classic-protocol member supplies about itself, in the form that a consumer-protocol group
+ * stores.
+ */
 import { hasSameProtocols } from '../classic/classic-member.ts'
 import type { MemberClaim } from '../classic/classic-member.ts'
 import { readSubscription } from '../classic/consumer-protocol.ts'
@@ -14,9 +17,12 @@ export interface ReadClaim {
   /** Of the strategy that the member prefers. */
   readonly topics: readonly string[]
   readonly rackId: string | null
-  /** All that any of its strategies says it has: too much is given up later, too little would be given away. */
+  /**
+   * The union of the owned partitions that the member's strategies report. A surplus is revoked later,
+   * whereas a missing partition would be assigned to another member.
+   */
   readonly owned: readonly NamedPartitions[]
-  /** The generation in which it got that, as far as it says; -1 if not. */
+  /** The generation in which the member got those partitions, or -1 if it does not report one. */
   readonly ownedGeneration: number
 }
 

@@ -2,14 +2,16 @@
  * Members that speak the classic protocol in a group of the consumer protocol (KIP-848): their JoinGroup, SyncGroup, Heartbeat
  * and LeaveGroup. They lead nothing and assign nothing; the group assigns, and moves them as it moves all its members:
  *
- *   Heartbeat: REBALANCE_IN_PROGRESS ─► gives up what its protocol says ─► JoinGroup, naming what it still has
+ *   Heartbeat: REBALANCE_IN_PROGRESS ─► revokes as its protocol demands ─► JoinGroup, naming what it still has
  *                        ▲                                                   │ its generation is its member epoch
- *                        └── has to give up more, or more has become free ── SyncGroup: what it may use
+ *                        └── must revoke more, or more has become free ───── SyncGroup: what it may use
  *
  * Invariants:
- * - What such a member was assigned changes by its own JoinGroup alone, and so does its epoch: it is the only request in which
- *   it says what it has. With an eager assignor that is nothing (docs/development/faults.md G1).
- * - Who was told to join again, or joined and has yet to sync, has its rebalance time-out for it, and is removed then.
+ * - What such a member was assigned changes by its own JoinGroup alone, and so does its epoch: that is the
+ *   only request in which it reports its owned partitions. With an eager assignor that is nothing
+ *   (docs/development/faults.md G1).
+ * - A member that must rejoin, or has joined and has yet to sync, is removed if it does not do so within its
+ *   rebalance timeout.
  * - No request waits for other members.
  */
 import type { ErrorName } from '../../../../protocol/errors.ts'
@@ -52,7 +54,7 @@ import type { HeartbeatClient } from './heartbeat-decision.ts'
 import type { MemberDeadlines } from './member-deadlines.ts'
 import { toAssignment, toNamed } from './named-partitions.ts'
 
-/** Least time for a rejoin, in ms, as in classic groups: a member may ask for none. */
+/** The minimum time for a rejoin, in ms, as in classic groups. A member may request a timeout of 0. */
 const REJOIN_MS_MIN = 1_000
 
 /** What became of records: whether they were replayed, which happens within the call or never, and when they are committed. */
@@ -106,15 +108,15 @@ export class ClassicMembers {
     this.#pendingIds.set(memberId, this.#context.clock.monotonicMs() + timeoutMs)
   }
 
-  /** Starts the session of a member, or starts it anew: it was heard of. */
+  /** Starts or restarts the session of a member, after a request from it. */
   touch(member: ClassicSpeakingMember): void {
     this.#host.deadlines.set(member.memberId, 'session', member.classicMetadata.sessionTimeoutMs)
   }
 
   /**
-   * JoinGroup: answered at once with the member's generation.
+   * Handles JoinGroup. The response has the member's generation, and does not wait for other members.
    *
-   * @returns Null when the group has become another by it, which is to be asked in its place.
+   * @returns Null if the join has converted the group to a classic one, which must then handle the request.
    */
   join(request: JoinGroupRequest, client: HeartbeatClient): Promise<JoinGroupResponse> | null {
     const { apiVersion } = client
@@ -207,7 +209,7 @@ export class ClassicMembers {
       deadlines.setUnlessSet(member.memberId, 'revocation', rejoinMs(member))
       return refuse('REBALANCE_IN_PROGRESS')
     }
-    // With something to give up, it does that now, and joins again when it has.
+    // A member with partitions to revoke does that now, and then rejoins.
     const leftMs = member.state === 'unrevoked' ? rejoinMs(member) : Infinity
     deadlines.set(member.memberId, 'revocation', leftMs)
     const answer = {
@@ -228,7 +230,8 @@ export class ClassicMembers {
     if (typeof member === 'string') return Promise.resolve(heartbeatAnswer(member))
     this.touch(member)
     const ground = this.#host.ground()
-    // Nobody else may be there to see that topics have changed. The member itself is moved by its joins alone.
+    // There may be no other member to notice that topics have changed. This member's own assignment changes
+    // only when it joins.
     if (ground.isRefreshDue) {
       const decision = decideStep({
         ...ground,
@@ -239,7 +242,7 @@ export class ClassicMembers {
         isListening: false,
       })
       this.#host.apply(decision)?.committed.catch(() => {
-        // Whoever waits for the log is told below; the next heartbeat tries again.
+        // The write below reports the failure to the member, and the next heartbeat retries.
       })
     }
     const mustJoin = this.#isBehind(member) || this.#hasStepToMake(member)
@@ -275,7 +278,10 @@ export class ClassicMembers {
     return whenCommitted(committed, answer, (error) => leaveAnswer(error, []))
   }
 
-  /** The member that joins, again or anew, and whose place it takes; or why it cannot. */
+  /**
+   * Finds the new or rejoining member, and the static member that it replaces. Returns an error if it cannot
+   * join.
+   */
   #findJoining(request: JoinGroupRequest, client: HeartbeatClient): Joining | ErrorName {
     const { memberId, groupInstanceId: instanceId } = request
     const { state } = this.#host
@@ -346,14 +352,17 @@ export class ClassicMembers {
     return 'NONE'
   }
 
-  /** Whether the group has gone on without the member. While its next assignment has to wait, there is nothing to join for. */
+  /**
+   * Whether the group's epoch has advanced past the member's. While the next target assignment is deferred,
+   * the member has no reason to rejoin.
+   */
   #isBehind({ epoch }: ConsumerMember): boolean {
     const { state } = this.#host
     if (epoch >= state.epoch) return false
     return epoch < state.assignmentEpoch || !this.#host.ground().mustDeferTarget
   }
 
-  /** Whether it has to give something up, or all that it waited for has become free. */
+  /** Whether the member must revoke partitions, or all partitions that it waited for have been released. */
   #hasStepToMake(member: ConsumerMember): boolean {
     if (member.state === 'unrevoked' || member.state === 'unknown') return true
     if (member.state !== 'unreleased') return false
@@ -372,7 +381,7 @@ function rejoinMs({ rebalanceTimeoutMs }: ConsumerMember): number {
   return Math.max(REJOIN_MS_MIN, rebalanceTimeoutMs)
 }
 
-/** Gives the answer when what it tells of is committed, or the error that says why that is not known. */
+/** Returns the response once its state is committed, or an error response if the commit cannot be confirmed. */
 async function whenCommitted<Response>(
   committed: Promise<void>,
   answer: Response,

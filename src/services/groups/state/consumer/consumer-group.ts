@@ -1,10 +1,11 @@
 /**
- * One group of the consumer protocol (KIP-848): the coordinator computes who shall have which partition, and each member moves
- * there by its own heartbeats, giving up before others get.
+ * One group of the consumer protocol (KIP-848): the coordinator computes who shall have which partition, and
+ * each member moves there by its own heartbeats, revoking partitions before other members get them.
  *
- * The log is the truth (group-state.ts): a heartbeat is decided on it (heartbeat-decision.ts), the records are written as one
- * batch and replayed, and the answer leaves when they are committed. Soft state beside it: deadlines, whether topics may have
- * changed, and when the next target assignment may be computed; `loaded` starts it anew.
+ * The log is the truth (group-state.ts): a heartbeat is decided on it (heartbeat-decision.ts), the records
+ * are written as one batch and replayed, and the response is sent when they are committed. Soft state beside
+ * it: deadlines, whether topics may have changed, and when the next target assignment may be computed;
+ * `loaded` resets it.
  *
  * Invariants: G1, G2, G3 and G8 of faults.md. A heartbeat that changes nothing writes nothing and costs O(1) but for what it
  * lists itself.
@@ -85,7 +86,10 @@ export class ConsumerGroup implements Group {
   #isRefreshDue = true
   readonly #timing: GroupTiming
   readonly #events: GroupEvents
-  /** Wall clock, ms; for groups whose log does not say since when they are empty. */
+  /**
+   * When the group was loaded, in wall-clock ms. It is used if the log does not record since when the group
+   * is empty.
+   */
   #loadedMs: number | null = null
 
   /** @param patterns - Of the shard, for all its groups. */
@@ -116,7 +120,7 @@ export class ConsumerGroup implements Group {
     return this.state.members.size === 0
   }
 
-  /** Whether the log says nothing of it: a group that was asked for, and that nobody has joined. */
+  /** Whether the log has no record of the group: it was created for a request, and no member has joined. */
   get isBlank(): boolean {
     return this.state.isBlank
   }
@@ -164,10 +168,10 @@ export class ConsumerGroup implements Group {
   }
 
   /**
-   * ConsumerGroupHeartbeat: joins, leaves, or goes on.
+   * Handles ConsumerGroupHeartbeat, with which a member joins, leaves or stays.
    *
    * @param upgrade - Written in the same batch, before what the heartbeat makes of it: the members of a classic group.
-   * @returns The answer, with the protocol's errors in it; never rejects but for defects.
+   * @returns The response, with the protocol's errors in it; never rejects but for defects.
    */
   async heartbeat(
     request: ConsumerGroupHeartbeatRequest,
@@ -186,7 +190,10 @@ export class ConsumerGroup implements Group {
     }
   }
 
-  /** The group as ConsumerGroupDescribe tells it; to be sent once all that was written before is committed. */
+  /**
+   * The group as ConsumerGroupDescribe describes it. The caller must send it only after all earlier writes
+   * are committed.
+   */
   describe(): DescribedConsumerGroup {
     const assignorName = chooseAssignor(this.state.members.values(), this.#context.config.consumerAssignors)
     return describeGroup(this.groupId, this.state, assignorName, this.#context.image())
@@ -201,7 +208,10 @@ export class ConsumerGroup implements Group {
     return findCommitFault(this.state, member, apiVersion, isTransactional, partitions)
   }
 
-  /** A member that commits is alive; one of the consumer protocol says so by its heartbeats alone. */
+  /**
+   * Treats an offset commit as a heartbeat of a classic member. A consumer-protocol member renews its session
+   * only with heartbeats.
+   */
   keepAlive(memberId: string): void {
     const member = this.state.members.get(memberId)
     if (member !== undefined && speaksClassic(member)) this.classic.touch(member)
@@ -333,7 +343,10 @@ export class ConsumerGroup implements Group {
     return { errorCode: errorCode('NONE'), memberId, memberEpoch, heartbeatIntervalMs: 0 }
   }
 
-  /** Also what a refusal tells of the group must be committed before it is told. */
+  /**
+   * Builds an error response. It waits for earlier writes to commit, because an error also reveals the
+   * group's state.
+   */
   async #refuse(refusal: Refusal): Promise<ConsumerGroupHeartbeatResponseInput> {
     await this.#context.write([])
     return refuse(refusal)
@@ -434,13 +447,14 @@ export class ConsumerGroup implements Group {
     return { isReplayed: records.length === 0 || this.#replayCount > replayCount, committed }
   }
 
-  /** Sets the deadlines of a member that has just been heard. */
+  /** Sets the deadlines of a member after its heartbeat. */
   #watch(before: ConsumerMember, after: ConsumerMember): void {
     this.#deadlines.set(after.memberId, 'session', this.#timing.sessionMs(after))
     if (after.state !== 'unrevoked') {
       this.#deadlines.set(after.memberId, 'revocation', Infinity)
     } else if (before.state !== 'unrevoked' || !isWithin(before.revoking, after.revoking)) {
-      // Only who has just begun, or has given up something, gets the whole time.
+      // The revocation timeout restarts only if the member has just begun to revoke, or has revoked some
+      // partitions.
       this.#deadlines.set(after.memberId, 'revocation', after.rebalanceTimeoutMs)
     }
   }

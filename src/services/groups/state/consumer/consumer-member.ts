@@ -1,6 +1,6 @@
 /**
- * One member of a group of the consumer protocol, as the log has it: what it said of itself, and how far it has come towards
- * its target assignment. Immutable; a change makes a new one.
+ * One member of a group of the consumer protocol, as the log has it: the data that it supplied about itself,
+ * and how far it has come towards its target assignment. Immutable; a change makes a new one.
  *
  * Invariant: a partition is never in both `assigned` and `revoking`.
  */
@@ -15,8 +15,11 @@ export const LEAVE_EPOCH = -1
 export const STATIC_LEAVE_EPOCH = -2
 
 /**
- * `stable`: has all of the target of its epoch. `unrevoked`: has to give up `revoking` before it may go on. `unreleased`: waits
- * for partitions of its target that others have not given up yet. `unknown`: a newer broker wrote something else.
+ * The reconciliation state of a member:
+ * - `stable`: it has its whole target assignment for its epoch.
+ * - `unrevoked`: it must revoke the partitions in `revoking` before it can advance.
+ * - `unreleased`: it waits for partitions that other members have not revoked yet.
+ * - `unknown`: a newer broker wrote a state that this release does not know.
  */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
@@ -41,21 +44,24 @@ export interface ConsumerMember {
   readonly topicNames: readonly string[]
   /** Regular expression, or null. */
   readonly pattern: string | null
-  /** How long it may take to give up partitions, in ms. */
+  /** How long the member may take to revoke partitions, in ms. */
   readonly rebalanceTimeoutMs: number
   /** Assignor it would have the group use, or null. */
   readonly assignorName: string | null
   /** Of a member that speaks the classic protocol, else null. */
   readonly classicMetadata: MetadataValue['classicMemberMetadata']
 
-  /** Positive once it is told to the member; `STATIC_LEAVE_EPOCH` while a static one is away. */
+  /**
+   * The member epoch. It is positive once it is sent to the member, and `STATIC_LEAVE_EPOCH` while a static
+   * member is away.
+   */
   readonly epoch: number
-  /** The epoch before: the member has it still when the answer with the present one was lost. */
+  /** The previous epoch. The member still has it if the response with the current epoch was lost. */
   readonly previousEpoch: number
   readonly state: MemberState
   /** What it may use. */
   readonly assigned: Assignment
-  /** What it was told to give up and may be using still. */
+  /** The partitions that the member must revoke, and may still be using. */
   readonly revoking: Assignment
   /**
    * The member epoch in which it received each partition of `assigned` and `revoking`, by topic ID and partition. Set by

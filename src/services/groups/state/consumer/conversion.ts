@@ -3,14 +3,16 @@
  * of the consumer protocol of a classic one, and the other way. Pure; each way is written as one batch with what brought it about.
  *
  * Invariants (docs/development/faults.md G1):
- * - Upgrade: whatever a classic member may be using is its own in the new group, until it says itself, by joining again, that
- *   it has it no more. That is what it was assigned in the present generation, told or not, and what it said that it had when
- *   it last joined: with a cooperative assignor it keeps that until it is told otherwise.
- * - Of two that seem to have the same partition, it is the one's who was assigned it, and else the one's who got it in the
- *   later generation: a leader gives away only what the others have said they do not have any more.
+ * - Upgrade: a classic member owns every partition that it may be using, until it rejoins and reports that it
+ *   no longer has the partition. That covers its assignment in the current generation, whether or not it was
+ *   sent. It also covers the partitions that the member reported at its last join, which a cooperative
+ *   assignor keeps until they are revoked.
+ * - If two members seem to own a partition, it goes to the one that it was assigned to, and otherwise to the
+ *   one that got it in the later generation. A leader reassigns only partitions that the other members have
+ *   reported as revoked.
  * - A group is not upgraded if its members depend on user data in their assignments, which the coordinator's assignors cannot write.
- * - Downgrade: the classic group begins with a rebalance, in which all members say what they have; until it is through, its
- *   record says what they may have, for the next upgrade.
+ * - Downgrade: the classic group begins with a rebalance, in which all members report their partitions. Until
+ *   that completes, its record lists the partitions that they may own, for the next upgrade.
  */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
@@ -59,7 +61,8 @@ export function upgradeRecords(
   }
   const converts: Convert[] = []
   for (const classic of present.members) {
-    // Whom no join was answered has nothing, and may not know its id: it joins anew.
+    // A member that has had no JoinGroup response owns nothing, and may not know its ID. It will join as a
+    // new member.
     if (classic.isNew) continue
     const claim = readClaim(classic.claim)
     if (typeof claim === 'string') return `member ${classic.id} cannot be converted: ${claim}`
@@ -141,7 +144,7 @@ export function downgradedGroup(
     protocolType: CONSUMER_PROTOCOL_TYPE,
     generation,
     protocolName: table.selectProtocol(),
-    // Nobody leads yet: a group whose record says so rebalances when it is read.
+    // There is no leader yet. A group whose record has no leader rebalances when it is loaded.
     leaderId: null,
     stateSinceMs: wallTimeMs,
     members: table,

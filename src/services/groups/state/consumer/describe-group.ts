@@ -1,4 +1,4 @@
-/** A group of the consumer protocol as ConsumerGroupDescribe tells it. */
+/** Builds the ConsumerGroupDescribe description of a consumer-protocol group. */
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { ConsumerGroupDescribeResponseInput } from '../../../../protocol/messages/consumer-group-describe.ts'
 import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
@@ -12,7 +12,10 @@ export type DescribedConsumerGroup = ConsumerGroupDescribeResponseInput['groups'
 const CLASSIC_MEMBER = 0
 const CONSUMER_MEMBER = 1
 
-/** A member's assignment is all that it may still be using, what it has to give up included. */
+/**
+ * Describes a group. A member's assignment lists every partition that it may still be using, including those
+ * that it must revoke.
+ */
 export function describeGroup(
   groupId: string,
   state: GroupState,
@@ -42,7 +45,7 @@ export function describeGroup(
   }
 }
 
-/** Topics that are gone have no name to be told by, and are left out, as in Kafka. */
+/** Deleted topics have no name to report, and are left out, as in Kafka. */
 function describeAssignment(assignment: Assignment, image: ClusterImage) {
   return {
     topicPartitions: listPartitions(assignment).flatMap((topic) => {

@@ -1,11 +1,11 @@
 /**
- * What the log says of one group of the consumer protocol (KIP-848): a fold of its records and nothing else.
+ * The stored state of one group of the consumer protocol (KIP-848): a fold of its records and nothing else.
  *
  * Invariants:
  * - Only `replay` changes it, in live operation as after a load.
- * - epoch >= assignmentEpoch >= the epoch of every member. The group's epoch rises when the target assignment has to be
- *   computed anew, the assignment's when that was done, a member's when the member has followed.
- * - `ownerOf` names the one member that holds a partition, in use or still to be given up (faults.md G1).
+ * - epoch >= assignmentEpoch >= the epoch of every member. The group's epoch rises when the target assignment
+ *   has to be recomputed, the assignment's when that was done, a member's when the member has followed.
+ * - `ownerOf` names the one member that holds a partition, in use or still to be revoked (faults.md G1).
  *
  * Records of one key may be missing in a log that is compacted while it is read, so that for a moment an older record of
  * another member says that it holds a partition, too. The later record wins; `rebuildOwners` settles it at the end.
@@ -49,7 +49,10 @@ export class GroupState {
   /** Members that speak the classic protocol, and how many of them offer each strategy. */
   #classicCount = 0
   readonly #supporters = new Map<string, number>()
-  /** Topics that anybody reads, and the name of the state; null: to be found out anew. */
+  /**
+   * Cached values: the subscribed topics, and the name of the state. Null means that the value must be
+   * recomputed.
+   */
   #subscribedNames: ReadonlySet<string> | null = null
   #name: string | null = null
 
@@ -117,7 +120,7 @@ export class GroupState {
     return this.#supporters.get(protocolName) ?? 0
   }
 
-  /** Another one that says the same, to see what records would make of it. */
+  /** Copies the state, so that the effect of records can be tried on the copy. */
   fork(): GroupState {
     const copy = new GroupState()
     copy.#epoch = this.#epoch

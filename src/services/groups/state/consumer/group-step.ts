@@ -1,6 +1,7 @@
 /**
- * What a change of one member makes of its group (KIP-848), whichever protocol the member speaks: the records to write and the
- * member as it is then. Reads the state and changes nothing; who calls writes, replays and answers.
+ * What a change of one member makes of its group (KIP-848), whichever protocol the member speaks: the records
+ * to write and the member as it is then. Reads the state and changes nothing; the caller writes, replays and
+ * responds.
  *
  *   1. the member as it describes itself now, new, or in the place of a static one
  *   2. regular expressions and subscribed topics, if they may have changed; then the group's epoch
@@ -25,7 +26,7 @@ import type { PatternVisibility } from './pattern-visibility.ts'
 /** Kafka reserves epoch 1 for a group that has no assignment yet. */
 const FIRST_MEMBER_EPOCH = 2
 
-/** What a step is made on, whoever makes it. */
+/** The inputs of a step that do not depend on the member that makes it. */
 export interface StepGround {
   readonly context: GroupContext
   readonly groupId: string
@@ -39,15 +40,15 @@ export interface StepGround {
 }
 
 export interface StepInput extends StepGround {
-  /** The member as it was; a new member, or one in the place of another, had nothing said of itself. */
+  /** The member before this step. For a new or replacing member, it has no member-supplied data yet. */
   readonly base: ConsumerMember
   /** The static member whose place it takes, or null. */
   readonly replaced: ConsumerMember | null
   /** As it describes itself now: `base` itself when nothing changed. */
   readonly updated: ConsumerMember
-  /** What the member says it owns; null when it did not say. */
+  /** The partitions that the member reports as owned; null if the request omits them. */
   readonly owned: readonly TopicPartitions[] | null
-  /** Whether the member can be told of its next step. If not, only the group goes on. */
+  /** Whether the response can give the member its next assignment. If not, only the group's state advances. */
   readonly isListening: boolean
 }
 
@@ -248,7 +249,7 @@ function resolvePatterns(input: StepGround, members: ReadonlyMap<string, Consume
   return { records, patterns, hasChanged, isComplete }
 }
 
-/** Removes the expressions that nobody subscribes with any more. */
+/** Removes the regular expressions that no member subscribes with any more. */
 export function patternTombstones(
   groupId: string,
   state: GroupState,

@@ -1,6 +1,6 @@
 /**
- * What is wrong with a ConsumerGroupHeartbeat: with the request itself, before anybody looks at the group, and with the epoch
- * that it comes with. In the order and with the errors of Kafka; the bounds are ours.
+ * Validates a ConsumerGroupHeartbeat: first the request itself, without the group, and then its member epoch.
+ * The order of the checks and the errors are Kafka's; the limits are our own.
  */
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { ConsumerGroupHeartbeatRequest } from '../../../../protocol/messages/consumer-group-heartbeat.ts'
@@ -56,7 +56,7 @@ export function findRequestFault(
       return invalid('SubscribedTopicNames or SubscribedTopicRegex is required when joining')
     }
   }
-  // Whoever leaves waits for nobody: @platformatic/kafka sends 0 then, and Kafka lets it go.
+  // A leaving member needs no rebalance timeout. @platformatic/kafka sends 0 then, and Kafka accepts it.
   const isLeaving = memberEpoch < JOIN_EPOCH
   if (!isLeaving && request.rebalanceTimeoutMs !== -1 && request.rebalanceTimeoutMs <= 0) {
     return invalid(`RebalanceTimeoutMs is ${request.rebalanceTimeoutMs}, but must be positive`)
@@ -84,10 +84,12 @@ export function isSubscriptionWithinBounds(topicNames: readonly string[]): boole
 }
 
 /**
- * Whether a member may go on from the epoch that it has. One step back is forgiven if the member owns nothing but what is
- * its own still: the answer that told of the present epoch may have been lost (faults.md CG-7).
+ * Validates the member epoch of a heartbeat. The previous epoch is accepted if the member owns only
+ * partitions that are still assigned to it, because the response with the current epoch may have been lost
+ * (faults.md CG-7).
  *
- * @returns FENCED_MEMBER_EPOCH: the member has to give up all it owns and join anew. Null when it may go on.
+ * @returns FENCED_MEMBER_EPOCH if the member must revoke all its partitions and rejoin. Null if the epoch is
+ *   valid.
  */
 export function findEpochFault(
   member: ConsumerMember,

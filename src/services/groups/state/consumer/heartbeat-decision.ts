@@ -1,7 +1,7 @@
 /**
- * What one heartbeat of a member that stays or joins makes of its group (KIP-848): finds the member, makes it, or puts it in the
- * place of a static one, and takes what it says of itself; the rest is group-step.ts's. Reads the state and changes nothing;
- * consumer-group.ts writes, replays and answers.
+ * What one heartbeat of a member that stays or joins makes of its group (KIP-848): finds the member, makes
+ * it, or puts it in the place of a static one, and applies the data from its request; the rest is
+ * group-step.ts's. Reads the state and changes nothing; consumer-group.ts writes, replays and responds.
  */
 import type { ConsumerGroupHeartbeatRequest } from '../../../../protocol/messages/consumer-group-heartbeat.ts'
 import { SubscriptionPattern } from '../subscription-pattern.ts'
@@ -18,7 +18,7 @@ import type { VisibleTopics } from './pattern-visibility.ts'
 /** Different regular expressions in one group; each costs a look at every topic's name, and a record. */
 const PATTERNS_PER_GROUP_MAX = 100
 
-/** Who sends a heartbeat, as far as the request does not say it. */
+/** The properties of a heartbeat's sender that are not in the request body. */
 export interface HeartbeatClient {
   readonly apiVersion: number
   readonly clientId: string
@@ -64,8 +64,9 @@ function findMember({ state, request, memberId }: HeartbeatInput): Found | Refus
   const holder = instanceId === null ? null : state.findStaticMember(instanceId)
   if (memberEpoch !== JOIN_EPOCH) return findPresent(instanceId, holder, request, memberId, state)
   if (holder === null || holder.memberId === memberId) {
-    // The same process once more: its last answer was lost, or it was fenced. Kafka tells a static one of these that its own
-    // instance id is taken; since processes make their ids themselves (KIP-1082), it is known to be the same one.
+    // The same process joins again, because its last response was lost or it was fenced. For a static member,
+    // Kafka responds that the instance ID is taken. But processes generate their own member IDs (KIP-1082),
+    // so the same ID proves that it is the same process.
     const known = state.members.get(memberId)
     return { base: known === undefined ? newMember(memberId) : atTheDoor(known), replaced: null }
   }
@@ -115,7 +116,7 @@ export function fencedInstance(memberId: string, holder: ConsumerMember): Refusa
   }
 }
 
-/** Null, and -1, in a request say that nothing changed. */
+/** Applies the request's fields to the member. Null and -1 mean that a field is unchanged. */
 function describeItself(
   base: ConsumerMember,
   request: ConsumerGroupHeartbeatRequest,
@@ -152,7 +153,7 @@ function findPatternFault(state: GroupState, base: ConsumerMember, updated: Cons
   }
 }
 
-/** Whether an answer has to tell what the member is assigned. */
+/** Whether the response must include the member's assignment. */
 export function mustTellAssignment(
   request: ConsumerGroupHeartbeatRequest,
   before: ConsumerMember,
@@ -163,7 +164,8 @@ export function mustTellAssignment(
     rebalanceTimeoutMs !== -1 &&
     (subscribedTopicNames !== null || subscribedTopicRegex !== null) &&
     request.topicPartitions !== null
-  // A member that joins, that says everything (it had an error), or that comes with an old epoch has lost an answer.
+  // A member may have lost a response if it joins, sends all fields (as it does after an error), or has an
+  // old epoch.
   const hasLostAnswer = memberEpoch === JOIN_EPOCH || isFull || memberEpoch !== before.epoch
   return hasLostAnswer || !isSameAssignment(before.assigned, after.assigned)
 }

@@ -1,12 +1,13 @@
 /**
- * When members of one group run out of time: sessions (no heartbeat) and revocations (asked to give up partitions, and did
- * not). Soft state; a load starts them anew.
+ * The deadlines of one group's members: session timeouts (no heartbeat) and revocation timeouts (partitions
+ * not revoked in time). They are not stored, and restart when the group is loaded.
  *
- * A heartbeat moves a deadline, and costs no timer: one timer serves the group, set for a time at which the earliest deadline
- * may have passed, and then set again for what is the earliest by then. Whoever dies is found at its very deadline.
+ * A heartbeat moves a deadline, and costs no timer: one timer serves the group, set for a time at which the
+ * earliest deadline may have passed, and then set again for what is the earliest by then. A dead member is
+ * still detected exactly at its deadline.
  *
- * A timer that comes much too late means that this process stood still, and that heartbeats may lie unread in its sockets.
- * They are heard first (faults.md ND-1, ND-2).
+ * A timer that comes much too late means that this process was stalled, and that heartbeats may lie unread in
+ * its sockets. Those heartbeats are read first (faults.md ND-1, ND-2).
  */
 import type { Cancel, Clock } from '../../../../env/index.ts'
 

@@ -4,7 +4,7 @@ import type { Assignment } from '../assignors/assignor.ts'
 import type { NamedPartitions } from '../classic/consumer-protocol.ts'
 import { gatherPartitions, listPartitions } from './assignment-sets.ts'
 
-/** What is not there, or not any more, nobody can have. */
+/** Converts partitions by topic name to an assignment. Topics and partitions that do not exist are dropped. */
 export function toAssignment(named: readonly NamedPartitions[], image: ClusterImage): Assignment {
   return gatherPartitions(
     named.flatMap(({ topic: name, partitions }) => {

@@ -1,10 +1,10 @@
 /**
  * Finds the topics that regular expressions match: one resolver for all groups of a shard.
  *
- * Ten thousand names times a hostile expression are minutes of work. So it is done in slices: the first within the call that
- * asks, which is all that a usual expression needs, the rest in the background, with pauses that leave most of the event loop
- * to others (faults.md S5). Until it is done the answer is "not yet", and the asker asks again with its next heartbeat. When
- * topics come or go, only their names are looked at.
+ * Ten thousand names times a hostile expression are minutes of work. So it is done in slices: the first
+ * within the first call, which is all that a usual expression needs, the rest in the background, with pauses
+ * that leave most of the event loop to others (faults.md S5). Until the work is done the result is null, and
+ * the group tries again at its next heartbeat. When topics come or go, only their names are looked at.
  *
  * Soft state: what a group goes by is what it wrote down of this (ConsumerGroupRegularExpression records).
  */
@@ -23,7 +23,7 @@ const NAME_BYTES = 48
 
 interface Entry {
   readonly text: string
-  /** Groups that ask for it. */
+  /** The groups that use this expression. */
   readonly groupIds: Set<string>
   readonly matched: Set<string>
   /** Names that are to be looked at. */
@@ -61,14 +61,15 @@ export class PatternResolver {
     }
     entry.groupIds.add(groupId)
     this.#entriesByGroup.set(groupId, (this.#entriesByGroup.get(groupId) ?? new Set<Entry>()).add(entry))
-    // Only if no pause is on: asking often must not make it take more than its share.
+    // Work only if no pause is running, so that frequent calls cannot make the matching exceed its share of
+    // time.
     if (entry.pending.length > 0 && this.#cancel === null) this.#work()
     if (entry.pending.length > 0) return null
     entry.names ??= [...entry.matched].sort()
     return entry.names
   }
 
-  /** The group asks for no other expressions than these any more. */
+  /** Releases all of the group's expressions except these. */
   keepOnly(groupId: string, texts: ReadonlySet<string>): void {
     const entries = this.#entriesByGroup.get(groupId)
     if (entries === undefined) return
@@ -133,7 +134,10 @@ export class PatternResolver {
     })
   }
 
-  /** Compiles anew each time: it takes less than a slice, and what a compiled expression remembers is freed with it. */
+  /**
+   * Matches the pending names. The expression is compiled on each call: that takes less than a slice, and
+   * frees the compiled expression's caches afterwards.
+   */
   #match(entry: Entry, isOver: () => boolean): void {
     const pattern = SubscriptionPattern.compile(entry.text)
     const { topicsByName } = this.#context.image()

@@ -1,19 +1,20 @@
 /**
  * How one member moves towards its target assignment (KIP-848, "member epoch and reconciliation"). Pure.
  *
- *                       target differs, something to give up
+ *                       target differs, something to revoke
  *        ┌────────── stable ───────────────────────────────► unrevoked
- *        │              ▲                                    │      ▲ something more to give up
+ *        │              ▲                                    │      ▲ something more to revoke
  *        │              │ all of the target is there         │ owns none of it any more
  *        │              │                                    ▼      │
  *        └────────► unreleased ◄──────────────── next step towards the target
- *          others have not let go of all of it
+ *          others have not revoked all of it
  *
  * Invariants:
- * - A member first gives up, then gets: its epoch reaches the target's only when it has nothing left to give up.
- * - What it gives up stays in `revoking` until the member itself reports, in a heartbeat that lists what it owns, that it has
- *   none of it any more. Until then nobody else gets it (faults.md G1, CG-7).
- * - It gets only partitions that nobody else holds in either list.
+ * - A member revokes before it gains partitions. Its epoch reaches the target epoch only when it has nothing
+ *   left to revoke.
+ * - Partitions stay in `revoking` until the member sends a heartbeat whose list of owned partitions has none
+ *   of them. Until then no other member gets them (faults.md G1, CG-7).
+ * - A member gets only partitions that no other member has in `assigned` or `revoking`.
  */
 import type { Assignment } from '../assignors/assignor.ts'
 import { EMPTY_ASSIGNMENT } from '../assignors/assignor.ts'
@@ -29,9 +30,9 @@ export interface ReconcileInput {
   readonly hasSubscriptionChanged: boolean
   /** Whether it subscribes to the topic of this id; true as well where that is not known yet. */
   readonly isSubscribedTo: (topicId: string) => boolean
-  /** What the member says it owns; null when it did not say. */
+  /** The partitions that the member reports as owned; null if the request omits them. */
   readonly owned: readonly TopicPartitions[] | null
-  /** Whether nobody but this member holds the partition. */
+  /** Whether no other member holds the partition. */
   readonly isFree: (topicId: string, partition: number) => boolean
 }
 
@@ -46,22 +47,29 @@ export function reconcile(input: ReconcileInput): ConsumerMember {
       if (stillOwns(input.owned, member.revoking)) {
         return input.hasSubscriptionChanged ? dropUnsubscribed(input) : member
       }
-      // At least one up, even if there is more to give up: whoever comes with the old epoch is told so.
+      // The epoch rises by at least one, even if there is more to revoke, so that a request with the old
+      // epoch is detected.
       return step(input, Math.min(member.epoch + 1, targetEpoch))
     case 'unreleased':
       return step(input, member.epoch)
     case 'unknown':
-      // The caller has made sure that it owns nothing: it starts anew.
+      // The caller has checked that the member owns nothing, so it starts from an empty assignment.
       return step(input, targetEpoch)
   }
 }
 
-/** Not having said what it owns is not having let go. */
+/**
+ * Whether the member still owns a partition that it must revoke. A heartbeat without owned partitions does
+ * not count as a revocation.
+ */
 function stillOwns(owned: readonly TopicPartitions[] | null, revoking: Assignment): boolean {
   return owned === null || namesAnyOf(owned, revoking)
 }
 
-/** Stays where it is, but for topics that it does not want any more: those it has to give up at once. */
+/**
+ * Keeps the member's epoch and assignment, except that it must revoke the topics that it no longer subscribes
+ * to at once.
+ */
 function dropUnsubscribed(input: ReconcileInput): ConsumerMember {
   const { member } = input
   const dropped = [...member.assigned].filter(([topicId]) => !input.isSubscribedTo(topicId))
@@ -75,7 +83,7 @@ function dropUnsubscribed(input: ReconcileInput): ConsumerMember {
   }
 }
 
-/** @param epoch - What its epoch becomes if it has something to give up; else it becomes the target's. */
+/** @param epoch - The member's new epoch if it has partitions to revoke. Otherwise it gets the target epoch. */
 function step(input: ReconcileInput, epoch: number): ConsumerMember {
   const { member, target, targetEpoch } = input
   const assigned = new Map<string, readonly number[]>()
@@ -112,8 +120,9 @@ function step(input: ReconcileInput, epoch: number): ConsumerMember {
 }
 
 /**
- * While the epoch stays, so does the one before it: a member that lost two answers in a row is as harmless as one that lost
- * one, since it is only let in if all it owns is its own still.
+ * Sets the member's epoch. If the epoch is unchanged, so is the previous epoch. A member that lost two
+ * responses in a row is as harmless as one that lost one, because it is accepted only if all its partitions
+ * are still assigned to it.
  */
 function moved(member: ConsumerMember, epoch: number): ConsumerMember {
   return epoch === member.epoch ? member : { ...member, epoch, previousEpoch: member.epoch }

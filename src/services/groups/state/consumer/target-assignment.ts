@@ -59,7 +59,10 @@ export function namesOf(member: ConsumerMember, patterns: ResolvedPatterns): Rea
   return new Set([...member.topicNames, ...matched])
 }
 
-/** The assignor that most members ask for; among equals, and if nobody asks, the first on offer. */
+/**
+ * The assignor that most members request. On a tie, or if no member requests one, it is the first that the
+ * broker offers.
+ */
 export function chooseAssignor(members: Iterable<ConsumerMember>, onOffer: readonly string[]): string {
   const votes = new Map<string, number>()
   for (const { assignorName } of members) {
@@ -71,8 +74,8 @@ export function chooseAssignor(members: Iterable<ConsumerMember>, onOffer: reado
 }
 
 /**
- * A number that differs, but for one chance in some 10^15, when a topic of these names was created, deleted, made anew or got
- * more partitions (KIP-1101). Order does not matter; 0 when none exists. A safe integer.
+ * A number that differs, but for one chance in some 10^15, when a topic of these names was created, deleted,
+ * recreated or got more partitions (KIP-1101). Order does not matter; 0 when none exists. A safe integer.
  */
 export function hashTopics(names: Iterable<string>, image: ClusterImage): number {
   let high = 0

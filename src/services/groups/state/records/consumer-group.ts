@@ -121,7 +121,7 @@ const ownedPartitions = array(
   }),
 )
 
-/** 8: what a member has now, and what it has yet to give up. */
+/** 8: a member's current partitions, and those that it has yet to revoke. */
 export const ConsumerGroupCurrentMemberAssignmentKey = message(
   'ConsumerGroupCurrentMemberAssignmentKey',
   { versions: '0', flexible: 'none' },
@@ -132,7 +132,7 @@ export const ConsumerGroupCurrentMemberAssignmentValue = message(
   { versions: '0', flexible: '0+' },
   {
     memberEpoch: int32(),
-    previousMemberEpoch: int32(), // still accepted of a member that never saw the answer with the present one
+    previousMemberEpoch: int32(), // still accepted from a member that lost the response with the current epoch
     state: int8(), // Kafka's: 0 stable, 1 unrevoked partitions, 2 unreleased partitions, 127 unknown
     assignedPartitions: ownedPartitions,
     partitionsPendingRevocation: ownedPartitions,

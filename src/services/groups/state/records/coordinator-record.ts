@@ -6,8 +6,8 @@
  *   key   := kind: int16 | body in version 0                     big-endian
  *   value := version: int16 | body in that version               or no value: removes what the key names
  *
- * The batch that holds them has the checksum; all records of one change are in one batch, so it applies whole or not at
- * all. The topic is compacted by key: the last record of a key must say all that the earlier ones said.
+ * The batch that holds them has the checksum; all records of one change are in one batch, so it applies whole
+ * or not at all. The topic is compacted by key: the last record of a key must hold the key's whole state.
  *
  * An unknown kind or version comes from a newer broker and fails the load (shard-loader.ts), so a new one needs a feature
  * level. A record of a known kind and version that does not decode is corrupt.
@@ -76,7 +76,7 @@ export const coordinatorRecordKinds = {
 type Kinds = typeof coordinatorRecordKinds
 export type CoordinatorRecordKind = keyof Kinds
 
-/** Records are shared between the log and the state: nobody changes one. */
+/** A deeply read-only type. Records are shared between the log and the state, so they must not be changed. */
 type Frozen<T> = T extends Uint8Array
   ? T
   : T extends readonly (infer Item)[]
@@ -105,7 +105,7 @@ const kindByNumber: ReadonlyMap<number, CoordinatorRecordKind> = new Map(
   ]),
 )
 
-/** Keys have one version, and their first two bytes say their kind in its place. */
+/** Keys have only one version. Their first two bytes hold the kind instead. */
 const KEY_VERSION = 0
 
 /**

@@ -4,8 +4,8 @@
  *
  * v1 carries an expiry of its own (OffsetCommit requests before v5) · v3 leader epoch (KIP-320) · v4 flexible, topic id
  *
- * We write v4. The topic id keeps an offset from answering for a later topic of the same name (faults.md CG-9); it is zero
- * in records of earlier versions, which then can only be matched by name.
+ * We write v4. The topic id keeps an offset from applying to a later topic of the same name (faults.md CG-9);
+ * it is zero in records of earlier versions, which then can only be matched by name.
  */
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import { int32, int64, message, string, uuid } from '../../../../protocol/schema/fields.ts'
