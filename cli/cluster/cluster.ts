@@ -105,7 +105,7 @@ interface QuorumRow extends QuorumReplica {
   readonly isSilent: boolean
   /** Records behind the leader's end. */
   readonly lag: number | null
-  /** Ms before the moment of the answer, by the leader's clock. */
+  /** How many ms before the response the replica last fetched, by the leader's clock. */
   readonly lastFetchMs: number | null
   readonly lastCaughtUpMs: number | null
 }
@@ -160,7 +160,9 @@ async function showQuorum(context: Context, client: Client, options: OutputOptio
   const format = outputFormat(options.output, out)
   const { leaderId, leaderEpoch, highWatermark } = quorum
   const asJson = () => ({
-    ...{ leaderId, leaderEpoch, highWatermark },
+    leaderId,
+    leaderEpoch,
+    highWatermark,
     nodes: rows.map((row) => toObject(QUORUM_COLUMNS, row)),
   })
   if (format === 'json') await out.line(formatJson(asJson()))

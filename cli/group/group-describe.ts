@@ -14,11 +14,11 @@ interface PartitionRow extends TopicPartition {
   readonly group: string
   /** Null: the group has committed nothing there. */
   readonly committedOffset: number | null
-  /** Null while the partition has no leader to tell. */
+  /** Null while the partition has no leader to report it. */
   readonly startOffset: number | null
   readonly endOffset: number | null
   readonly lag: number | null
-  /** Who reads it; null: nobody. */
+  /** The member that the partition is assigned to, or null. */
   readonly owner: GroupMember | null
 }
 
@@ -123,8 +123,13 @@ async function describe(client: Client, groupId: string): Promise<Described> {
     const committedOffset = committed.get(name) ?? null
     const isKnown = committedOffset !== null && endOffset !== null
     return {
-      ...{ group: groupId, topic, partition, committedOffset, startOffset, endOffset },
-      // A log that was cut ends before what was committed: nothing is left to read.
+      group: groupId,
+      topic,
+      partition,
+      committedOffset,
+      startOffset,
+      endOffset,
+      // A truncated log can end before the committed offset. The lag is then 0.
       lag: isKnown ? Math.max(0, endOffset - committedOffset) : null,
       owner: owners.get(name) ?? null,
     }
@@ -180,7 +185,14 @@ async function showTable({ out }: Context, { group, partitions, totalLag }: Desc
 function toJson({ group, partitions, totalLag }: Described): object {
   const { groupId, kind, state, protocolType, assignor, epoch, coordinator, members } = group
   return {
-    ...{ groupId, kind, state, protocolType, assignor, epoch, coordinator, totalLag },
+    groupId,
+    kind,
+    state,
+    protocolType,
+    assignor,
+    epoch,
+    coordinator,
+    totalLag,
     partitions: partitions.map((row) => toObject(PARTITION_COLUMNS, row)),
     members: members.map((member) => ({
       ...toObject(MEMBER_COLUMNS, member),

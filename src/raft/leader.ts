@@ -233,7 +233,8 @@ export class Leader extends BaseRole {
     const directoryId = voter.directoryId === ZERO_UUID ? seen?.directoryId : voter.directoryId
     const { endpoints = [] } = seen ?? {}
     return {
-      ...{ ...voter, directoryId: directoryId ?? ZERO_UUID },
+      ...voter,
+      directoryId: directoryId ?? ZERO_UUID,
       ...(endpoints.length === 0 ? {} : { endpoints }),
     }
   }
@@ -317,7 +318,10 @@ export class Leader extends BaseRole {
     }
     const { highWatermark, bootstrapVoterIds: voterIds } = this.#state
     const fields = {
-      ...{ errorCode: RAFT_ERRORS.NONE, highWatermark, records: NO_RECORDS, voterIds },
+      errorCode: RAFT_ERRORS.NONE,
+      highWatermark,
+      records: NO_RECORDS,
+      voterIds,
       leaderEndpoints: [],
     }
     const body = { ...noDivergence, ...divergence, ...fields }
@@ -346,7 +350,7 @@ export class Leader extends BaseRole {
     for (const id of [state.self.id, ...state.peers]) unawareIds.delete(id)
     for (const { id, lastFetchMs } of this.tracker.replicas())
       if (state.nowMs - lastFetchMs < fetchTimeoutMs / 2) unawareIds.delete(id)
-    // The lost voters return empty, and must hear of this leader within their `foundingDelayMs`.
+    // The lost voters return empty, and must learn of this leader within their `foundingDelayMs`.
     if (isRecovered && state.peers.length === 0 && unawareIds.size > 0)
       this.#announceMs = state.nowMs + state.settings.retryMs
     for (const id of unawareIds)

@@ -83,7 +83,7 @@ export interface PartitionRegistryOptions {
   readonly cluster?: ClusterLinks
 }
 
-/** For a broker that is alone: nobody lags, nobody joins. */
+/** The cluster links of a standalone broker, which has no followers and no ISR changes. */
 const ALONE: ClusterLinks = {
   isr: { alterPartition: () => Promise.resolve({ kind: 'stale', error: 'NOT_CONTROLLER' }) },
   fetchers: { assign: () => undefined, remove: () => undefined },
@@ -357,8 +357,12 @@ export class PartitionRegistry {
     const { nodeId } = this.#options
     const { name, id } = topic
     const served: ServedTopic = this.#topics.get(name) ?? {
-      ...{ name, id, config: this.#resolve(name, this.#image) },
-      ...{ partitions: [], faults: new Map(), removals: new Map() },
+      name,
+      id,
+      config: this.#resolve(name, this.#image),
+      partitions: [],
+      faults: new Map(),
+      removals: new Map(),
     }
     this.#topics.set(name, served)
     this.#namesById.set(id, name)

@@ -7,9 +7,10 @@
  *
  * A TLS port accepts only a TLS hello, and then applies the same rule to the first decrypted byte.
  *
- * Connections are counted from their first moment, also those that have not said a byte, in all and by address; one
- * over a bound is closed before anything is spent on it. Whoever has not sent a whole message in `handshakeMs`
- * is closed, on whatever path it got stuck (faults.md X1, X18). See `keepsUnusedConnections` for the exception.
+ * Connections are counted from their first moment, also those that have not sent a byte, in all and by
+ * address; one over a bound is closed before anything is spent on it. A connection that has not sent a whole
+ * message in `handshakeMs` is closed, on whatever path it got stuck (faults.md X1, X18). See
+ * `keepsUnusedConnections` for the exception.
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -457,7 +458,11 @@ export class NodeListener implements Listener {
     return {
       limits: {
         firstMessageByMs,
-        ...{ messageBytesMax, sendHighWaterBytes, idleMs, messageMs, sendStallMs },
+        messageBytesMax,
+        sendHighWaterBytes,
+        idleMs,
+        messageMs,
+        sendStallMs,
         unfinished: this.#unfinished,
         onTrusted,
         onUnexpected: this.#logUnexpected,

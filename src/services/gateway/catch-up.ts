@@ -1,4 +1,7 @@
-/** Brings one stream up to the feed of one partition: by the key index and the runs in memory if it can, and otherwise from the log. */
+/**
+ * The loop that brings a lagging event stream up to the live position in one partition. The loop uses the key
+ * index and the record chunks in memory where it can, and otherwise reads the log.
+ */
 import { sleep } from '../../base/wait.ts'
 import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
@@ -19,40 +22,47 @@ export class CatchUp {
     this.#scanBytesMax = scanBytesMax
   }
 
-  /** Reads the state of the stream and the feed again after each wait. @param isFresh - The position has just been looked up. */
+  /**
+   * Sends the stream the records that it lacks in the feed's partition, and then marks the stream as live
+   * there. The stream and the feed can change during a wait, so each iteration reads their state again.
+   *
+   * @param isFresh - True if the stream's position was just looked up in the log, and so needs no check for
+   *   truncation.
+   */
   async run(stream: EventStream, feed: PartitionFeed, isFresh: boolean): Promise<void> {
     const { clock, outbox } = this.#ports
     const limit = new ScanLimit(this.#scanBytesMax)
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
     let failingSinceMs = Infinity
-    // It waits for another's read only once at each position, since that may be of no use to it.
+    // The position at which this stream last waited for another stream's read. The stream waits only once at
+    // each position, because the other read may not return the records that this stream needs.
     let waitedAt: Position | null = null
-    // The caller may be in the middle of moving the feed.
+    // Start in a later microtask, because the caller may be about to update the feed's position.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()
       const position = stream.positionIn(feed)
       const next = feed.findNext(position, isVerified)
       if (next === 'live') break
-      const skipped = stream.keyHashes && feed.skipOthers(position, isVerified, stream.keyHashes)
+      const skipped = stream.keyHashes && feed.skipOtherKeys(position, isVerified, stream.keyHashes)
       const isAhead = position.offset > (feed.position?.offset ?? -1)
       isVerified = false
       if (stream.isFull(nowMs)) await stream.whenWritable()
       else if (skipped !== null || next !== null) {
-        if (skipped !== null) stream.advance(feed, skipped)
+        if (skipped !== null) stream.skipOtherKeys(feed, skipped)
         else stream.replay(feed, next!, 0)
         failingSinceMs = Infinity
         await outbox.flushed()
       } else if (isAhead && nowMs - readAtMs < POLL_MS) await feed.polled.wait()
       else if (nowMs - failingSinceMs > UNREADABLE_MS) stream.endUnreadable(feed)
-      else if (!this.#jumps(stream, feed, limit)) {
+      else if (!this.#skipAtScanLimit(stream, feed, limit)) {
         const nearby: Promise<unknown> | null =
           waitedAt === position ? null : this.reads.findNearby(stream, feed)
         waitedAt = position
         const result = await (nearby?.then(() => 'needless' as const) ?? this.reads.read(stream, feed, limit))
         if (result === 'needless') continue
-        if (typeof result !== 'string') stream.skip(feed, result)
+        if (typeof result !== 'string') stream.skipGap(feed, result)
         isVerified = result !== 'failed'
         failingSinceMs = isVerified ? Infinity : Math.min(failingSinceMs, nowMs)
         if (isVerified) readAtMs = clock.monotonicMs()
@@ -63,11 +73,16 @@ export class CatchUp {
     stream.goLive(feed)
   }
 
-  /** Announces a gap if the stream has reached its scan limit. */
-  #jumps(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
-    const offsetBytes = this.reads.findOffsetBytes(feed)
-    const to = offsetBytes === null ? null : limit.findJump(stream, feed, offsetBytes)
-    if (to !== null) stream.skip(feed, { reason: 'scan-limit', to })
+  /**
+   * If the stream has reached its scan limit, moves it forward and sends the client a `reset` event for the
+   * skipped offsets.
+   *
+   * @returns Whether the stream was moved.
+   */
+  #skipAtScanLimit(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): boolean {
+    const bytesPerOffset = this.reads.findBytesPerOffset(feed)
+    const to = bytesPerOffset === null ? null : limit.findJump(stream, feed, bytesPerOffset)
+    if (to !== null) stream.skipGap(feed, { reason: 'scan-limit', to })
     return to !== null
   }
 }

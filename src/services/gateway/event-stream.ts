@@ -1,17 +1,22 @@
 /**
- * One connection that follows topics. In each partition it is live, and has the feed's position, or behind, with a position of
- * its own and a `CatchUp` loop. Data plane.
+ * One HTTP response that sends the records of some topics to a client as server-sent events. Data plane.
+ *
+ * In each partition the stream is either live or behind. A live stream gets new records from the partition's
+ * shared reader (`PartitionFeed`), and uses the reader's position. A stream that is behind has its own
+ * position, which a `CatchUp` loop advances.
  *
  * Invariants:
- * - An ID covers exactly the records that were queued up to it, so the connection may break after any event.
- * - A full stream gets no records: it falls behind instead.
+ * - An event's ID covers exactly the records that were queued up to that event. The client can therefore
+ *   resume after any event.
+ * - A stream that cannot accept more data (`isFull`) gets no records. It falls behind instead, and catches up
+ *   later.
  */
 import type { HttpGate } from '../../broker/network/http-gate.ts'
 import type { ClientQuotas } from '../../broker/quotas/client-quotas.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpSink, HttpSource } from '../../env/network.ts'
 import type { VerifiedToken } from '../../security/jwt.ts'
-import type { Caller } from './broker-links.ts'
+import type { Caller } from './broker-access.ts'
 import type { CatchUp } from './catch-up.ts'
 import { formatPosition, idPrefix } from './event-id.ts'
 import type { Position } from './event-id.ts'
@@ -20,11 +25,14 @@ import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import { formatNotice } from './record-event.ts'
 import type { NoticeType, RecordEvent } from './record-event.ts'
-import type { Run } from './runs.ts'
+import type { RecordChunk } from './record-chunks.ts'
 import type { TopicFeed } from './topic-feed.ts'
 import { Signal } from './waits.ts'
 
-/** Below the 30 s after which some proxies close a quiet connection. */
+/**
+ * The idle time after which a stream sends a keep-alive. It is below the 30 s after which some proxies close
+ * an idle connection.
+ */
 const KEEP_ALIVE_MS = 25_000
 const QUEUED_BYTES_MAX = 128 * 1024
 const encoder = new TextEncoder()
@@ -43,7 +51,10 @@ export interface Subscriber extends Caller {
   readonly gate: HttpGate
 }
 
-/** Text that is encoded when the first socket needs it. */
+/**
+ * A piece of event text to send. It is formatted and encoded once, when the first socket needs the bytes, and
+ * several streams can share it.
+ */
 export class Delivery {
   readonly size: number
   readonly #format: () => string
@@ -61,24 +72,33 @@ export class Delivery {
 
 export class EventStream implements HttpSource {
   readonly subscriber: Subscriber
-  /** Sorted by name. */
+  /** The topics that the stream follows, sorted by name. */
   readonly topics: readonly TopicFeed[]
-  /** Null: every record. */
+  /** The record keys that the client subscribed to. Null means all records. */
   readonly keys: readonly string[] | null
   readonly openedAtMs: number
   isEnded = false
-  /** Its part of the other keys' records that were read from the log, since it was last live everywhere. */
+  /**
+   * The bytes of records with other keys that were read from the log for this stream. Streams that share a
+   * read split its bytes. The count returns to 0 when the stream is live in all partitions.
+   */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
-  /** Live streams with the same view get the same bytes. */
-  readonly #view: string
-  /** Monotonic, like the other times. */
+  /**
+   * A string that identifies the stream's topics and keys. Live streams with an equal string send identical
+   * bytes, so they share one `Delivery`.
+   */
+  readonly #sharingKey: string
+  /** When the client's credentials expire. Like all times in this class, it is on the monotonic clock. */
   readonly #expiresAtMs: number
-  /** Null if empty. */
+  /**
+   * The stream's own position in each partition in which it is behind. Null if the stream is live in all
+   * partitions.
+   */
   #behind: Map<PartitionFeed, Position> | null = null
-  /** Kept only while it is behind. */
+  /** The cached value of `keyHashes`. It is kept only while the stream is behind. */
   #keyHashes: ReadonlySet<number> | null = null
   #queue: Delivery[] | null = null
   #queuedBytes = 0
@@ -102,17 +122,17 @@ export class EventStream implements HttpSource {
     this.topics = topics
     this.keys = keys
     this.#idPrefix = idPrefix(names)
-    this.#view = keys === null && names.length === 1 ? '' : JSON.stringify([names, keys])
+    this.#sharingKey = keys === null && names.length === 1 ? '' : JSON.stringify([names, keys])
     this.openedAtMs = this.#sentAtMs = clock.monotonicMs()
     this.#expiresAtMs = this.openedAtMs + subscriber.login.expiresAtMs - clock.wallTimeMs()
-    this.#charge(0)
+    this.#chargeQuota(0)
   }
 
   get isBehind(): boolean {
     return this.#behind !== null
   }
 
-  /** For the key index. Null: every record. */
+  /** The hashes of the stream's keys, for lookups in the key index. Null if the stream takes all records. */
   get keyHashes(): ReadonlySet<number> | null {
     return (this.#keyHashes ??= this.keys && new Set(this.keys.map(hashOfKey)))
   }
@@ -121,6 +141,10 @@ export class EventStream implements HttpSource {
     return this.#behind?.get(feed) ?? feed.position!
   }
 
+  /**
+   * Whether the stream accepts no records now: its socket or its queue is full, its quota is used up, or its
+   * credentials have expired.
+   */
   isFull(nowMs: number): boolean {
     return (
       this.#isBlocked ||
@@ -130,33 +154,40 @@ export class EventStream implements HttpSource {
     )
   }
 
-  /** Resolves when `isFull` may have changed, at the latest with the next `tick`. */
+  /** Resolves when the result of `isFull` may have changed, and at the latest on the next call of `tick`. */
   whenWritable(): Promise<void> {
     return (this.#writable ??= new Signal()).wait()
   }
 
-  /** Takes its events of the run that the feed is publishing. @param shared - The deliveries of this run, by view. */
+  /**
+   * Queues the stream's events from a chunk of new records. A stream that is full falls behind instead. A
+   * stream that is already behind in this partition ignores the chunk.
+   *
+   * @param events - The chunk's records that match the stream's keys.
+   * @param shared - The deliveries that other streams have built from this chunk, by `#sharingKey`.
+   */
   offer(
     feed: PartitionFeed,
-    run: Run,
+    chunk: RecordChunk,
     events: readonly RecordEvent[],
     shared: Map<string, Delivery>,
     nowMs: number,
   ): void {
     if (this.#behind?.has(feed) === true) return
     if (this.isFull(nowMs)) {
-      this.fallBehind(feed, run.start)
+      this.fallBehind(feed, chunk.start)
       return
     }
-    let delivery = this.#behind === null ? shared.get(this.#view) : undefined
+    let delivery = this.#behind === null ? shared.get(this.#sharingKey) : undefined
     if (delivery === undefined) {
-      delivery = this.#deliveryOf(feed, run, events)
-      if (this.#behind === null) shared.set(this.#view, delivery)
+      delivery = this.#deliveryOf(feed, chunk, events)
+      if (this.#behind === null) shared.set(this.#sharingKey, delivery)
     }
     this.#sentAtMs = nowMs
     this.#deliver(delivery, events)
   }
 
+  /** Gives the stream its own position in the feed's partition, and starts the loop that catches up. */
   fallBehind(feed: PartitionFeed, position: Position, isFresh = false): void {
     if (this.#behind?.has(feed) === true) return
     this.#behind ??= new Map()
@@ -165,35 +196,43 @@ export class EventStream implements HttpSource {
   }
 
   /**
-   * While behind: takes the run that contains its position.
+   * Queues the matching records of the chunk that contains the stream's position, and moves the position to
+   * the chunk's end. Call it only while the stream is behind in this partition.
    *
-   * @param share - Its part of the cost of reading the run, from 0 to 1. @returns The bytes of other keys that it is charged.
+   * @param share - The fraction of the cost of reading the chunk that this stream pays, from 0 to 1.
+   * @returns The bytes of records with other keys that were charged to this stream.
    */
-  replay(feed: PartitionFeed, run: Run, share: number): number {
+  replay(feed: PartitionFeed, chunk: RecordChunk, share: number): number {
     const { offset } = this.positionIn(feed)
     const events: RecordEvent[] = []
     let scannedBytes = 0
-    for (const event of run.events) {
+    for (const event of chunk.events) {
       if (event.offset < offset) continue
       if (this.keys === null || (event.key !== null && this.keys.includes(event.key))) events.push(event)
       else scannedBytes += share * event.size
     }
-    if (events.length > 0) this.#deliver(this.#deliveryOf(feed, run, events), events)
-    this.#behind!.set(feed, run.end)
+    if (events.length > 0) this.#deliver(this.#deliveryOf(feed, chunk, events), events)
+    this.#behind!.set(feed, chunk.end)
     this.scannedBytes += scannedBytes
-    this.#charge(Math.ceil(scannedBytes))
+    this.#chargeQuota(Math.ceil(scannedBytes))
     return scannedBytes
   }
 
-  /** While behind: passes records of other keys. */
-  advance(feed: PartitionFeed, to: Position): void {
+  /**
+   * Moves the stream's position past records that have none of its keys. Call it only while the stream is
+   * behind in this partition.
+   */
+  skipOtherKeys(feed: PartitionFeed, to: Position): void {
     this.#behind!.set(feed, to)
   }
 
-  /** While behind: announces a gap, and continues after it. */
-  skip(feed: PartitionFeed, { reason, to }: Gap): void {
+  /**
+   * Sends the client a `reset` event for offsets that it will not get, and moves the stream's position to
+   * `to`. Call it only while the stream is behind in this partition.
+   */
+  skipGap(feed: PartitionFeed, { reason, to }: Gap): void {
     if (feed.isClosed) return
-    const { topic, partition } = feed.place
+    const { topic, partition } = feed.topicPartition
     const from = this.positionIn(feed).offset
     this.#behind!.set(feed, to)
     this.notify('reset', { reason, topic, partition, from, to: to.offset })
@@ -206,7 +245,12 @@ export class EventStream implements HttpSource {
     this.scannedBytes = 0
   }
 
-  /** @param hasId - False keeps the client's position, so that it gets the notice again if the connection breaks here. */
+  /**
+   * Sends a control event, such as `ready` or `reset`.
+   *
+   * @param hasId - False omits the event ID, so the client keeps its previous position. If the connection
+   *   breaks right after this event, the client then gets the event again.
+   */
   notify(type: NoticeType, data: object, hasId = true): void {
     if (this.isEnded) return
     if (type === 'reset') this.#ports.counts.resets++
@@ -227,11 +271,11 @@ export class EventStream implements HttpSource {
     this.notify('end', { reason, message: `Cannot continue the stream: ${cause}` })
     this.flush()
     this.#sink.end()
-    this.#leave()
+    this.#markEnded()
   }
 
-  endUnreadable({ place }: PartitionFeed): void {
-    this.end('unavailable', `this broker cannot read ${place.topic}-${place.partition}`)
+  endUnreadable({ topicPartition }: PartitionFeed): void {
+    this.end('unavailable', `this broker cannot read ${topicPartition.topic}-${topicPartition.partition}`)
   }
 
   abort(): void {
@@ -261,10 +305,10 @@ export class EventStream implements HttpSource {
 
   onClose(): void {
     this.#ports.outbox.unblock(this)
-    this.#leave()
+    this.#markEnded()
   }
 
-  #leave(): void {
+  #markEnded(): void {
     if (this.isEnded) return
     this.isEnded = true
     this.#queue = null
@@ -272,7 +316,11 @@ export class EventStream implements HttpSource {
     this.#ports.onEnded(this)
   }
 
-  #deliveryOf(feed: PartitionFeed, { end: { epoch } }: Run, events: readonly RecordEvent[]): Delivery {
+  #deliveryOf(
+    feed: PartitionFeed,
+    { end: { epoch } }: RecordChunk,
+    events: readonly RecordEvent[],
+  ): Delivery {
     const [before = '', after = ''] = this.#idLine(feed).split('*')
     const size = events.reduce((sum, event) => sum + event.size + before.length + after.length, 0)
     return new Delivery(size, () =>
@@ -285,22 +333,28 @@ export class EventStream implements HttpSource {
     )
   }
 
-  /** @param open - The feed whose position is left as `*`. */
-  #idLine(open?: PartitionFeed): string {
+  /**
+   * Formats the `id:` line with the stream's position in every partition.
+   *
+   * @param placeholderFeed - The partition whose position is written as `*`, for the caller to fill in.
+   */
+  #idLine(placeholderFeed?: PartitionFeed): string {
     let line = `id: ${this.#idPrefix}`
     for (const { id, partitions } of this.topics) {
       line += `~${id}`
-      for (const feed of partitions) line += feed === open ? '*' : formatPosition(this.positionIn(feed))
+      for (const feed of partitions)
+        line += feed === placeholderFeed ? '*' : formatPosition(this.positionIn(feed))
     }
     return `${line}\n`
   }
 
   #deliver(delivery: Delivery, events: readonly RecordEvent[]): void {
-    // Such a record ends its run.
+    // An oversized record is sent as a `reset` event. Only the last record can be oversized, because such a
+    // record ends its chunk.
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount
-    this.#charge(delivery.size)
+    this.#chargeQuota(delivery.size)
     this.#enqueue(delivery)
   }
 
@@ -317,7 +371,7 @@ export class EventStream implements HttpSource {
     }
   }
 
-  #charge(bytes: number): void {
+  #chargeQuota(bytes: number): void {
     const delayMs = this.#ports.quotas.chargeFetched(this.subscriber, bytes)
     if (delayMs > 0) this.#throttledUntilMs = this.#ports.clock.monotonicMs() + delayMs
   }

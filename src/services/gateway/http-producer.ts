@@ -2,9 +2,10 @@
  * Writes the records of a POST with acks=all, as one batch for each partition.
  *
  * Invariants:
- * - A body is read only after the caller is authorized, and only into memory that is reserved.
- * - Decompression stops at the limit of a body.
- * - A batch is sent again only if it is certain that it was not written.
+ * - The body is read only after the client is authorized, and only into memory that is reserved from the
+ *   user's budget.
+ * - Decompression stops at the size limit of a body, `BODY_BYTES_MAX`.
+ * - A batch is retried only if the earlier attempt certainly did not write it.
  */
 import { groupBy } from '../../base/group-by.ts'
 import { sleep, within } from '../../base/wait.ts'
@@ -28,29 +29,41 @@ import { loadCodec } from '../../records/compression/codec-set.ts'
 import type { Codec } from '../../records/compression/codec.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { DEDUPLICATION_ID_HEADER, parseDuplicates } from '../../records/record-ids.ts'
-import type { BrokerLinks, Caller } from './broker-links.ts'
+import type { BrokerAccess, Caller } from './broker-access.ts'
 import { badRequest, GatewayError, unavailable } from './gateway-error.ts'
 import { findSlackChallenge } from './handshake.ts'
-import { intakeOf } from './intake.ts'
+import { parseProduceOptions } from './produce-options.ts'
 import { checkRecordParameters, parseRecords } from './produce-body.ts'
 import type { PostedRecord } from './produce-body.ts'
 import { failureOf, replyOf, unknownOutcome } from './produce-outcome.ts'
 import type { Outcome, Reply } from './produce-outcome.ts'
 
-/** Holds the default `max.message.bytes` in base64. */
+/** The size limit of a request body. It fits a record of the default `max.message.bytes` in base64. */
 const BODY_BYTES_MAX = 2 * 1024 * 1024
-const BODY_MS = 10_000
-/** The body, its records, their batch and its frame. */
+const BODY_TIMEOUT_MS = 10_000
+/**
+ * A request is charged this multiple of its body's size. The data is in memory four times: as the body, the
+ * parsed records, the record batch and the Produce frame.
+ */
 const BODY_COPIES = 4
-/** No attempt starts later. With the other waits, it stays below the listener's 40 s for an exchange. */
-const RETRIES_MS = 5000
+/**
+ * How long after the first attempt a write may still be retried. Together with the request's other timeouts,
+ * this stays below the 40 s that the listener allows for an HTTP request.
+ */
+const RETRY_WINDOW_MS = 5000
 const RETRY_MS = 100
-/** A user who is over a quota waits this long at most, and otherwise gets a 429. */
+/**
+ * The longest time that a request waits for its user's quota throttle to end. If the throttle lasts longer,
+ * the request gets status 429.
+ */
 const THROTTLE_WAIT_MS = 1000
 const THROTTLED_USERS_MAX = 10_000
 
-/** A topic that would ignore one of these headers rejects the batch. */
-const CHECKS = new Map([
+/**
+ * The broker-side check that each of these record headers needs. The Produce request lists the checks as
+ * required, so a topic that would ignore the header rejects the batch instead.
+ */
+const CHECK_BY_HEADER = new Map([
   [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
   [FENCING_TOKEN_HEADER, CHECKS_TOKEN],
   [KEY_CONDITION_HEADER, CHECKS_KEY],
@@ -64,47 +77,56 @@ interface Write {
 }
 
 export class HttpProducer {
-  readonly #links: BrokerLinks
+  readonly #broker: BrokerAccess
   readonly #random: Random
-  /** Until when, by user. A Kafka connection would be muted, but an HTTP client just opens another. */
+  /**
+   * The monotonic time until which each user is throttled. Kafka throttles by muting the connection. That
+   * does not work here, because an HTTP client would just open another connection.
+   */
   readonly #throttled = new Map<string, number>()
 
-  constructor(links: BrokerLinks, random: Random) {
-    this.#links = links
+  constructor(broker: BrokerAccess, random: Random) {
+    this.#broker = broker
     this.#random = random
   }
 
-  /** @throws {GatewayError} If nothing was written. */
+  /**
+   * Authorizes a POST, reads its body and writes its records. The reply has the outcome of each record.
+   *
+   * @throws {GatewayError} If the request is rejected before anything is written.
+   */
   async produce(
     request: HttpRequest,
     caller: Caller,
     name: string,
     partition: string | undefined,
   ): Promise<Reply> {
-    const { authorizer, image, limits, partitions } = this.#links.services
+    const { authorizer, image, limits, partitions } = this.#broker.services
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
-    const intake = intakeOf(request)
-    // An earlier leader would reject it too, but name the wrong cause.
-    const { idHeaders, idFields, handshake } = intake.webhook
+    const options = parseProduceOptions(request)
+    // Deduplication IDs need a feature level. A leader of an older release would also reject the batch, but
+    // with a misleading error.
+    const { idHeaders, idFields, handshake } = options.webhook
     const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
     if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
       throw new GatewayError(42202, `Cannot use an ID: ${upgradeRequired(image(), VersionLevel.JOB_TOPICS)}`)
     if (Number(request.headers.get('content-length')) > BODY_BYTES_MAX) throw tooLarge()
     await this.#awaitQuota(caller)
     const user = limits.userOf(caller)
-    const gzip = intake.needsInflating ? await loadCodec('gzip') : null
+    const gzip = options.needsDecompression ? await loadCodec('gzip') : null
     const sent = await this.#readBody(request, caller)
-    const content = gzip === null ? sent : inflate(gzip, sent)
+    const content = gzip === null ? sent : decompress(gzip, sent)
     if (gzip !== null && limits.requests.usedBy(user) + content.length > limits.requests.shareOf(user))
-      throw overShare()
+      throw memoryShareExceeded()
     const bytes = Math.max(sent.length, content.length) * BODY_COPIES
     limits.requests.add(user, bytes)
     try {
       const challenge = handshake === 'slack' ? findSlackChallenge(content) : null
       if (challenge !== null) {
-        // Slack must not accept a URL at which every event would fail.
-        const named = checkRecordParameters(intake.query, partition)
+        // Validate the URL before echoing the challenge, so that Slack does not register a URL at which every
+        // event would fail.
+        const named = checkRecordParameters(options.query, partition)
         checkPartition(await this.#getTopic(name), named ?? 0)
         if (hasId && partitions.topicConfig(name).deduplicationWindowMs === 0)
           throw new GatewayError(42202, NOT_DEDUPLICATED)
@@ -112,20 +134,20 @@ export class HttpProducer {
       }
       const records = parseRecords(
         request,
-        intake,
+        options,
         { sent, content },
         partition,
-        this.#links.services.clock.wallTimeMs(),
+        this.#broker.services.clock.wallTimeMs(),
       )
-      const writes = this.#place(records, await this.#getTopic(name))
+      const writes = this.#assignPartitions(records, await this.#getTopic(name))
       await this.#write(
         name,
-        writes.filter(({ record }) => record.repeats === null),
+        writes.filter(({ record }) => record.duplicateOf === null),
         caller,
       )
       return replyOf(
-        writes.map(({ record: { repeats }, outcome }) =>
-          repeats === null ? outcome : asDuplicate(writes[repeats]!.outcome),
+        writes.map(({ record: { duplicateOf }, outcome }) =>
+          duplicateOf === null ? outcome : asDuplicate(writes[duplicateOf]!.outcome),
         ),
         handshake !== 'cloudevents',
       )
@@ -135,7 +157,7 @@ export class HttpProducer {
   }
 
   async #readBody({ headers, readBody }: HttpRequest, caller: Caller): Promise<Uint8Array> {
-    const { clock, limits } = this.#links.services
+    const { clock, limits } = this.#broker.services
     const user = limits.userOf(caller)
     const held = { bytes: 0, canGrow: true }
     const reserve = (bytes: number): boolean => {
@@ -150,21 +172,24 @@ export class HttpProducer {
     try {
       const size = Number(headers.get('content-length') ?? 0)
       const body = reserve(size)
-        ? await within(clock, BODY_MS, readBody!(size || BODY_BYTES_MAX, reserve))
+        ? await within(clock, BODY_TIMEOUT_MS, readBody!(size || BODY_BYTES_MAX, reserve))
         : null
       if (body === undefined)
-        throw new GatewayError(40801, `Cannot read the request: its body did not arrive within ${BODY_MS} ms`)
+        throw new GatewayError(
+          40801,
+          `Cannot read the request: its body did not arrive within ${BODY_TIMEOUT_MS} ms`,
+        )
       if (body !== null) return body
-      throw held.canGrow ? tooLarge() : overShare()
+      throw held.canGrow ? tooLarge() : memoryShareExceeded()
     } finally {
-      // After a timeout, the body still arrives.
+      // The body may keep arriving after a timeout, and must not reserve more memory then.
       held.canGrow = false
       limits.requests.add(user, -held.bytes)
     }
   }
 
   async #awaitQuota({ principal }: Caller): Promise<void> {
-    const { clock } = this.#links.services
+    const { clock } = this.#broker.services
     const waitMs = Math.ceil((this.#throttled.get(principal.name) ?? -Infinity) - clock.monotonicMs())
     if (waitMs > THROTTLE_WAIT_MS)
       throw new GatewayError(42901, `Cannot produce: the user is over its quota. Retry in ${waitMs} ms`)
@@ -173,15 +198,15 @@ export class HttpProducer {
   }
 
   #throttle({ principal: { name } }: Caller, ms: number): void {
-    const untilMs = this.#links.services.clock.monotonicMs() + ms
+    const untilMs = this.#broker.services.clock.monotonicMs() + ms
     this.#throttled.set(name, Math.max(untilMs, this.#throttled.get(name) ?? untilMs))
     if (this.#throttled.size > THROTTLED_USERS_MAX)
       this.#throttled.delete(this.#throttled.keys().next().value!)
   }
 
   async #getTopic(name: string): Promise<TopicImage> {
-    const { image } = this.#links.services
-    if (!image().topicsByName.has(name) && !(await this.#links.syncMetadata()))
+    const { image } = this.#broker.services
+    if (!image().topicsByName.has(name) && !(await this.#broker.syncMetadata()))
       throw unavailable('the controller does not respond')
     const topic = image().topicsByName.get(name)
     if (topic === undefined)
@@ -189,22 +214,25 @@ export class HttpProducer {
     return topic
   }
 
-  #place(records: readonly PostedRecord[], topic: TopicImage): Write[] {
+  #assignPartitions(records: readonly PostedRecord[], topic: TopicImage): Write[] {
     const { name, partitions } = topic
     const led = [...partitions.keys()].filter((index) => partitions[index]!.leader !== null)
     const keyless = led[this.#random.below(Math.max(1, led.length))] ?? 0
     const outcome = unavailable("the partition's leader is unreachable")
     return records.map((record) => {
       const partition =
-        record.partition ?? keyPartitioner(name, record.key ?? record.placedBy, partitions.length) ?? keyless
+        record.partition ??
+        keyPartitioner(name, record.key ?? record.partitioningKey, partitions.length) ??
+        keyless
       checkPartition(topic, partition)
       return { record, partition, outcome }
     })
   }
 
+  /** Sends the records to their leaders, and retries those that were certainly not written (status 503). */
   async #write(name: string, writes: readonly Write[], caller: Caller): Promise<void> {
-    const { clock, image } = this.#links.services
-    const deadlineMs = clock.monotonicMs() + RETRIES_MS
+    const { clock, image } = this.#broker.services
+    const deadlineMs = clock.monotonicMs() + RETRY_WINDOW_MS
     for (let left = writes; ;) {
       const partitions = image().topicsByName.get(name)?.partitions
       const byLeader = groupBy(left, ({ partition }) => partitions?.[partition]?.leader ?? null)
@@ -220,23 +248,23 @@ export class HttpProducer {
   }
 
   async #send(leader: number, name: string, writes: readonly Write[], caller: Caller): Promise<void> {
-    const timestamp = this.#links.services.clock.wallTimeMs()
+    const timestamp = this.#broker.services.clock.wallTimeMs()
     const batches = groupBy(writes, ({ partition }) => partition)
     const partitionData = [...batches].map(([index, batch]) => {
       const builder = new BatchBuilder(0)
       let requiredChecks = 0
       for (const { record } of batch) {
         builder.append({ ...record, timestamp })
-        for (const { key } of record.headers) requiredChecks |= CHECKS.get(key) ?? 0
+        for (const { key } of record.headers) requiredChecks |= CHECK_BY_HEADER.get(key) ?? 0
       }
       return { index, records: builder.seal(), requiredChecks }
     })
-    const result = await this.#links.produce(leader, [{ name, partitionData }], caller)
+    const result = await this.#broker.produce(leader, [{ name, partitionData }], caller)
     if (result === 'not sent') return
     if (result !== 'unknown') {
       if (result.muteMs > 0) this.#throttle(caller, result.muteMs)
       for (const response of result.response.responses[0]?.partitionResponses ?? []) {
-        settle(batches.get(response.index) ?? [], response)
+        setOutcomes(batches.get(response.index) ?? [], response)
         batches.delete(response.index)
       }
     }
@@ -252,8 +280,12 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
     throw new GatewayError(40402, `Cannot produce: topic ${name} has no partition ${partition}`)
 }
 
-/** A batch with duplicates is rejected whole. Its other records keep their outcome, and so are sent again. */
-function settle(batch: readonly Write[], response: PartitionResponse): void {
+/**
+ * Sets the outcome of each record of a batch from the leader's response. The leader rejects the whole batch
+ * if it contains duplicates. The other records of such a batch keep their initial outcome, status 503, so
+ * they are retried.
+ */
+function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response
   const failure = response.errorCode === 0 ? null : failureOf(response)
   const duplicates = parseDuplicates(response)
@@ -269,7 +301,7 @@ function asDuplicate(original: Outcome): Outcome {
   return original instanceof GatewayError ? original : { ...original, duplicate: true }
 }
 
-function inflate(gzip: Codec, body: Uint8Array): Uint8Array {
+function decompress(gzip: Codec, body: Uint8Array): Uint8Array {
   try {
     return gzip.decompress(body, BODY_BYTES_MAX)
   } catch (error) {
@@ -282,7 +314,7 @@ function inflate(gzip: Codec, body: Uint8Array): Uint8Array {
   }
 }
 
-function overShare(): GatewayError {
+function memoryShareExceeded(): GatewayError {
   return new GatewayError(
     42902,
     "Cannot produce: the user's requests exceed its share of memory.in.flight.max.bytes. Retry later",

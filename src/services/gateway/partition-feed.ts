@@ -1,10 +1,14 @@
 /**
- * The one reader of a partition on this broker, and what is known about the partition without another read. Data plane.
+ * A feed: the single reader that follows the end of one partition for all event streams on this broker. It
+ * also keeps recent records in memory, so that a lagging stream can often catch up without reading the log.
+ * Data plane.
  *
  * Invariants:
- * - `position` moves in the turn in which the audience gets the run, so it is also the position of every live stream.
- * - The recent runs are contiguous, and end at `position`.
- * - Only runs below `position` are indexed or cached. A truncation there is a gap for the feed, which then starts a new history.
+ * - `position` advances in the same turn of the event loop in which the listener gets a chunk of records. It
+ *   is therefore also the position of every live stream.
+ * - The recent chunks are contiguous, and end at `position`.
+ * - Only chunks below `position` are indexed or cached. The feed's next fetch detects any truncation of those
+ *   offsets. The feed then starts a new log generation, which invalidates the indexed and cached chunks.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
@@ -14,90 +18,111 @@ import type { KeyIndex } from './key-index.ts'
 import { RETRY_MS, UNREADABLE_MS } from './log-source.ts'
 import type { LogSource } from './log-source.ts'
 import type { Outbox } from './outbox.ts'
-import type { Place } from './record-event.ts'
-import type { RunCache } from './run-cache.ts'
-import { isContinuedBy } from './runs.ts'
-import type { History, Run } from './runs.ts'
+import type { TopicIdPartition } from './record-event.ts'
+import type { ChunkCache } from './chunk-cache.ts'
+import { containsPosition } from './record-chunks.ts'
+import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 import { Signal } from './waits.ts'
 
-/** Also how long it can take to leave a replica that has dropped out of sync. */
+/**
+ * The maximum wait of the feed's fetch. It is also the longest time that the feed keeps reading from a local
+ * replica that has left the ISR.
+ */
 export const POLL_MS = 2000
-const RECENT_RUNS_MAX = 1024
+const RECENT_CHUNKS_MAX = 1024
 
 export interface FeedPorts {
   readonly clock: Clock
   readonly source: LogSource
   readonly outbox: Outbox
   readonly index: KeyIndex
-  readonly cache: RunCache
-  /** For one feed. */
+  readonly cache: ChunkCache
+  /** The memory limit for the recent chunks of one feed. */
   readonly recentBytesMax: () => number
   readonly onDefect: (error: Error) => void
 }
 
-export interface Audience {
-  publish(feed: PartitionFeed, run: Run): void
-  /** The feed is about to jump. */
-  detach(feed: PartitionFeed): void
+/** Receives a feed's new records and failures. `TopicFeed` implements it. */
+export interface FeedListener {
+  publish(feed: PartitionFeed, chunk: RecordChunk): void
+  /** Called before the feed moves its position because records were deleted or truncated. */
+  onGap(feed: PartitionFeed): void
   onUnreadable(feed: PartitionFeed): void
 }
 
 export class PartitionFeed {
-  readonly place: Place
-  /** After each read, and when the feed closes. */
+  readonly topicPartition: TopicIdPartition
+  /** Notified after each fetch of the feed, and when the feed closes. */
   readonly polled = new Signal()
-  /** Null until the end of the partition is known. */
+  /** The position of the feed's next fetch. Null until the partition's end offset has been looked up. */
   position: Position | null = null
   isClosed = false
   readonly #ports: FeedPorts
-  readonly #audience: Audience
-  readonly #recent: Run[] = []
+  readonly #listener: FeedListener
+  readonly #recent: RecordChunk[] = []
   #recentBytes = 0
-  #history: History = Symbol()
+  #generation: LogGeneration = Symbol()
 
-  constructor(ports: FeedPorts, place: Place, audience: Audience) {
+  constructor(ports: FeedPorts, topicPartition: TopicIdPartition, listener: FeedListener) {
     this.#ports = ports
-    this.place = place
-    this.#audience = audience
+    this.topicPartition = topicPartition
+    this.#listener = listener
     this.#follow().catch(ports.onDefect)
   }
 
-  /** What follows a position: a run in memory, nothing (`live`), or null if only the log can tell. @param isVerified - As for `isContinuedBy`. */
-  findNext(position: Position, isVerified: boolean): Run | 'live' | null {
+  /**
+   * Finds the records that follow a position, without reading the log.
+   *
+   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
+   *   must match.
+   * @returns A chunk from memory, `live` if the position is the feed's own, or null if the log must be read.
+   */
+  findNext(position: Position, isVerified: boolean): RecordChunk | 'live' | null {
     const { offset, epoch } = position
     if (offset === this.position?.offset) return isVerified || epoch === this.position.epoch ? 'live' : null
     if (this.#isDeleted(position)) return null
-    const run = this.#recent.findLast(({ start }) => start.offset <= offset)
-    if (run !== undefined && isContinuedBy(run, position, isVerified)) return run
-    return this.#ports.cache.find(this.#history, position, isVerified)
+    const chunk = this.#recent.findLast(({ start }) => start.offset <= offset)
+    if (chunk !== undefined && containsPosition(chunk, position, isVerified)) return chunk
+    return this.#ports.cache.find(this.#generation, position, isVerified)
   }
 
-  /** As `KeyIndex.skip`. */
-  skipOthers(position: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
+  /**
+   * Uses the key index to skip records that have none of the keys in `hashes`. Returns the position to
+   * continue at, or null if nothing can be skipped. See `KeyIndex.skip`.
+   */
+  skipOtherKeys(position: Position, isVerified: boolean, hashes: ReadonlySet<number>): Position | null {
     return this.#isDeleted(position)
       ? null
-      : this.#ports.index.skip(this.#history, position, isVerified, hashes)
+      : this.#ports.index.skip(this.#generation, position, isVerified, hashes)
   }
 
-  /** From here on, a search for a key needs no scan. Call once `position` is known. */
+  /**
+   * Returns the earliest position from which the key index covers all records up to the feed's position. Call
+   * it only when `position` is not null.
+   */
   findIndexStart(): Position {
-    return this.#ports.index.findStart(this.#history, this.position!)
+    return this.#ports.index.findStart(this.#generation, this.position!)
   }
 
-  /** Call before a stream reads the log. @returns What keeps each of its runs for the other streams. */
-  beginRead(): (run: Run) => void {
+  /**
+   * Call this before a lagging stream reads the log.
+   *
+   * @returns A function that adds a chunk from that read to the key index and the cache, for other streams to
+   *   use. The function ignores a chunk that a truncation may have made stale.
+   */
+  beginRead(): (chunk: RecordChunk) => void {
     const { index, cache, clock } = this.#ports
-    const [history, endOffset] = [this.#history, this.position?.offset ?? 0]
-    return (run) => {
-      if (history !== this.#history || this.isClosed || run.end.offset > endOffset) return
-      index.add(history, run)
-      cache.add(history, run, clock.monotonicMs())
+    const [generation, endOffset] = [this.#generation, this.position?.offset ?? 0]
+    return (chunk) => {
+      if (generation !== this.#generation || this.isClosed || chunk.end.offset > endOffset) return
+      index.add(generation, chunk)
+      cache.add(generation, chunk, clock.monotonicMs())
     }
   }
 
   close(): void {
     this.isClosed = true
-    this.#endHistory()
+    this.#endGeneration()
     this.polled.notify()
   }
 
@@ -106,7 +131,7 @@ export class PartitionFeed {
     let readAtMs = clock.monotonicMs()
     while (!this.isClosed) {
       if (clock.monotonicMs() - readAtMs > UNREADABLE_MS) {
-        this.#audience.onUnreadable(this)
+        this.#listener.onUnreadable(this)
         readAtMs = clock.monotonicMs()
       }
       if (await this.#poll()) readAtMs = clock.monotonicMs()
@@ -118,46 +143,52 @@ export class PartitionFeed {
 
   async #poll(): Promise<boolean> {
     const { source } = this.#ports
-    const { topicId, partition } = this.place
+    const { topicId, partition } = this.topicPartition
     if (this.position === null) {
       this.position = (await source.listOffsets(topicId, [partition], LATEST))?.[partition] ?? null
       return this.position !== null
     }
-    const result = await source.read(this.place, this.position, POLL_MS, (run) => this.#publish(run))
+    const result = await source.read(this.topicPartition, this.position, POLL_MS, (chunk) =>
+      this.#publish(chunk),
+    )
     if (typeof result === 'string' || this.isClosed) return result === 'read'
-    // Each stream then finds the gap by itself, as after a reconnection.
-    this.#audience.detach(this)
+    // The records at the feed's position were deleted or truncated. All streams fall behind, and each then
+    // detects the gap with its own read, as it would after a reconnection.
+    this.#listener.onGap(this)
     this.#trim(-1)
-    this.#endHistory()
+    this.#endGeneration()
     this.position = result.to
     return true
   }
 
-  async #publish(run: Run): Promise<boolean> {
+  async #publish(chunk: RecordChunk): Promise<boolean> {
     if (this.isClosed) return false
-    this.#audience.publish(this, run)
-    this.position = run.end
-    this.#ports.index.add(this.#history, run)
-    this.#recent.push(run)
-    this.#recentBytes += run.size
+    this.#listener.publish(this, chunk)
+    this.position = chunk.end
+    this.#ports.index.add(this.#generation, chunk)
+    this.#recent.push(chunk)
+    this.#recentBytes += chunk.size
     this.#trim(this.#ports.recentBytesMax())
     await this.#ports.outbox.flushed()
     return true
   }
 
-  #endHistory(): void {
-    this.#ports.index.forget(this.#history)
-    this.#history = Symbol()
+  #endGeneration(): void {
+    this.#ports.index.forget(this.#generation)
+    this.#generation = Symbol()
   }
 
-  /** Deleted records must be neither served nor skipped from memory. */
+  /**
+   * Whether the position is below the log start offset. The client must then get a `reset` event, so the
+   * chunks and the key index in memory must not be used.
+   */
   #isDeleted({ offset }: Position): boolean {
-    return offset < this.#ports.source.startOffsetOf(this.place)
+    return offset < this.#ports.source.startOffsetOf(this.topicPartition)
   }
 
   #trim(bytesMax: number): void {
     const recent = this.#recent
-    while (recent.length > (this.#recentBytes > bytesMax ? 0 : RECENT_RUNS_MAX))
+    while (recent.length > (this.#recentBytes > bytesMax ? 0 : RECENT_CHUNKS_MAX))
       this.#recentBytes -= recent.shift()!.size
   }
 }

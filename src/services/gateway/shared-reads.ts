@@ -1,7 +1,9 @@
 /**
- * Reads the log for streams that are behind. Streams at one position share a read, and each is charged its part. Data plane.
+ * Reads the log for event streams that are catching up. Streams at the same position share one read, and
+ * split its cost. Data plane.
  *
- * Invariant: a stream that cannot take a run leaves the read, so it gets no later run of it, and delays no other stream.
+ * Invariant: a stream that is too full to accept a chunk of records is removed from the read. It then gets no
+ * later chunk of that read, and does not delay the other streams.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -10,23 +12,32 @@ import type { Gap } from './log-source.ts'
 import type { FeedPorts, PartitionFeed } from './partition-feed.ts'
 import type { ScanLimit } from './scan-limit.ts'
 
-/** Each holds one fetch in memory, and never waits for a page. */
+/**
+ * The most reads that run at once. Each read holds one fetch response in memory, and never waits for a
+ * client.
+ */
 const READS_MAX = 8
 
-/** `needless`: while it waited for its turn, other reads have brought what it was for. */
+/**
+ * The result of a shared read. `needless` means that the log was not read: while the read was queued, other
+ * reads cached or indexed the records, or its streams ended.
+ */
 export type ReadResult = Gap | 'read' | 'failed' | 'needless'
 
 interface Read {
   readonly from: Position
-  readonly members: Map<EventStream, ScanLimit>
-  /** No stream can join afterwards. */
+  readonly streams: Map<EventStream, ScanLimit>
+  /** Whether the read has delivered its first chunk. No stream can join the read after that. */
   hasDelivered: boolean
 }
 
 interface FeedReads {
-  /** Those that run or wait for their turn. */
+  /** The partition's reads that are running or queued, each with the promise of its result. */
   readonly pending: Map<Read, Promise<ReadResult>>
-  /** The extent of the last read that had records, as an estimate of the next. */
+  /**
+   * The number of offsets and bytes in the partition's last non-empty read. It serves as an estimate for the
+   * next read.
+   */
   last: { readonly offsetCount: number; readonly bytes: number } | null
 }
 
@@ -41,15 +52,22 @@ export class SharedReads {
     this.#ports = ports
   }
 
-  /** The size of an offset in the last read of this partition. Null before the first. */
-  findOffsetBytes(feed: PartitionFeed): number | null {
-    const { last } = this.#of(feed)
+  /**
+   * The average number of bytes per offset in the partition's last non-empty read. Null if there was none
+   * yet.
+   */
+  findBytesPerOffset(feed: PartitionFeed): number | null {
+    const { last } = this.#readsOf(feed)
     return last && last.bytes / last.offsetCount
   }
 
-  /** A read that the stream cannot join, but that will probably cache the records at its position. */
+  /**
+   * Finds a pending read that the stream cannot join, but that will probably cache the records at the
+   * stream's position. Returns a promise for the end of that read. Returns null if there is no such read, or
+   * if the stream can join one.
+   */
   findNearby(stream: EventStream, feed: PartitionFeed): Promise<unknown> | null {
-    const { pending, last } = this.#of(feed)
+    const { pending, last } = this.#readsOf(feed)
     const position = stream.positionIn(feed)
     let nearby: Promise<unknown> | null = null
     for (const [read, result] of pending) {
@@ -61,20 +79,20 @@ export class SharedReads {
   }
 
   read(stream: EventStream, feed: PartitionFeed, limit: ScanLimit): Promise<ReadResult> {
-    const { pending } = this.#of(feed)
+    const { pending } = this.#readsOf(feed)
     const from = stream.positionIn(feed)
     for (const [read, result] of pending) {
       if (!canJoin(read, from)) continue
-      read.members.set(stream, limit)
+      read.streams.set(stream, limit)
       return result
     }
-    const read = { from, members: new Map([[stream, limit]]), hasDelivered: false }
-    const result = this.#inTurn(() => this.#run(read, feed)).finally(() => pending.delete(read))
+    const read = { from, streams: new Map([[stream, limit]]), hasDelivered: false }
+    const result = this.#withReadSlot(() => this.#run(read, feed)).finally(() => pending.delete(read))
     pending.set(read, result)
     return result
   }
 
-  async #inTurn(run: () => Promise<ReadResult>): Promise<ReadResult> {
+  async #withReadSlot(run: () => Promise<ReadResult>): Promise<ReadResult> {
     if (this.#freeCount-- <= 0) await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {
       return await run()
@@ -86,30 +104,31 @@ export class SharedReads {
 
   async #run(read: Read, feed: PartitionFeed): Promise<ReadResult> {
     const { clock, source, outbox } = this.#ports
-    const { from, members } = read
+    const { from, streams } = read
     const needsRead = ({ isEnded, keyHashes }: EventStream): boolean =>
-      !isEnded && (keyHashes === null || feed.skipOthers(from, false, keyHashes) === null)
-    if (feed.findNext(from, false) !== null || ![...members.keys()].some(needsRead)) return 'needless'
+      !isEnded && (keyHashes === null || feed.skipOtherKeys(from, false, keyHashes) === null)
+    if (feed.findNext(from, false) !== null || ![...streams.keys()].some(needsRead)) return 'needless'
     this.readCount++
-    const keep = feed.beginRead()
+    const cacheChunk = feed.beginRead()
     let [bytes, endOffset] = [0, from.offset]
-    const result = await source.read(feed.place, from, 0, async (run) => {
+    const result = await source.read(feed.topicPartition, from, 0, async (chunk) => {
       read.hasDelivered = true
-      bytes += run.size
-      endOffset = run.end.offset
-      keep(run)
+      bytes += chunk.size
+      endOffset = chunk.end.offset
+      cacheChunk(chunk)
       const nowMs = clock.monotonicMs()
-      for (const stream of members.keys()) if (stream.isEnded || stream.isFull(nowMs)) members.delete(stream)
-      if (feed.isClosed || members.size === 0) return false
-      for (const [stream, limit] of members) limit.scannedBytes += stream.replay(feed, run, 1 / members.size)
+      for (const stream of streams.keys()) if (stream.isEnded || stream.isFull(nowMs)) streams.delete(stream)
+      if (feed.isClosed || streams.size === 0) return false
+      for (const [stream, limit] of streams)
+        limit.scannedBytes += stream.replay(feed, chunk, 1 / streams.size)
       await outbox.flushed()
       return true
     })
-    if (bytes > 0) this.#of(feed).last = { offsetCount: endOffset - from.offset, bytes }
+    if (bytes > 0) this.#readsOf(feed).last = { offsetCount: endOffset - from.offset, bytes }
     return result
   }
 
-  #of(feed: PartitionFeed): FeedReads {
+  #readsOf(feed: PartitionFeed): FeedReads {
     let reads = this.#byFeed.get(feed)
     if (reads === undefined) this.#byFeed.set(feed, (reads = { pending: new Map(), last: null }))
     return reads

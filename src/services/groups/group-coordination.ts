@@ -56,7 +56,13 @@ export class GroupCoordination {
       readsWhileStalled: true,
       createShard: (_index, write, _leaderEpoch, read) =>
         new GroupShard({
-          ...{ logger, random, config: groupConfig, image, batchBytesMax, write, read },
+          logger,
+          random,
+          config: groupConfig,
+          image,
+          batchBytesMax,
+          write,
+          read,
           clock: retention.clock,
           confirmExpiry: () => retention.confirmExpiry('committed offsets'),
         }),
@@ -129,7 +135,7 @@ export class GroupCoordination {
     }
   }
 
-  /** The committed offsets and the positions of share groups that the metrics have room for. */
+  /** The committed offsets and the positions of share groups that fit within the limit on metrics. */
   *reportedPositions(): IterableIterator<CommittedPlace | SharePlace> {
     let count = 0
     for (const positions of [this.#committed(), this.sharePlaces()]) {

@@ -35,7 +35,7 @@ const LANE_COUNT = 3
 /** The reads of one object, which end in part of a batch. Reusing them halves an uploading leader's garbage collection. */
 const FREE_BYTES_MAX = 1.25 * OBJECT_BYTES
 const BACKOFF = { initialMs: 100, maxMs: 5000 }
-/** A cut is given up when one of its uploads has failed for this long: its marks stop compaction. */
+/** A cut is abandoned when one of its uploads has failed for this long, because its marks block compaction. */
 const FAILING_MS_MAX = 20_000
 /** Bounds on a response to a poll. What does not fit is reported as unknown, or found by the daily listing. */
 const PRODUCERS_MAX = 100_000
@@ -91,7 +91,11 @@ export class Uploads {
     this.#parts = parts
     this.#pacer = new Pacer(env.clock, () => config.remoteCopyBytesPerSecond)
     this.#ports = {
-      ...{ clock: env.clock, random: env.random, manifests: bucket.manifests, commit, nowMs },
+      clock: env.clock,
+      random: env.random,
+      manifests: bucket.manifests,
+      commit,
+      nowMs,
       retention: parts.retention,
       delayMs: config.remoteUploadDelayMs,
       retentionCheckMs: config.retentionCheckMs,
@@ -221,7 +225,10 @@ export class Uploads {
     const name = `${topic}-${index}`
     const missingCount = gaps.reduce((sum, gap) => sum + gap.endOffset - gap.baseOffset, 0)
     this.#env.logger.warn('Rebuilt the manifest of a partition from its objects and the disk', {
-      ...{ event: 'remote.manifest_rebuilt', topic, partition: index, missingCount },
+      event: 'remote.manifest_rebuilt',
+      topic,
+      partition: index,
+      missingCount,
     })
     this.#parts.problems.clear('damage', name)
     const last = gaps.at(-1)

@@ -1,0 +1,82 @@
+/**
+ * A short-lived cache of the record chunks that lagging streams have read from the logs. A stream that is
+ * slightly behind another one takes its chunks from the cache, and so catches up with it. The two streams
+ * then share their reads. Data plane.
+ */
+import { Deque } from '../../base/deque.ts'
+import type { Position } from './event-id.ts'
+import { containsPosition } from './record-chunks.ts'
+import type { LogGeneration, RecordChunk } from './record-chunks.ts'
+
+const BYTES_MAX = 32 * 1024 * 1024
+/** The most chunks in the cache. The number is limited because a lookup is a linear search. */
+const CHUNKS_MAX = 1024
+/**
+ * How long a chunk stays in the cache. It is longer than the period over which clients spread their
+ * reconnections. It also limits how long a record is still served after compaction has removed it.
+ */
+const AGE_MS_MAX = 5000
+/** The estimated memory of one record's objects, in addition to `RecordEvent.size`. */
+const EVENT_BYTES = 300
+
+interface Entry {
+  readonly generation: LogGeneration
+  readonly bytes: number
+  /** When the chunk was added, on the monotonic clock. */
+  readonly atMs: number
+}
+
+export class ChunkCache {
+  readonly #chunks = new Map<LogGeneration, RecordChunk[]>()
+  readonly #entries = new Deque<Entry>()
+  /**
+   * The buffers that already count toward the cache's size. A record is a view into a fetch response or a
+   * decompressed batch, so that whole buffer is counted, once.
+   */
+  readonly #counted = new WeakSet<ArrayBufferLike>()
+  #bytes = 0
+
+  add(generation: LogGeneration, chunk: RecordChunk, nowMs: number): void {
+    let bytes = chunk.size + chunk.events.length * EVENT_BYTES
+    for (const { buffer } of chunk.events) {
+      if (buffer === undefined || this.#counted.has(buffer)) continue
+      this.#counted.add(buffer)
+      bytes += buffer.byteLength
+    }
+    const chunks = this.#chunks.get(generation) ?? []
+    this.#chunks.set(generation, chunks)
+    chunks.push(chunk)
+    this.#entries.push({ generation, bytes, atMs: nowMs })
+    this.#bytes += bytes
+    this.trim(nowMs)
+  }
+
+  /**
+   * Finds a cached chunk that contains the position, or returns null.
+   *
+   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
+   *   must match the chunk's.
+   */
+  find(generation: LogGeneration, position: Position, isVerified: boolean): RecordChunk | null {
+    return (
+      this.#chunks.get(generation)?.findLast((chunk) => containsPosition(chunk, position, isVerified)) ?? null
+    )
+  }
+
+  trim(nowMs: number): void {
+    const entries = this.#entries
+    while (entries.count > 0) {
+      if (
+        this.#bytes <= BYTES_MAX &&
+        entries.count <= CHUNKS_MAX &&
+        nowMs - entries.peek()!.atMs < AGE_MS_MAX
+      )
+        return
+      const { generation, bytes } = entries.shift()!
+      const chunks = this.#chunks.get(generation)!
+      chunks.shift()
+      if (chunks.length === 0) this.#chunks.delete(generation)
+      this.#bytes -= bytes
+    }
+  }
+}
