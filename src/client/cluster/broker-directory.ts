@@ -38,7 +38,11 @@ export interface NodeInfo {
    * The key of the broker's connections in the `LinkPool`. It is the broker's URL, followed by the broker ID if several
    * brokers share that URL, as they do behind a gateway. Each broker thus has its own connections, and a slow broker
    * delays no other.
+   *
+   * @internal
    */
+  readonly connectionKey: string
+  /** @deprecated The released name of `connectionKey`. */
   readonly way: string
 }
 
@@ -145,7 +149,8 @@ export class BrokerDirectory {
     this.#nodes = new Map(
       found.map((node) => {
         const { url } = node.address
-        return [node.id, { ...node, way: this.#sharedUrls.has(url) ? `${url} ${node.id}` : url }]
+        const connectionKey = this.#sharedUrls.has(url) ? `${url} ${node.id}` : url
+        return [node.id, { ...node, connectionKey, way: connectionKey }]
       }),
     )
   }
@@ -214,7 +219,7 @@ export class BrokerDirectory {
    */
   rankListed(): (Candidate & { readonly link: BrokerLink })[] {
     const silent = this.#pool.silentKeys()
-    const ranked = Array.from(this.#nodes.values(), ({ address, way: key }) => ({
+    const ranked = Array.from(this.#nodes.values(), ({ address, connectionKey: key }) => ({
       address,
       key,
       link: this.#pool.get(address, 'requests', key),
@@ -250,7 +255,7 @@ export class BrokerDirectory {
   }
 
   #listedKeys(): ReadonlySet<string> {
-    return new Set(Array.from(this.#nodes.values(), ({ way }) => way))
+    return new Set(Array.from(this.#nodes.values(), ({ connectionKey }) => connectionKey))
   }
 
   /** The bootstrap addresses, followed by those of former brokers, without duplicates. */

@@ -130,9 +130,14 @@ export class Cluster {
     return this.#source.generation
   }
 
-  /** The link to the broker that supplied the cached metadata. Null before the first update. */
-  get informant(): BrokerLink | null {
+  /** The link to the broker that supplied the cached metadata. Null before the first update. @internal */
+  get metadataLink(): BrokerLink | null {
     return this.#source.link
+  }
+
+  /** @deprecated The released name of `metadataLink`. */
+  get informant(): BrokerLink | null {
+    return this.metadataLink
   }
 
   get isClosed(): boolean {
@@ -200,7 +205,7 @@ export class Cluster {
   /** The link to a broker, or null if no listed broker has that ID. */
   findLink(nodeId: number, purpose: Purpose): BrokerLink | null {
     const node = this.nodes.get(nodeId)
-    return node === undefined ? null : this.#pool.get(node.address, purpose, node.way)
+    return node === undefined ? null : this.#pool.get(node.address, purpose, node.connectionKey)
   }
 
   /** The link to the partition's leader, or null if no leader is known. */
@@ -277,7 +282,7 @@ export class Cluster {
       if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0
       throwIfAborted(signal, attempted)
       // If a cached topic was reported as deleted, try another broker first: the reporting broker may be lagging.
-      const suspect = topic.info === null ? null : this.informant
+      const suspect = topic.info === null ? null : this.metadataLink
       await abortable(this.metadata.update('topic lookup', suspect), attempted, signal)
       const found = presentInfo(topic)
       if (found !== null) return found

@@ -317,7 +317,11 @@ export class MetadataSource {
     // If the metadata is from a cut-off broker, keep the connected brokers that it does not list. A cut-off broker does
     // not know which brokers have started since it lost contact.
     const connected = this.#isCutOff ? pool.connectedKeys() : null
-    directory.mergeBrokers(response.brokers, link.address, ({ way }) => connected?.has(way) === true)
+    directory.mergeBrokers(
+      response.brokers,
+      link.address,
+      ({ connectionKey }) => connected?.has(connectionKey) === true,
+    )
     topics.learn(
       responses.flatMap((each) => each.topics),
       nowMs,

@@ -36,7 +36,7 @@ export async function awaitPartitions(
   let missingSinceMs = Infinity
   return retry(cluster, { attempted, signal, deadlineMs }, async () => {
     if (exist()) return true
-    await abortable(cluster.metadata.update('partition lookup', cluster.informant), attempted, signal)
+    await abortable(cluster.metadata.update('partition lookup', cluster.metadataLink), attempted, signal)
     const nowMs = clock.monotonicMs()
     missingSinceMs = Math.min(missingSinceMs, nowMs)
     return exist() || (nowMs < Math.min(deadlineMs, missingSinceMs + NEW_PARTITION_WAIT_MS) && RETRY)

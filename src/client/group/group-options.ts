@@ -69,8 +69,9 @@ export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | 
    */
   readonly protocol?: 'auto' | 'consumer' | 'classic' | undefined
   /**
-   * A member that cannot reach its coordinator for this long, in ms, delivers no records until it does. Under the classic protocol, the
-   * coordinator also removes it after this time. Default 45,000.
+   * When a member cannot reach its coordinator for this long, in ms, it aborts its handlers' signals and delivers their
+   * records again. A `run` with retry options instead delivers nothing until the coordinator responds. Under the classic
+   * protocol, the coordinator also removes the member after this time. Default 45,000.
    */
   readonly sessionTimeoutMs?: number | undefined
 }
