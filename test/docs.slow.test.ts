@@ -80,7 +80,7 @@ describe('the documents', () => {
   })
 
   it('mention feature levels and earlier releases only where they explain an upgrade', () => {
-    const history = /feature level|\blevel [1-6]\b|(?<![\w.:-])0\.[1-4]\.0\b|earlier release/i
+    const history = /feature level|\blevel [1-7]\b|(?<![\w.:-])0\.[1-4]\.0\b|earlier release/i
     const guides = [...documents].filter(([path]) =>
       /^(README|docs\/(concepts|applications|operations))/.test(path),
     )

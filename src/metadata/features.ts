@@ -91,6 +91,8 @@ export const VersionLevel = {
   QUEUE_CONTROLS: 6,
   /** The topic config that refuses a key in the wrong partition. */
   KEY_PLACEMENT: 6,
+  /** Mirrors and restores store a zstd frame with a window that holds its content. */
+  COPIED_ZSTD_WINDOWS: 7,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -13,12 +13,15 @@ import { RESTORED_OFFSET_MAX } from '../../protocol/messages/restore-batches.ts'
 import {
   attributesOf,
   baseOffsetAt,
+  BATCH_HEADER_BYTES,
   crcAt,
   isControl,
   isLogAppendTime,
   lastOffsetAt,
   readBatchHeader,
 } from '../../records/batch-header.ts'
+import { sealCrc } from '../../records/batch-builder.ts'
+import { fitWindows } from '../../records/compression/zstd-frames.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { finishBatch } from '../../records/produced-header.ts'
 import { withFillers } from '../../records/restored-batches.ts'
@@ -54,12 +57,13 @@ export async function appendAtOffsets(
   const { logEndOffset } = log
   const batches = withFillers(request.records, startOffset, endOffset, partition.mirror)
   if (typeof batches === 'string') return outcomeOf('INVALID_RECORD', batches)
-  const invalid = await validate(services, topic, batches, writer.kind === 'mirror')
+  const otherCrcs = new Map<Uint8Array, number>()
+  const invalid = await validate(services, topic, batches, writer.kind === 'mirror', otherCrcs)
   if (invalid !== null) return invalid
   const isContinuation =
     logEndOffset >= startOffset &&
     logEndOffset <= endOffset &&
-    (await holdsPrefix(partition, batches, logEndOffset))
+    (await holdsPrefix(partition, batches, otherCrcs, logEndOffset))
 
   // From here to the last append there is no await.
   if (!partition.isLeader || partition.leaderEpoch !== leaderEpoch || log.logEndOffset !== logEndOffset)
@@ -109,12 +113,18 @@ function findRejection({ image }: BrokerServices, request: Request): Outcome | n
   return outcomeOf('INVALID_REQUEST', `expected ascending offsets from 0 to ${RESTORED_OFFSET_MAX}`)
 }
 
-/** Checks every record, and corrects the largest timestamp of each batch in place. A mirror may exceed the size limit and omit keys. */
+/**
+ * Checks every record, and corrects the largest timestamp and the zstd windows of each batch in place. A mirror may exceed the size
+ * limit and omit keys.
+ *
+ * @param otherCrcs - Receives the result of `correctWindows` for each batch whose windows are too small or too large.
+ */
 async function validate(
-  { partitions, validation }: BrokerServices,
+  { partitions, validation, image }: BrokerServices,
   topic: string,
   batches: readonly Uint8Array[],
   isMirror: boolean,
+  otherCrcs: Map<Uint8Array, number>,
 ): Promise<Outcome | null> {
   const { maxMessageBytes, cleanupPolicy } = partitions.topicConfig(topic)
   for (const batch of batches) {
@@ -141,17 +151,34 @@ async function validate(
       recompression: null,
     })
     if (result.kind === 'invalid') return outcomeOf(result.error, result.message)
-    // A copy keeps the zstd windows of its original. Brokers of every release recognize a repeated batch by its CRC.
-    const unchanged = { ...result, zstdWindowBytes: undefined }
-    finishBatch(batch, header, unchanged, usesAppendTime ? header.maxTimestamp : null)
+    const withSameWindows = { ...result, zstdWindowBytes: undefined }
+    finishBatch(batch, header, withSameWindows, usesAppendTime ? header.maxTimestamp : null)
+    if (result.zstdWindowBytes === undefined) continue
+    const isAllowed = isVersionFinalized(image(), VersionLevel.COPIED_ZSTD_WINDOWS)
+    otherCrcs.set(batch, correctWindows(batch, result.zstdWindowBytes, isAllowed))
   }
   return null
+}
+
+/**
+ * Gives the batch's zstd frames a window that a streaming decoder can read, if the feature level allows it. The correction changes the
+ * CRC, and a leader of an earlier release recognizes a repeated batch only by its original CRC.
+ *
+ * @returns The CRC that the batch would have at the other feature level, at which an earlier attempt may have stored it.
+ */
+function correctWindows(batch: Uint8Array, windowBytes: number, isAllowed: boolean): number {
+  const originalCrc = crcAt(batch, 0)
+  const corrected = isAllowed ? batch : new Uint8Array(batch)
+  fitWindows(corrected.subarray(BATCH_HEADER_BYTES), windowBytes)
+  sealCrc(corrected)
+  return isAllowed ? originalCrc : crcAt(corrected, 0)
 }
 
 /** Whether the log, from the first of the batches to `endOffset`, consists of them. */
 async function holdsPrefix(
   { log }: Partition,
   batches: readonly Uint8Array[],
+  otherCrcs: ReadonlyMap<Uint8Array, number>,
   endOffset: number,
 ): Promise<boolean> {
   let index = batches.findIndex((batch) => lastOffsetAt(batch, 0) >= log.logStartOffset)
@@ -162,7 +189,8 @@ async function holdsPrefix(
     for (const stored of slice.chunks.flatMap((chunk) => [...splitBatches(chunk)])) {
       const batch = batches[index++]
       if (batch === undefined || baseOffsetAt(batch, 0) !== baseOffsetAt(stored, 0)) return false
-      if (crcAt(batch, 0) !== crcAt(stored, 0)) return false
+      const storedCrc = crcAt(stored, 0)
+      if (storedCrc !== crcAt(batch, 0) && storedCrc !== otherCrcs.get(batch)) return false
     }
     offset = slice.endOffset
   }
