@@ -21,7 +21,7 @@ const SLOW = ['test/**/*.slow.test.ts']
 /** Slow tests that only compute, and can share their processes. */
 const SIMULATED = [
   'test/{controller,raft,replication}/**/*.slow.test.ts',
-  'test/{coordinator/groups,log/cleanup,log/journal,log/recovery,log/transactions}/**/*.slow.test.ts',
+  'test/{services/groups,log/cleanup,log/journal,log/recovery,log/transactions}/**/*.slow.test.ts',
   'test/sim/scenarios/**/*.slow.test.ts',
 ]
 /** Slow tests that also run on every supported Node: see test/support/suites.ts. */

@@ -18,7 +18,7 @@ import {
   produceBody,
   saslOf,
   startSecured,
-} from '../authorization/support.ts'
+} from './authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
 import { RawClient } from '../support/raw-client.ts'
 

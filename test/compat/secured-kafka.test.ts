@@ -12,7 +12,7 @@ import {
   PASSWORD_MECHANISMS,
   SASL_SETTINGS,
   SECRET,
-} from '../authentication/support.ts'
+} from '../broker/authentication/support.ts'
 import { reservePorts } from '../support/free-ports.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { secureSetup } from '../support/secure-setup.ts'

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { createToken } from '../../src/index.ts'
 import { createTestSecurity } from '../../src/node/test-security.ts'
 import { startBroker } from '../../src/testing.ts'
-import { clientOf, credentials } from '../authentication/support.ts'
+import { clientOf, credentials } from '../broker/authentication/support.ts'
 import { openPage } from '../support/browser-page.ts'
 import { chromium, skipUnless } from '../support/programs.ts'
 

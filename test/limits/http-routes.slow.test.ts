@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { REGISTRY_ROUTES } from '../../src/services/registry/registry-routes.ts'
-import { PASSWORD } from '../authorization/support.ts'
+import { PASSWORD } from '../broker/authorization/support.ts'
 import { PREFIX } from './oversized-requests.ts'
 import { startSmallBroker } from './small-heap.ts'
 

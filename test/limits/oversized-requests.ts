@@ -1,7 +1,7 @@
 /** Generates requests from the schemas in which one field is huge, repeated or numerous, and the rest is plausible. */
 import { ZERO_UUID } from '../../src/bytes/uuid.ts'
 import { hasVersion } from '../../src/protocol/schema/versions.ts'
-import { recordsOf } from '../authorization/support.ts'
+import { recordsOf } from '../broker/authorization/support.ts'
 
 export const PREFIX = 'app-'
 export const TOPIC = `${PREFIX}topic`

@@ -14,7 +14,7 @@ import {
   recordsOf,
   saslOf,
   startSecured,
-} from '../authorization/support.ts'
+} from '../broker/authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
 import { apis } from '../../src/protocol/apis.ts'
 

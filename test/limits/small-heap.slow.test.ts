@@ -1,6 +1,6 @@
 /** No request of a restricted user stalls a broker or fills its heap (docs/reference/limits.md). */
 import { describe, expect, it } from 'vitest'
-import { errorsOf, produce, produceBody, recordsOf } from '../authorization/support.ts'
+import { errorsOf, produce, produceBody, recordsOf } from '../broker/authorization/support.ts'
 import { seedFromEnv } from '../support/seed.ts'
 import { PREFIX, TOPIC } from './oversized-requests.ts'
 import { frameOf, sendOversizedRequests, startSmallBroker } from './small-heap.ts'

@@ -14,7 +14,7 @@ import {
   logIn,
   PASSWORD,
   saslSettings,
-} from '../authorization/support.ts'
+} from '../broker/authorization/support.ts'
 import { forVersion } from '../compat/differential/wire.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { RawClient, versionsOf } from '../support/raw-client.ts'

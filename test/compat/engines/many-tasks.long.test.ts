@@ -5,7 +5,7 @@
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it, onTestFailed, onTestFinished } from 'vitest'
 import { Client } from '../../../src/index.ts'
-import { PASSWORD, saslOf } from '../../authorization/support.ts'
+import { PASSWORD, saslOf } from '../../broker/authorization/support.ts'
 import { startDefaultBroker } from '../../limits/workloads.ts'
 import { LineProcess } from '../../support/child-process.ts'
 import { reservePorts } from '../../support/free-ports.ts'

@@ -4,7 +4,7 @@ import { stateCopiers } from '../../../src/transfer/state/copiers.ts'
 import { Client } from '../../../src/index.ts'
 import { findActiveGroups, readPositions, writePositions } from '../../../src/mirror/positions.ts'
 import { startBroker } from '../../../src/testing.ts'
-import { AUTHORIZER } from '../../authorization/support.ts'
+import { AUTHORIZER } from '../../broker/authorization/support.ts'
 import { overridesOf } from '../../cli/backup/support.ts'
 import { kafka3Missing, kafkaMissing, startKafka } from '../kafka/kafka.ts'
 

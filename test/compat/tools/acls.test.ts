@@ -1,7 +1,7 @@
 /** kafka-acls, and kafka-configs for quotas. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { startBroker } from '../../../src/testing.ts'
-import { AUTHORIZER } from '../../authorization/support.ts'
+import { AUTHORIZER } from '../../broker/authorization/support.ts'
 import { kafkaMissing, runKafkaTool } from '../kafka/kafka.ts'
 
 describe.skipIf(kafkaMissing !== null)('Kafka’s security tools', { timeout: 240_000 }, () => {

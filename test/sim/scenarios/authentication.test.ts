@@ -5,7 +5,7 @@ import { clientApiList } from '../../../src/protocol/apis.ts'
 import { errorByCode } from '../../../src/protocol/errors.ts'
 import { scramClient } from '../../../src/security/sasl/client-mechanisms.ts'
 import { toBytes, toText } from '../../../src/security/sasl/mechanism.ts'
-import { bearer, credentials, SASL_SETTINGS } from '../../authentication/support.ts'
+import { bearer, credentials, SASL_SETTINGS } from '../../broker/authentication/support.ts'
 import { formatSaid, SimCluster } from '../support/sim-cluster.ts'
 
 const METADATA = { topics: [] }

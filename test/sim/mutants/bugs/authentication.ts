@@ -56,7 +56,7 @@ export const AUTHENTICATION_BUGS: readonly PlantedBug[] = [
     find: 'final.nonce !== nonce',
     replace: 'false',
     what: 'the final SCRAM message may carry another nonce',
-    ...caughtBy('A1: the broker rejects a replayed', 'test/authentication/mechanisms.test.ts'),
+    ...caughtBy('A1: the broker rejects a replayed', 'test/security/sasl/mechanisms.test.ts'),
   },
   {
     id: 'sasl-client-interleaves',

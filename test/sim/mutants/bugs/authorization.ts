@@ -10,7 +10,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     what: 'an ALLOW overrides a DENY',
     breaks: ['A5'],
     scenarios: [],
-    catcher: { test: { file: 'test/authorization/model.test.ts', name: 'acknowledged ACLs' } },
+    catcher: { test: { file: 'test/broker/authorization/model.test.ts', name: 'acknowledged ACLs' } },
   },
   {
     id: 'acl-removal-drops-siblings',
@@ -20,7 +20,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     what: 'removing an ACL also removes the last other one on its resource (CVE-2024-27309)',
     breaks: ['A5'],
     scenarios: [],
-    catcher: { test: { file: 'test/authorization/model.test.ts', name: 'acknowledged ACLs' } },
+    catcher: { test: { file: 'test/broker/authorization/model.test.ts', name: 'acknowledged ACLs' } },
   },
   {
     id: 'acl-missing-from-snapshot',
@@ -30,7 +30,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     what: 'snapshots omit ACLs, quotas and credentials',
     breaks: ['A5'],
     scenarios: [],
-    catcher: { test: { file: 'test/authorization/model.test.ts', name: 'acknowledged ACLs' } },
+    catcher: { test: { file: 'test/broker/authorization/model.test.ts', name: 'acknowledged ACLs' } },
   },
   {
     id: 'acl-denied-batch-appended',
@@ -41,7 +41,10 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     breaks: ['A4'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/authorization/enforcement.test.ts', name: 'appends only the allowed topics' },
+      test: {
+        file: 'test/broker/authorization/enforcement.test.ts',
+        name: 'appends only the allowed topics',
+      },
     },
   },
   {
@@ -52,7 +55,9 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     what: 'a fetch session is authorized only when it opens',
     breaks: ['A4'],
     scenarios: [],
-    catcher: { test: { file: 'test/authorization/enforcement.test.ts', name: 'applies a revocation' } },
+    catcher: {
+      test: { file: 'test/broker/authorization/enforcement.test.ts', name: 'applies a revocation' },
+    },
   },
   {
     id: 'acl-regex-sees-all',
@@ -63,7 +68,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     breaks: ['A4'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/authorization/enforcement.test.ts', name: 'limits a regular expression' },
+      test: { file: 'test/broker/authorization/enforcement.test.ts', name: 'limits a regular expression' },
     },
   },
   {
@@ -76,7 +81,7 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/authorization/real-brokers.slow.test.ts',
+        file: 'test/broker/authorization/real-brokers.slow.test.ts',
         name: 'also when forwarded',
       },
     },
@@ -89,6 +94,8 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
     what: 'a client whose requests are forwarded is never muted',
     breaks: ['A6'],
     scenarios: [],
-    catcher: { test: { file: 'test/authorization/quotas.test.ts', name: 'hold a producer to its rate' } },
+    catcher: {
+      test: { file: 'test/broker/authorization/quotas.test.ts', name: 'hold a producer to its rate' },
+    },
   },
 ]

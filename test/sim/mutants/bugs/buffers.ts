@@ -24,7 +24,7 @@ export const BUFFER_BUGS: readonly PlantedBug[] = [
     what: 'a response refers to cached batches without holding their buffers',
     breaks: ['R9'],
     scenarios: [],
-    catcher: { test: { file: 'test/log/tail-cache.test.ts', name: 'R9: a read keeps its bytes' } },
+    catcher: { test: { file: 'test/log/write/tail-cache.test.ts', name: 'R9: a read keeps its bytes' } },
   },
   {
     id: 'message-shares-the-hold-of-its-chunk',

@@ -22,6 +22,6 @@ export const CALL_BUGS: readonly PlantedBug[] = [
     what: 'a request whose response was lost is reported as one that had no effect',
     breaks: ['HG3'],
     scenarios: [],
-    catcher: { test: { file: 'test/broker/calls.test.ts', name: 'only if no node has seen' } },
+    catcher: { test: { file: 'test/broker/calls/calls.test.ts', name: 'only if no node has seen' } },
   },
 ]

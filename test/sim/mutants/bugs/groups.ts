@@ -75,7 +75,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
+        file: 'test/services/groups/state/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -90,7 +90,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenarios: ['CG-3'],
     catcher: {
       test: {
-        file: 'test/coordinator/groups/offset-commit.test.ts',
+        file: 'test/services/groups/state/offset-commit.test.ts',
         name: 'G3: is rejected for a partition that moved away, even after it came back',
       },
     },
@@ -124,7 +124,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
+        file: 'test/services/groups/state/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -140,7 +140,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/consumer/consumer-group.random.slow.test.ts',
+        file: 'test/services/groups/state/consumer/consumer-group.random.slow.test.ts',
         name: 'G1, G2, G3, G8: keeps its promises after each event, and settles',
       },
     },
@@ -172,7 +172,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenarios: ['CG-5'],
     catcher: {
       test: {
-        file: 'test/coordinator/groups/offset-store.test.ts',
+        file: 'test/services/groups/state/offset-store.test.ts',
         name: 'G7: keeps what a group with members reads, however old',
       },
     },
@@ -187,7 +187,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenarios: ['CG-9'],
     catcher: {
       test: {
-        file: 'test/coordinator/groups/offset-store.test.ts',
+        file: 'test/services/groups/state/offset-store.test.ts',
         name: 'has those that were committed for itself, next to others that were not',
       },
     },
@@ -220,7 +220,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/coordinator/groups/assignors/uniform.test.ts',
+        file: 'test/services/groups/state/assignors/uniform.test.ts',
         name: 'G2: gives each partition once, and shares that differ by one at most',
       },
     },

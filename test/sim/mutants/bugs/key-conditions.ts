@@ -85,6 +85,8 @@ export const KEY_CONDITION_BUGS: readonly PlantedBug[] = [
     what: 'a table that grows forgets the bound of evicted keys',
     breaks: ['K8'],
     scenarios: [],
-    catcher: { test: { file: 'test/broker/key-offsets.test.ts', name: 'K8: never reports a bound below' } },
+    catcher: {
+      test: { file: 'test/broker/produce/key-offsets.test.ts', name: 'K8: never reports a bound below' },
+    },
   },
 ]

@@ -91,7 +91,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     what: 'the revision is counted from the records, so it falls after compaction',
     breaks: ['K2'],
     scenarios: [],
-    catcher: { test: { file: 'test/coordinator/keys/key-shard.test.ts', name: 'K2, K4: any compaction' } },
+    catcher: { test: { file: 'test/services/keys/state/key-shard.test.ts', name: 'K2, K4: any compaction' } },
   },
   {
     id: 'watch-skips-event',
@@ -163,7 +163,7 @@ export const KEY_BUGS: readonly PlantedBug[] = [
     what: 'a revision that compaction has thinned out counts as history',
     breaks: ['K4'],
     scenarios: [],
-    catcher: { test: { file: 'test/coordinator/keys/key-shard.test.ts', name: 'K2, K4: any compaction' } },
+    catcher: { test: { file: 'test/services/keys/state/key-shard.test.ts', name: 'K2, K4: any compaction' } },
   },
   {
     id: 'fence-admits-older-token',

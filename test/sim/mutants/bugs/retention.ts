@@ -1,7 +1,7 @@
 /** Mutants of the rule that a deletion by a clock or a settings file needs two brokers. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const UNIT = 'test/broker/retention-witnesses.test.ts'
+const UNIT = 'test/services/retention/retention-witnesses.test.ts'
 
 function caughtBy(
   name: string,

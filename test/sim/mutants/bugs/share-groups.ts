@@ -159,7 +159,9 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: 'all updates have one key, so compaction removes some that are needed',
     breaks: ['Q3'],
     scenarios: [],
-    catcher: { test: { file: 'test/coordinator/share/stored-state.test.ts', name: 'Q3: the stored state' } },
+    catcher: {
+      test: { file: 'test/services/groups/state/share/stored-state.test.ts', name: 'Q3: the stored state' },
+    },
   },
   {
     id: 'share-limit-off-by-one',
