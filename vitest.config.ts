@@ -4,18 +4,18 @@ import { BUILT, fromBuild } from './test/support/from-build.ts'
 import { LONG_RUNNING, QUICK_SCENARIOS } from './test/support/suites.ts'
 
 /**
- * They change the working directory, the environment or the language, or weigh the memory of their process. The files of all other
- * tests share theirs, and with them what is loaded and compiled, which would be a fifth of the whole run.
+ * Quick tests that need a process of their own: they change the working directory, the environment or the language, or measure memory.
+ * The other quick tests share processes, because loading and compiling the source for each file would be a fifth of the whole run.
  */
-const ALONE = [
+const ISOLATED = [
   'test/bench/peers/rabbitmq.test.ts',
   'test/client/dropped-parts.test.ts',
   'test/env/node/broker-heap.test.ts',
   'test/env/node/node-network.test.ts',
   'test/records/compression/codecs.test.ts',
 ]
-/** These need no build. */
-const FIRST = ['test/architecture.test.ts']
+/** Checks of the source text, which need no build. */
+const ARCHITECTURE = ['test/architecture.test.ts']
 /** Sweeps and tests with many processes: `npm run test:slow`, a step of .ci/run. */
 const SLOW = ['test/**/*.slow.test.ts']
 /** Slow tests that only compute, and can share their processes. */
@@ -32,11 +32,11 @@ const PORTABLE = [
     .filter((path) => /(?<!\.slow|\.long)\.test\.ts$/.test(path) && !QUICK_SCENARIOS.includes(path)),
 ]
 /** Slow tests that add network interfaces. Chromium then aborts its requests (ERR_NETWORK_CHANGED), so these run after all others. */
-const CHANGING_NETWORK = ['test/e2e/cluster-faults.slow.test.ts']
+const NETWORK_FAULTS = ['test/e2e/cluster-faults.slow.test.ts']
 const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
-/** They put something else in the place of what the product loads. */
-const REPLACING = ['test/env/node/sync-without-room.test.ts', 'test/protocol/schema/interpreter.test.ts']
+/** Quick tests that mock a module or a global that the product uses. They run on the source instead of the build. */
+const MOCKED = ['test/env/node/sync-without-room.test.ts', 'test/protocol/schema/interpreter.test.ts']
 /** Simulated clusters allocate many short-lived objects; with the default size, collection takes a tenth of the time. */
 const LARGE_NURSERY = ['--min-semi-space-size=32', '--max-semi-space-size=64']
 
@@ -61,20 +61,20 @@ export default defineConfig(({ mode }) => {
       // One more than the cores that it is made for: tests with real processes wait a good deal.
       maxWorkers: 3,
       projects: [
-        { extends: true, test: { name: 'first', include: FIRST } },
+        { extends: true, test: { name: 'architecture', include: ARCHITECTURE } },
         {
           extends: true,
           plugins,
           test: {
-            name: 'sharing',
+            name: 'quick',
             include: ['test/**/*.test.ts'],
-            exclude: [...FIRST, ...ALONE, ...REPLACING, ...COMPAT, ...SLOW, ...PORTABLE, ...LONG],
+            exclude: [...ARCHITECTURE, ...ISOLATED, ...MOCKED, ...COMPAT, ...SLOW, ...PORTABLE, ...LONG],
             isolate: false,
             execArgv: LARGE_NURSERY,
           },
         },
-        { extends: true, plugins, test: { name: 'alone', include: ALONE } },
-        { extends: true, test: { name: 'replacing', include: REPLACING } },
+        { extends: true, plugins, test: { name: 'quick-isolated', include: ISOLATED } },
+        { extends: true, test: { name: 'quick-mocked', include: MOCKED } },
         {
           extends: true,
           test: { name: 'compat', include: COMPAT, exclude: LONG },
@@ -85,14 +85,14 @@ export default defineConfig(({ mode }) => {
           test: {
             name: 'slow',
             include: SLOW,
-            exclude: [...COMPAT, ...SIMULATED, ...CHANGING_NETWORK],
+            exclude: [...COMPAT, ...SIMULATED, ...NETWORK_FAULTS],
             execArgv: LARGE_NURSERY,
           },
         },
         {
           extends: true,
           plugins,
-          test: { name: 'slow-sharing', include: SIMULATED, isolate: false, execArgv: LARGE_NURSERY },
+          test: { name: 'slow-simulated', include: SIMULATED, isolate: false, execArgv: LARGE_NURSERY },
         },
         {
           extends: true,
@@ -103,8 +103,8 @@ export default defineConfig(({ mode }) => {
           extends: true,
           plugins,
           test: {
-            name: 'slow-network',
-            include: CHANGING_NETWORK,
+            name: 'slow-network-faults',
+            include: NETWORK_FAULTS,
             sequence: { groupOrder: 1 },
             env: { MAY_CHANGE_NETWORK: 'yes' },
             execArgv: LARGE_NURSERY,

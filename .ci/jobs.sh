@@ -53,7 +53,7 @@ job_chaos() {
     1)
       chaos_step chaos-processes --kills 30 --pauses 10 --restarts 3 --partitions 10 --network-faults 6 --disk-faults 0 --corruptions 0 --power-cuts 0
       chaos_step chaos-disks --kills 6 --pauses 2 --restarts 2 --partitions 2 --network-faults 2 --disk-faults 22 --corruptions 6 --power-cuts 5
-      LINK_CUTS=3 vitest_step link-cuts 1800 'every kind of network partition' --project slow-network test/e2e/cluster-faults.slow.test.ts
+      LINK_CUTS=3 vitest_step link-cuts 1800 'every kind of network partition' --project slow-network-faults test/e2e/cluster-faults.slow.test.ts
       ;;
     2)
       chaos_step chaos-secure --secure
@@ -76,7 +76,7 @@ job_sweeps() {
     7) CRASH_STRIDE=1 vitest_step sweeps-7 5400 'every crash point of a log' "${SLOW[@]}" test/log ;;
     8) SIM_STRIDE=1 vitest_step sweeps-8 5400 'every crash point of a broker' "${SLOW[@]}" test/sim/scenarios/broker-crash.slow.test.ts ;;
     13)
-      SEEDS=300 vitest_step sweeps-13 5400 'one machine down, replaced or wrong' --project sharing "${SLOW[@]}" \
+      SEEDS=300 vitest_step sweeps-13 5400 'one machine down, replaced or wrong' --project quick "${SLOW[@]}" \
         test/sim/scenarios/{liveness.slow,wrong-machine.slow,volume-faults}.test.ts
       ;;
     14) test_step sweeps-14 5400 "calm simulation: 300 seeds from $SEED" npm run --silent sim -- --calm --from "$SEED" --seeds 300 ;;
@@ -91,7 +91,7 @@ job_sweeps() {
 # The newest Node runs what depends on its version: sockets, files, processes and codecs.
 test_newest_node() {
   ON_NODE=newest vitest_step newest 900 'the newest Node' \
-    --project sharing --project alone --project slow \
+    --project quick --project quick-isolated --project slow \
     test/env/node test/records test/bench/counts/plan.test.ts \
     test/e2e/cli.slow.test.ts test/e2e/kill.slow.test.ts test/node/one-url.test.ts test/e2e/conversations
 }

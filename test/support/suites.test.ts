@@ -20,11 +20,11 @@ it('the portable slow tests run on every commit, and in the job `nodes`', () => 
 })
 
 it('a file that collects garbage has its own process', () => {
-  const alone = /const ALONE = \[.*?\]/s.exec(read('vitest.config.ts'))![0]
+  const isolated = /const ISOLATED = \[.*?\]/s.exec(read('vitest.config.ts'))![0]
   const collecting = readdirSync(join(REPOSITORY, 'test'), { recursive: true, encoding: 'utf8' })
     .map((name) => `test/${name.replaceAll('\\', '/')}`)
     .filter((path) => /(?<!\.slow|\.long)\.test\.ts$/.test(path))
     .filter((path) => /^import .*\/held-memory\.ts'$/m.test(read(path)))
   expect(collecting).toContain('test/client/dropped-parts.test.ts')
-  expect(collecting.filter((path) => !alone.includes(path))).toEqual([])
+  expect(collecting.filter((path) => !isolated.includes(path))).toEqual([])
 })
