@@ -6,7 +6,7 @@ import { run } from '../support/child-process.ts'
 import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
-async function runShard(shard, npm = 'exit 0', withNode = 'shift; exec "$@"') {
+async function runCi(shard, npm = 'exit 0', withNode = 'shift; exec "$@"') {
   const root = temporaryDirectory('ci-run')
   cpSync(join(REPOSITORY, '.ci'), join(root, '.ci'), { recursive: true })
   for (const name of ['bin', 'scripts', 'node_modules/vitest'])
@@ -19,7 +19,12 @@ async function runShard(shard, npm = 'exit 0', withNode = 'shift; exec "$@"') {
   const { code, out } = await run('bash', [join(root, '.ci/run'), shard], {
     env: { PATH: `${join(root, 'bin')}:${process.env.PATH}`, SEED: '1' },
   })
-  return [code, /^\d+ passed, \d+ failed/m.exec(out.toString())?.[0]]
+  return { code, out: out.toString() }
+}
+
+async function runShard(...args) {
+  const { code, out } = await runCi(...args)
+  return [code, /^\d+ passed, \d+ failed/m.exec(out)?.[0]]
 }
 
 describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
@@ -36,6 +41,18 @@ describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
       const npm = 'case $3 in sim | chaos) exit 1 ;; esac'
       expect(await runShard(shard, npm)).toEqual([1, `0 passed, ${count} failed`])
     })
+  })
+
+  it('repeats a stale mutant in the summary of a commit, and counts no failure for it', async () => {
+    const summaryOf = async (npm) => (await runCi('commit', npm)).out.split('==> summary')[1]
+    const verdictOf = (summary) => /^\d+ passed, \d+ failed/m.exec(summary)[0]
+
+    const clean = await summaryOf('exit 0')
+    const stale = await summaryOf('case $3 in check:mutants) echo Cannot apply mutant x; exit 1 ;; esac')
+
+    expect(clean).not.toContain('warning:')
+    expect(stale).toMatch(/warning: patterns and tests of the mutants\n +\| Cannot apply mutant x\n/)
+    expect(verdictOf(stale)).toBe(verdictOf(clean))
   })
 
   it("fails if the image's Node cannot be installed", async () => {
