@@ -1,4 +1,4 @@
-/** The layer table of docs/development/architecture.md is the one that architecture.test.ts enforces. `npm run generate` rewrites it. */
+/** The layer table of docs/development/layers.md is the one that architecture.test.ts enforces. `npm run generate` rewrites it. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -6,7 +6,7 @@ import { LAYERS } from './support/layers.ts'
 import { findTable, replaceTable } from './support/markdown.ts'
 import { REPOSITORY } from './support/repository.ts'
 
-const PAGE = join(REPOSITORY, 'docs/development/architecture.md')
+const PAGE = join(REPOSITORY, 'docs/development/layers.md')
 const HEADER = ['layer', 'folder', 'what lives there', 'may import']
 
 it('prints the layer table that the architecture test enforces', () => {

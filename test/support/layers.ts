@@ -1,6 +1,6 @@
 /**
  * The layers of Millrace as data: what each folder is for and what it may import. `test/architecture.test.ts` checks
- * every import against it, `test/docs.slow.test.ts` checks that `docs/development/architecture.md` prints the same table.
+ * every import against it, and `test/architecture-doc.test.ts` checks that `docs/development/layers.md` prints the same table.
  *
  * Folders are named without `src/` where they lie under it. The longest matching folder owns a file, so that
  * `env/node` is a layer of its own and not part of `env`.
