@@ -183,7 +183,8 @@ job_long() {
     3)
       vitest_step long-3 5400 'instruction counts' --project long test/bench
       step bench 1200 'benchmark at toy size' node dist/bench/main.js "${bench[@]}"
-      step compare 600 'comparison at toy size' node dist/bench/main.js compare millrace --client millrace "${bench[@]}"
+      step compare 600 'comparison at toy size' node dist/bench/main.js compare --entrants millrace --client millrace "${bench[@]}"
+      step paired 600 'paired builds at toy size' node dist/bench/main.js paired --baseline . "${bench[@]}"
       ;;
     4)
       # Selected by exclusion, so that a new file is in some shard.

@@ -22,10 +22,12 @@ export type BrokerContext = Pick<WorkloadContext, 'onClose' | 'profileDirectory'
 
 /** The built command, seen from `dist/bench/`. */
 export const MAIN = fileURLToPath(new URL('../cli/main.js', import.meta.url))
-/** A file of the built checkout that `BASELINE` names, if it is set. */
-export function findBaseline(file: 'dist/cli/main.js' | 'dist/lib/index.js'): string | undefined {
-  const checkout = process.env['BASELINE']
-  return checkout === undefined ? undefined : resolve(checkout, file)
+/** A file of the built checkout that `--baseline` names, if it is given. */
+export function findBaseline(
+  { baseline }: WorkloadContext,
+  file: 'dist/cli/main.js' | 'dist/lib/index.js',
+): string | undefined {
+  return baseline === null ? undefined : resolve(baseline, file)
 }
 /** A broker is killed if a clean stop takes longer. Writing a profile and closing logs take a while. */
 const STOP_MS_MAX = 20_000
@@ -33,16 +35,13 @@ const STOP_MS_MAX = 20_000
 export class BrokerProcess implements Measured {
   readonly who = 'broker'
   readonly #child: BrokerChild
-  /** From before the process was spawned until the broker served. */
-  readonly readyMs: number
   /** `host:port`, for TCP. */
   readonly bootstrap: string
   /** `ws://host:port`. */
   readonly url: string
 
-  private constructor(child: BrokerChild, readyMs: number, { listeners: [listener] }: Place) {
+  private constructor(child: BrokerChild, { listeners: [listener] }: Place) {
     this.#child = child
-    this.readyMs = readyMs
     this.bootstrap = listener!.bootstrap!
     this.url = listener!.url!
   }
@@ -56,19 +55,13 @@ export class BrokerProcess implements Measured {
 
   /** Resolves when the launched broker serves. @throws {LaunchError} */
   static async launch(context: BrokerContext, launch: () => BrokerChild): Promise<BrokerProcess> {
-    const startMs = performance.now()
     const child = launch()
     context.onClose(() => stopChild(child))
-    const place = await child.ready
-    return new BrokerProcess(child, performance.now() - startMs, place)
+    return new BrokerProcess(child, await child.ready)
   }
 
   get pid(): number {
     return this.#child.pid
-  }
-
-  get hasEnded(): boolean {
-    return !this.#child.isRunning
   }
 
   findCpuMs(): number | null {

@@ -34,15 +34,8 @@ export class ClusterProcess extends ProcessGroup {
     const planned = await LocalCluster.plan(CLUSTER_SIZE, launchOptionsOf(context, { ...options, settings }))
     if (roundTripMs > 0) planned.voterPorts = await startDelayRelays(context, planned.ports, roundTripMs)
     const cluster = new ClusterProcess(context, planned)
-    await cluster.startAgain()
+    cluster.#brokers = await Promise.all(planned.nodeIds.map((nodeId) => cluster.#launch(nodeId)))
     return cluster
-  }
-
-  /** Starts all three on their directories. @returns Ms from before the first process was spawned until all serve. */
-  async startAgain(): Promise<number> {
-    const startMs = performance.now()
-    this.#brokers = await Promise.all(this.#cluster.nodeIds.map((nodeId) => this.#launch(nodeId)))
-    return performance.now() - startMs
   }
 
   /** Starts a broker that has exited. */
@@ -73,11 +66,6 @@ export class ClusterProcess extends ProcessGroup {
   /** Of all brokers: `ws://host:port,…`. */
   get url(): string {
     return this.#brokers.map(({ url }) => url).join(',')
-  }
-
-  /** Stops all of them as Ctrl-C does. */
-  async stop(): Promise<void> {
-    await Promise.all(this.#brokers.map((broker) => broker.stop()))
   }
 
   #launch(nodeId: number): Promise<BrokerProcess> {

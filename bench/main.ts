@@ -1,168 +1,96 @@
 #!/usr/bin/env node
 /**
- * The benchmark's command line: runs workloads, puts systems side by side, tells two reports apart, draws charts of one, writes
- * one into a document.
+ * The benchmark's command line. `run`, the default command, measures every workload and every comparison through one runner. The other
+ * commands install the peers and read saved reports. docs/development/benchmarks.md describes the workloads.
  *
- * `npm run bench -- --toy` runs everything at toy size, as the gate does; `npm run bench -- limits` one workload;
- * `npm run bench -- produce --only 'WebSocket, 1 KiB' --profile` shows where the time of one case goes.
- *
- * Ctrl-C ends the run in order: processes are stopped and measured files removed before this one ends.
+ * Ctrl-C ends the run in order: processes are stopped and measured files removed before this process exits.
  */
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join, resolve } from 'node:path'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { drawCharts, drawPictures } from './chart.ts'
-import type { CompareOptions } from './compare/arena.ts'
-import { kafkaSuite } from './compare/kafka-suite.ts'
-import { mixedSuite } from './compare/mixed-suite.ts'
-import { SUITES, SUSTAINED_WORKLOAD, type SuiteName } from './compare/names.ts'
-import { neighboursSuite } from './compare/neighbours-suite.ts'
-import { partitionsSuite } from './compare/partitions-suite.ts'
-import type { WarmUpCurve } from './compare/warm-up.ts'
+import { drawPictures } from './chart.ts'
+import { ENTRANTS, SUITE_WORKLOADS, SUITES, type SuiteName } from './compare/names.ts'
 import { HEADLINE_CASES, SUSTAINED_CASES } from './compare/sustained-cases.ts'
-import { DEFAULT_ENTRANTS, SUSTAINED_ENTRANTS, sustainedSuite } from './compare/sustained-suite.ts'
+import { formatTable } from './core/format.ts'
 import { diffReports } from './diff.ts'
 import { describeEnvironment } from './environment.ts'
 import { CLIENTS, type ClientName } from './load/generator.ts'
-import { formatMarkdown, writeDocument } from './markdown.ts'
+import { formatMarkdown, isComparison, writeDocument } from './markdown.ts'
 import { installPeers } from './peers/install.ts'
 import { formatProfiles } from './profile/profile.ts'
-import { formatReport, readReport, writeReport, type Absence, type Report } from './report.ts'
+import { formatReport, readReport, writeReport, type Report } from './report.ts'
 import { runWorkload, type CaseResult } from './runner.ts'
-import type { Durability, Workload } from './workload.ts'
-import { workloads } from './workloads.ts'
+import type { WarmUpCurve } from './warm-up.ts'
+import { FLAGS, type Absence, type Durability, type Workload, type WorkloadOptions } from './workload.ts'
+import { comparisons, workloads } from './workloads.ts'
 
-/** Rounds of a real run: an odd number, so that the median is a figure that was measured. */
-const REPETITIONS_DEFAULT = 5
-const SECONDS_DEFAULT = 2
-const TOY_SECONDS = 0.3
+/** An odd number, so that the median is a figure that was measured. */
+const ROUNDS_DEFAULT = { full: 5, toy: 1 }
 const WARM_UP_SECONDS_DEFAULT = 50
-/** A minute of load for each case and entrant. The rounds are even, because their order alternates. */
-const SUSTAINED = { rounds: 6, seconds: 10, toyRounds: 2, toySeconds: 1 } as const
 const RESULTS_DIRECTORY = 'bench-results'
 const PACKAGES_DIRECTORY = 'bench-results/packages'
 /** Of a shell's convention: 128 and the number of SIGINT. */
 const INTERRUPTED_EXIT_CODE = 130
 
-interface RunCommandOptions {
+interface RunFlags {
   readonly toy: boolean
   readonly repeat?: number
-  readonly durability: Durability
+  readonly rounds?: number
   readonly only: string
   readonly profile: boolean
+  readonly durability: Durability
+  readonly baseline?: string
+  readonly suite?: SuiteName
+  readonly entrants: readonly string[]
+  readonly client: ClientName
+  readonly cases: readonly string[]
+  readonly seconds?: number
+  readonly warmUp?: number
+  readonly timeout: number
   readonly dataDir: string
   readonly results: string
+  readonly packages: string
 }
 
-const names = workloads.map(({ name }) => name)
+const all = [...workloads, ...comparisons]
+const interruption = new AbortController()
 const program = new Command('bench').description('Measures Millrace, and the machine it runs on.')
 
 program
   .command('run', { isDefault: true })
   .description('runs workloads and writes a report')
-  .argument('[workload...]', `any of: ${names.join(', ')}; all when none is named`)
-  .option('--toy', 'small sizes, one repetition: shows that the workloads work', false)
-  .option('--repeat <count>', `repetitions of every case (${REPETITIONS_DEFAULT}; 1 at toy size)`, parseCount)
+  .argument('[workload...]', 'names from the list below; without one, all but the comparisons')
+  .option('--toy', 'small sizes and no warm-up: shows that the workloads work', false)
+  .option('--repeat <count>', `rounds of every case (${ROUNDS_DEFAULT.full} for most workloads)`, parseCount)
+  .addOption(new Option('--rounds <count>', 'the same as --repeat').argParser(parseCount).conflicts('repeat'))
+  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
+  .option('--profile', 'record CPU profiles of brokers and load generators; one round', false)
   .addOption(
-    new Option('--durability <name>', 'of the topics that are measured')
+    new Option('--durability <name>', 'of the measured topics')
       .choices(['disk', 'os', 'memory'])
       .default('disk'),
   )
-  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
-  .option('--profile', 'record CPU profiles of broker and load generators; one repetition', false)
+  .option('--baseline <path>', 'a built checkout of another commit, which is measured too')
+  .addOption(new Option('--suite <name>', 'the part of compare to run; both by default').choices(SUITES))
+  .addOption(listOption('--entrants <names>', Object.keys(ENTRANTS), Object.keys(ENTRANTS)))
+  .addOption(new Option('--client <name>', 'the load generator').choices(CLIENTS).default('franz-go'))
+  .addOption(listOption('--cases <names>', Object.keys(SUSTAINED_CASES), HEADLINE_CASES))
+  .option('--seconds <number>', 'of each timed run (10 for sustained, 2 for compare)', parseDuration)
+  .option('--warm-up <seconds>', `of each cluster, at least (${WARM_UP_SECONDS_DEFAULT})`, parseSeconds)
+  .option('--timeout <seconds>', 'after which a step of partitions has failed', parseDuration, 180)
   .option(
     '--data-dir <path>',
     'where measured files go: this is the volume that is measured',
     RESULTS_DIRECTORY,
   )
   .option('--results <path>', 'where the report goes', RESULTS_DIRECTORY)
+  .option('--packages <path>', 'where install-peers has put packages', PACKAGES_DIRECTORY)
+  .addHelpText('after', `\n${describeWorkloads()}`)
   .action(run)
 
 program
-  .command('compare')
-  .description('measures Millrace and other systems side by side, those whose packages are installed')
-  .argument('[system...]', 'millrace or kafka; both by default')
-  .option('--toy', 'small sizes, one repetition: shows that the systems can be driven', false)
-  .option('--repeat <count>', `repetitions of every case (${REPETITIONS_DEFAULT}; 1 at toy size)`, parseCount)
-  .addOption(
-    new Option(
-      '--suite <name>',
-      'kafka: with fsync beside Kafka without; mixed: further loads beside Kafka; neighbours: latency beside a busy client, and distant brokers; all by default',
-    ).choices(SUITES),
-  )
-  .addOption(
-    new Option('--client <name>', 'the load generator of the suites').choices(CLIENTS).default('franz-go'),
-  )
-  .option(
-    '--seconds <number>',
-    `of each timed run (${SECONDS_DEFAULT}; ${TOY_SECONDS} at toy size)`,
-    parseDuration,
-  )
-  .option(
-    '--warm-up <seconds>',
-    `of each system, at least (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`,
-    parseSeconds,
-  )
-  .option('--baseline <path>', 'a built checkout of another commit')
-  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
-  .option(
-    '--data-dir <path>',
-    'where measured files go: this is the volume that is measured',
-    RESULTS_DIRECTORY,
-  )
-  .option('--results <path>', 'where the report goes', RESULTS_DIRECTORY)
-  .option('--packages <path>', 'where install-peers has put packages', PACKAGES_DIRECTORY)
-  .action(compare)
-
-program
-  .command('sustained')
-  .description(
-    'measures systems in paired rounds while consumers read and retention deletes, and prints one table',
-  )
-  .addOption(listOption('--cases <names>', Object.keys(SUSTAINED_CASES), HEADLINE_CASES))
-  .addOption(listOption('--entrants <names>', Object.keys(SUSTAINED_ENTRANTS), DEFAULT_ENTRANTS))
-  .option(
-    '--rounds <count>',
-    `of every case (${SUSTAINED.rounds}; ${SUSTAINED.toyRounds} at toy size)`,
-    parseCount,
-  )
-  .option(
-    '--seconds <number>',
-    `of each entrant in each round (${SUSTAINED.seconds}; ${SUSTAINED.toySeconds} at toy size)`,
-    parseDuration,
-  )
-  .option(
-    '--warm-up <seconds>',
-    `of each cluster, at least (${WARM_UP_SECONDS_DEFAULT}; 0 at toy size)`,
-    parseSeconds,
-  )
-  .option('--toy', 'small sizes: shows that the systems can be driven', false)
-  .option('--baseline <path>', 'a built checkout of another commit, as a further entrant')
-  .option(
-    '--data-dir <path>',
-    'where measured files go: this is the volume that is measured',
-    RESULTS_DIRECTORY,
-  )
-  .option('--results <path>', 'where the report goes', RESULTS_DIRECTORY)
-  .option('--packages <path>', 'where install-peers has put packages', PACKAGES_DIRECTORY)
-  .action(sustained)
-
-program
-  .command('partitions')
-  .description('measures creation, idle cost, failover and restart with many partitions, beside Kafka')
-  .argument('[count...]', 'of partitions (1000 and 10000; 100 at toy size)')
-  .option('--toy', 'short pauses: shows that the systems can be driven', false)
-  .option('--timeout <seconds>', 'after which a step has failed', parseDuration, 180)
-  .option('--baseline <path>', 'a built checkout of another commit, as a further entrant')
-  .option('--only <text>', 'only cases whose names contain this; | separates alternatives', '')
-  .option('--data-dir <path>', 'where measured files go', RESULTS_DIRECTORY)
-  .option('--results <path>', 'where the report goes', RESULTS_DIRECTORY)
-  .option('--packages <path>', 'where install-peers has put packages', PACKAGES_DIRECTORY)
-  .action(partitions)
-
-program
   .command('install-peers')
-  .description('installs what compare needs and Debian does not package')
+  .description('installs the other systems and clients that Debian does not package')
   .option('--packages <path>', 'where to', PACKAGES_DIRECTORY)
   .action(({ packages }: { readonly packages: string }) =>
     installPeers(resolve(packages), (text) => console.log(text)),
@@ -170,205 +98,155 @@ program
 
 program
   .command('diff')
-  .description('tells how two reports of one machine differ, or says why they cannot be compared')
+  .description('shows how two reports of one machine differ, or why they cannot be compared')
   .argument('<before>', 'a report')
   .argument('<after>', 'a report')
   .action((before: string, after: string) => console.log(diffReports(readReport(before), readReport(after))))
 
 program
-  .command('chart')
-  .description('draws a report as SVG files beside it')
-  .argument('<report>', 'a report')
-  .action((path: string) => {
-    for (const { name, svg } of drawCharts(readReport(path))) {
-      const target = join(dirname(path), `${basename(path, '.json')}-${name}.svg`)
-      writeFileSync(target, svg)
-      console.log(target)
-    }
-  })
-
-program
   .command('report')
-  .description('prints a report, or writes it between the markers of a document, with its pictures')
+  .description('prints a report, or writes a comparison between the markers of a document, with its chart')
   .argument('<report>', 'a report')
   .option('--write <document>', 'such as docs/reference/performance.md')
   .option('--note <text>', 'what a reader must know of this run, such as what else the machine was doing')
   .action((path: string, { write, note }: { readonly write?: string; readonly note?: string }) => {
     const report = readReport(path)
     if (write !== undefined) console.log(writeDocument(report, write, note).join('\n'))
-    else if (report.cases[0]?.workload === SUSTAINED_WORKLOAD) console.log(formatMarkdown(report, [], note))
-    else console.log(formatReport(report))
+    else console.log(isComparison(report) ? formatMarkdown(report, [], note) : formatReport(report))
   })
 
-const warmUps: WarmUpCurve[] = []
-const interruption = new AbortController()
-
-interface CompareCommandOptions extends Omit<RunCommandOptions, 'profile' | 'durability'> {
-  readonly packages: string
-  readonly suite?: SuiteName
-  readonly client: ClientName
-  readonly seconds?: number
-  readonly warmUp?: number
-  readonly baseline?: string
-}
-
-interface SustainedCommandOptions extends Pick<
-  CompareCommandOptions,
-  'toy' | 'dataDir' | 'results' | 'packages' | 'seconds' | 'warmUp' | 'baseline'
-> {
-  readonly cases: readonly string[]
-  readonly entrants: readonly string[]
-  readonly rounds?: number
-}
-
-async function run(wanted: readonly string[], options: RunCommandOptions): Promise<void> {
-  const unknown = wanted.filter((name) => !names.includes(name))
-  if (unknown.length > 0)
-    program.error(`Cannot select workloads: no ${unknown.join(', ')}, only ${names.join(', ')}`)
-  const profileDirectory = options.profile ? makeProfileDirectory(options.results) : null
-  const chosen = workloads.filter(({ name }) => wanted.length === 0 || wanted.includes(name))
-  const { report, path } = await measure(chosen, options, profileDirectory, [])
-  console.log(formatReport(report))
-  if (profileDirectory !== null) console.log(`\n${formatProfiles(profileDirectory)}`)
-  tellFiles(report, path)
-}
-
-function compareOptionsOf(
-  wanted: readonly string[],
-  options: Pick<CompareCommandOptions, 'toy' | 'client' | 'packages' | 'seconds' | 'warmUp' | 'baseline'>,
-  absent: Absence[],
-): CompareOptions {
-  const onAbsent = (absence: Absence): void => {
-    if (!absent.some(({ system }) => system === absence.system)) absent.push(absence)
-  }
-  return {
-    onWarmedUp: (curve) => warmUps.push(curve),
-    warmsOwnClient: true,
-    ...{ wanted, onAbsent, client: options.client, packages: resolve(options.packages) },
-    baseline: options.baseline === undefined ? null : resolve(options.baseline),
-    durationMs: 1e3 * (options.seconds ?? (options.toy ? TOY_SECONDS : SECONDS_DEFAULT)),
-    warmUpMs: 1e3 * (options.warmUp ?? (options.toy ? 0 : WARM_UP_SECONDS_DEFAULT)),
-  }
-}
-
-async function partitions(
-  given: readonly string[],
-  options: CompareCommandOptions & { readonly timeout: number },
-): Promise<void> {
-  const absent: Absence[] = []
-  const preset = options.toy ? [100] : [1000, 10_000]
-  const counts = given.length > 0 ? [...new Set(given.map(parseCount))] : preset
-  const shared = compareOptionsOf([], options, absent)
-  const suite = partitionsSuite({ ...shared, counts, stepMsMax: 1e3 * options.timeout })
-  const run = { ...options, repeat: 1, durability: 'disk', profile: false } as const
-  const { report, path } = await measure([suite], run, null, absent)
-  console.log(formatReport(report))
-  tellFiles(report, path)
-}
-
-async function sustained(options: SustainedCommandOptions): Promise<void> {
-  const absent: Absence[] = []
-  const seconds = options.seconds ?? (options.toy ? SUSTAINED.toySeconds : SUSTAINED.seconds)
-  const repeat = options.rounds ?? (options.toy ? SUSTAINED.toyRounds : SUSTAINED.rounds)
-  const wanted = options.entrants.some((name) => name.startsWith('kafka')) ? [] : ['millrace']
-  const shared = compareOptionsOf(wanted, { ...options, seconds, client: 'franz-go' }, absent)
-  const suite = sustainedSuite({ ...shared, warmsOwnClient: false }, { ...options, interruption })
-  const run = { ...options, repeat, durability: 'disk', only: '', profile: false } as const
-  const latest: { saved?: { report: Report; path: string } } = {}
-  try {
-    await measure([suite], run, null, absent, (report, path) => (latest.saved = { report, path }))
-  } finally {
-    if (latest.saved !== undefined)
-      console.log(`${formatMarkdown(latest.saved.report, [])}\n\n${latest.saved.path}`)
-  }
-}
-
-async function compare(wanted: readonly string[], options: CompareCommandOptions): Promise<void> {
-  const absent: Absence[] = []
-  const shared = compareOptionsOf(wanted, options, absent)
-  const suites = { kafka: kafkaSuite, mixed: mixedSuite, neighbours: neighboursSuite }
-  const chosen = options.suite === undefined ? SUITES : [options.suite]
-  const { report, path } = await measure(
-    chosen.map((name) => suites[name](shared)),
-    { ...options, durability: 'disk', profile: false },
-    null,
-    absent,
-  )
-  const markdownPath = path.replace(/\.json$/, '.md')
-  writeFileSync(markdownPath, `${formatMarkdown(report, [])}\n`)
-  console.log(formatMarkdown({ ...report, absent: [] }, []))
-  tellFiles(report, path)
-  console.log(markdownPath)
-}
-
-/** Draws the report's pictures beside it and says where all is. */
-function tellFiles(report: Report, path: string): void {
-  for (const { system, why } of report.absent ?? []) console.log(`Left out: ${system}: ${why}`)
-  console.log(`\n${path}`)
-  for (const { name, svg } of drawPictures(report)) {
-    const target = `${path.slice(0, -'.json'.length)}-${name}.svg`
-    writeFileSync(target, svg)
-    console.log(target)
-  }
-}
-
-function makeProfileDirectory(results: string): string {
-  mkdirSync(results, { recursive: true })
-  return mkdtempSync(resolve(results, 'profile-'))
-}
-
-async function measure(
-  chosen: readonly Workload[],
-  options: RunCommandOptions,
-  profileDirectory: string | null,
-  absent: Absence[],
-  onSaved?: (report: Report, path: string) => void,
-): Promise<{ report: Report; path: string }> {
-  const repetitions = options.repeat ?? (options.toy || options.profile ? 1 : REPETITIONS_DEFAULT)
-  mkdirSync(options.dataDir, { recursive: true })
-  mkdirSync(options.results, { recursive: true })
-  const environment = describeEnvironment(options.dataDir)
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
-  const startedAt = new Date().toISOString()
+async function run(words: readonly string[], flags: RunFlags, command: Command): Promise<void> {
+  const { chosen, partitionCounts } = select(words, flags.suite)
+  checkFlags(chosen, command)
+  for (const directory of [flags.dataDir, flags.results]) mkdirSync(directory, { recursive: true })
   const cases: CaseResult[] = []
+  const absent: Absence[] = []
+  const warmUps: WarmUpCurve[] = []
   const report: Report = {
     version: 1,
-    startedAt,
-    isToy: options.toy,
-    environment,
+    startedAt: new Date().toISOString(),
+    isToy: flags.toy,
+    environment: describeEnvironment(flags.dataDir),
     cases,
     absent,
     warmUps,
   }
-  for (const workload of chosen) {
-    const onProgress = (text: string) => void process.stderr.write(`${text}\n`)
-    const countBefore = cases.length
-    await runWorkload(workload, {
-      isToy: options.toy,
-      repetitions,
-      directory: resolve(options.dataDir),
-      durability: options.durability,
-      profileDirectory,
-      only: options.only,
-      signal: interruption.signal,
-      onProgress,
-      // Saved after every run, so that neither a failure nor Ctrl-C loses what was measured.
-      onResults: (results) => {
-        cases.splice(countBefore, Infinity, ...results)
-        const path = writeReport(report, options.results)
-        onSaved?.(report, path)
-      },
-      onFailure: (name, { message }) => {
-        process.exitCode = 1
-        onProgress(`${workload.name}, ${name}: ${message}`)
-        absent.push({ system: `${workload.name}, ${name}`, why: message.split('\n', 1)[0]! })
-      },
-    })
+  const options: WorkloadOptions = {
+    isToy: flags.toy,
+    durability: flags.durability,
+    baseline: flags.baseline === undefined ? null : getBuiltCheckout(flags.baseline),
+    profileDirectory: flags.profile ? mkdtempSync(resolve(flags.results, 'profile-')) : null,
+    packages: resolve(flags.packages),
+    entrants: flags.entrants,
+    client: flags.client,
+    cases: flags.cases,
+    partitionCounts,
+    durationMs: flags.seconds === undefined ? null : 1e3 * flags.seconds,
+    warmUpMs: 1e3 * (flags.warmUp ?? (flags.toy ? 0 : WARM_UP_SECONDS_DEFAULT)),
+    stepMsMax: 1e3 * flags.timeout,
+    interruption,
+    onAbsent: (absence) => {
+      if (!absent.some(({ system }) => system === absence.system)) absent.push(absence)
+    },
+    onWarmedUp: (curve) => warmUps.push(curve),
   }
-  return { report, path: writeReport(report, options.results) }
+  const onProgress = (text: string): void => void process.stderr.write(`${text}\n`)
+  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  try {
+    for (const workload of chosen) {
+      const { full, toy } = workload.rounds ?? ROUNDS_DEFAULT
+      const countBefore = cases.length
+      await runWorkload(workload, {
+        ...options,
+        repetitions: flags.repeat ?? flags.rounds ?? (flags.profile ? 1 : flags.toy ? toy : full),
+        directory: resolve(flags.dataDir),
+        only: flags.only,
+        onProgress,
+        // The report is saved after every case, so that a crash loses nothing that was measured.
+        onResults: (results) => {
+          cases.splice(countBefore, Infinity, ...results)
+          writeReport(report, flags.results)
+        },
+        onFailure: (name, { message }) => {
+          process.exitCode = 1
+          onProgress(`${workload.name}, ${name}: ${message}`)
+          absent.push({ system: `${workload.name}, ${name}`, why: message.split('\n', 1)[0]! })
+        },
+      })
+    }
+    if (cases.length === 0) onProgress('No case was measured.')
+    if (options.profileDirectory !== null) console.log(`${formatProfiles(options.profileDirectory)}\n`)
+  } finally {
+    if (cases.length + absent.length > 0) printReport(report, writeReport(report, flags.results))
+  }
 }
 
-/** The first time: ends the run in order. */
+/** Resolves the arguments. `compare` stands for its suites, and numbers are the counts for `partitions`. */
+function select(
+  words: readonly string[],
+  suite: SuiteName | undefined,
+): { chosen: readonly Workload[]; partitionCounts: readonly number[] } {
+  if (suite !== undefined && !words.includes('compare'))
+    throw new Error('Cannot use --suite: it applies only to compare')
+  const counts = words.includes('partitions') ? words.filter((word) => /^[1-9]\d*$/.test(word)) : []
+  const suites = suite === undefined ? Object.values(SUITE_WORKLOADS) : [SUITE_WORKLOADS[suite]]
+  const names = words
+    .filter((word) => !counts.includes(word))
+    .flatMap((word) => (word === 'compare' ? suites : [word]))
+  const known = all.map(({ name }) => name)
+  const unknown = names.filter((name) => !known.includes(name))
+  if (unknown.length > 0)
+    throw new Error(`Cannot select workloads: no ${unknown.join(', ')}, only ${known.join(', ')}, compare`)
+  return {
+    chosen: names.length === 0 ? workloads : all.filter(({ name }) => names.includes(name)),
+    partitionCounts: [...new Set(counts.map(Number))],
+  }
+}
+
+/** Rejects a flag that no chosen workload reads, because the figures would seem to reflect it. */
+function checkFlags(chosen: readonly Workload[], command: Command): void {
+  for (const flag of FLAGS) {
+    const key = new Option(flag).attributeName()
+    const readers = all.filter((workload) => (workload.flags ?? ['--durability']).includes(flag))
+    if (command.getOptionValueSource(key) === 'cli' && !readers.some((reader) => chosen.includes(reader)))
+      throw new Error(`Cannot use ${flag}: it applies only to ${readers.map(({ name }) => name).join(', ')}`)
+  }
+}
+
+/** @returns The absolute path. @throws {Error} If the checkout has no build. */
+function getBuiltCheckout(path: string): string {
+  if (!existsSync(join(path, 'dist/lib/index.js')))
+    throw new Error(`Cannot use the baseline ${path}: it has no build; run npm run build there`)
+  return resolve(path)
+}
+
+/** Prints the tables, and saves those of a comparison and its chart beside the report. */
+function printReport(report: Report, path: string): void {
+  const stem = path.slice(0, -'.json'.length)
+  const files = new Map(drawPictures(report).map(({ name, svg }) => [`${stem}-${name}.svg`, svg]))
+  if (isComparison(report)) {
+    const tables = formatMarkdown(report, [])
+    files.set(`${stem}.md`, `${tables}\n`)
+    console.log(tables)
+  } else {
+    console.log(formatReport(report))
+    for (const { system, why } of report.absent ?? []) console.log(`Left out: ${system}: ${why}`)
+  }
+  for (const [file, text] of files) writeFileSync(file, text)
+  console.log(['', path, ...files.keys()].join('\n'))
+}
+
+function describeWorkloads(): string {
+  const rowsOf = (list: readonly Workload[]): string[][] => list.map(({ name, summary }) => [name, summary])
+  return [
+    formatTable(['workload', 'measures'], rowsOf(workloads)),
+    formatTable(
+      ['comparison', 'measures'],
+      [...rowsOf(comparisons), ['compare', Object.values(SUITE_WORKLOADS).join(' and ')]],
+    ),
+  ].join('\n\n')
+}
+
 function interrupt(): void {
   process.exitCode = INTERRUPTED_EXIT_CODE
   interruption.abort(new Error('Cannot run the benchmark: it was interrupted'))

@@ -11,8 +11,8 @@ import { join } from 'node:path'
 import type { Environment } from './environment.ts'
 import { formatBytes, formatNumber, formatSpread, formatTable } from './core/format.ts'
 import type { CaseResult } from './runner.ts'
-import type { WarmUpCurve } from './compare/warm-up.ts'
-import type { Conditions } from './workload.ts'
+import type { WarmUpCurve } from './warm-up.ts'
+import type { Absence, Conditions } from './workload.ts'
 
 export interface Report {
   readonly version: 1
@@ -24,12 +24,6 @@ export interface Report {
   /** Systems that are not installed, and cases that failed. */
   readonly absent?: readonly Absence[]
   readonly warmUps?: readonly WarmUpCurve[]
-}
-
-/** A system, a client of one, or a case that could not be measured. */
-export interface Absence {
-  readonly system: string
-  readonly why: string
 }
 
 /** The whole report as text: what it was measured on first. */
@@ -64,7 +58,7 @@ function formatCases(cases: readonly CaseResult[]): string {
   return formatTable(['case', 'conditions', 'metric', 'value', 'unit', 'runs', 'work'], rows)
 }
 
-export function formatConditions(conditions: Conditions): string {
+function formatConditions(conditions: Conditions): string {
   const { durability, acks, recordBytes, inFlightMax, inFlightBytesMax, replicas } = conditions
   const { partitions, transport, ratePerSecond } = conditions
   return [

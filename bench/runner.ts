@@ -1,9 +1,9 @@
 /**
- * Repeats the cases of a workload in turn and folds what they measured.
+ * Repeats the cases of a workload in rounds, and folds what they measured.
  *
- * One round runs every case once; odd rounds run them backwards. A slow phase of the machine thus falls on all cases
- * alike, and a drift does not favour the first. A first round is thrown away unless sizes are toys: it fills caches
- * and lets the engine compile.
+ * One round runs every case once, and odd rounds run them backwards. A slow phase of the machine thus affects all cases alike, and a
+ * drift does not favour the first. The cases of a paired workload run at the same moment instead. Unless the workload warms itself up
+ * (`warm-up.ts`) or sizes are toys, a first round is discarded: it fills caches and lets the engine compile.
  */
 import { createHash } from 'node:crypto'
 import { mkdtemp, mkdir, rm } from 'node:fs/promises'
@@ -11,22 +11,15 @@ import { join } from 'node:path'
 import { spreadOf, type Spread } from './core/format.ts'
 import { Histogram, type HistogramData } from './core/histogram.ts'
 import { warmMemory } from './warm-memory.ts'
-import type { Case, Conditions, Durability, Measurement, Metric, Workload } from './workload.ts'
+import type { Case, Conditions, Measurement, Metric, Workload, WorkloadOptions } from './workload.ts'
 
-export interface RunOptions {
-  readonly isToy: boolean
+export interface RunOptions extends WorkloadOptions {
   /** Rounds that count, 1 or more. */
   readonly repetitions: number
   /** Where measured files go. */
   readonly directory: string
-  /** Of the topics that are measured. */
-  readonly durability: Durability
-  /** Where profiles go; null: none are recorded. */
-  readonly profileDirectory: string | null
   /** Only cases whose names contain this are run; `|` separates alternatives. */
   readonly only: string
-  /** Ends the run: what was opened is closed, and `runWorkload` throws the signal's reason. */
-  readonly signal: AbortSignal
   /** Told before each run of a case. */
   readonly onProgress: (text: string) => void
   /** Receives the results so far after each run of a case. */
@@ -67,14 +60,13 @@ export async function runWorkload(workload: Workload, options: RunOptions): Prom
   await mkdir(options.directory, { recursive: true })
   const directory = await mkdtemp(join(options.directory, `${workload.name}-`))
   const closers: (() => void | Promise<void>)[] = [() => rm(directory, { recursive: true, force: true })]
-  const { isToy, durability, profileDirectory, only } = options
   const onClose = (task: () => void | Promise<void>) => void closers.push(task)
-  const { interrupted, release } = rejectionOf(options.signal)
+  const { interrupted, release } = rejectionOf(options.interruption.signal)
   try {
-    const opening = workload.open({ isToy, durability, profileDirectory, directory, onClose })
+    const opening = workload.open({ ...options, directory, onClose })
     const cases = await Promise.race([opening, interrupted])
-    const chosen = cases.filter(({ name }) => only.split('|').some((part) => name.includes(part)))
-    return await runInTurn(workload, chosen, { ...options, directory }, interrupted)
+    const chosen = cases.filter(({ name }) => options.only.split('|').some((part) => name.includes(part)))
+    return await runRounds(workload, chosen, { ...options, directory }, interrupted)
   } finally {
     release()
     // What a task opens after it was interrupted is closed, too: the list is read until it is empty.
@@ -93,12 +85,12 @@ function rejectionOf(signal: AbortSignal): {
     if (signal.aborted) onAbort()
     else signal.addEventListener('abort', onAbort, { once: true })
   })
-  interrupted.catch(() => undefined) // it is raced with work; between two pieces of work nobody may be listening
+  interrupted.catch(() => undefined) // It is raced with work, and has no other listener between two cases.
   return { interrupted, release: () => signal.removeEventListener('abort', onAbort) }
 }
 
-async function runInTurn(
-  { name: workload, fillsMemory = false, warmsItself = false }: Workload,
+async function runRounds(
+  { name: workload, fillsMemory = false, warmsItself = false, isPaired = false }: Workload,
   cases: readonly Case[],
   options: RunOptions,
   interrupted: Promise<never>,
@@ -106,12 +98,25 @@ async function runInTurn(
   const measured = new Map<Case, Measurement[]>(cases.map((each) => [each, []]))
   const folded = new Map<Case, CaseResult>()
   const results = (): CaseResult[] => cases.flatMap((each) => folded.get(each) ?? [])
-  const runOnce = async (each: Case, round: number): Promise<void> => {
+  /** Runs a step of a case that has not failed. */
+  const attempt = async (each: Case, step: () => Promise<void>): Promise<void> => {
+    try {
+      if (measured.has(each)) await Promise.race([step(), interrupted])
+    } catch (error) {
+      if (options.onFailure === undefined || options.interruption.signal.aborted) throw error
+      measured.delete(each)
+      folded.delete(each)
+      options.onFailure(each.name, error instanceof Error ? error : new Error(String(error)))
+    }
+  }
+  const prepare = async (each: Case, round: number): Promise<void> => {
     const counted = round < 0 ? 'warm-up' : `${round + 1} of ${options.repetitions}`
     options.onProgress(`${workload}, ${each.name}: ${counted}`)
-    if (fillsMemory && !options.isToy)
-      await Promise.race([warmMemory(options.directory, each.conditions), interrupted])
-    const measurement = await Promise.race([each.run(), interrupted])
+    await each.prepare?.()
+    if (fillsMemory && !options.isToy) await warmMemory(options.directory, each.conditions)
+  }
+  const measure = async (each: Case, round: number): Promise<void> => {
+    const measurement = await each.run()
     if (round < 0) return
     measured.get(each)!.push(measurement)
     folded.set(each, fold(workload, each, measured.get(each)!))
@@ -122,15 +127,10 @@ async function runInTurn(
       const turns = cases.filter(
         (each) => each.section === section && measured.has(each) && !(each.isSingle === true && round > 0),
       )
-      for (const each of round % 2 === 0 ? turns : turns.toReversed()) {
-        try {
-          await runOnce(each, round)
-        } catch (error) {
-          if (options.onFailure === undefined || options.signal.aborted) throw error
-          measured.delete(each)
-          folded.delete(each)
-          options.onFailure(each.name, error instanceof Error ? error : new Error(String(error)))
-        }
+      const ordered = round % 2 === 0 ? turns : turns.toReversed()
+      for (const together of isPaired ? [ordered] : ordered.map((each) => [each])) {
+        for (const each of together) await attempt(each, () => prepare(each, round))
+        await Promise.all(together.map((each) => attempt(each, () => measure(each, round))))
         options.onResults?.(results())
       }
     }

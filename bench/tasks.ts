@@ -1,18 +1,13 @@
 /** The tasks that a benchmark may run in a process of their own, by name. */
-import { skeletonNode } from './limits/skeleton-node.ts'
 import { pageLoad } from './limits/page-load.ts'
 import { wirePeer } from './limits/wire-peer.ts'
 import { clientLoad } from './load/client-load.ts'
-import { connectionLoad } from './load/connection-load.ts'
-import { embedded } from './load/embedded.ts'
 import { failOverLoad } from './load/fail-over-load.ts'
 import { groupLoad } from './load/group-load.ts'
 import { floodLoad } from './load/flood-load.ts'
-import { frameLoad } from './load/frame-load.ts'
 import { jobLoad } from './load/job-load.ts'
 import { keyLoad } from './load/key-load.ts'
 import { nodeClientLoad } from './load/node-client-load.ts'
-import { queueLoad } from './load/queue-load.ts'
 import { registryLoad } from './load/registry-load.ts'
 import { schemaLoad } from './load/schema-load.ts'
 import { steadyLoad } from './load/steady-load.ts'
@@ -21,20 +16,15 @@ import { transactionLoad } from './load/transaction-load.ts'
 import { rabbitmqSustainedLoad } from './peers/rabbitmq-sustained-load.ts'
 
 export const tasks = {
-  'skeleton-node': skeletonNode,
   'page-load': pageLoad,
   'wire-peer': wirePeer,
   'client-load': clientLoad,
-  'connection-load': connectionLoad,
-  embedded,
   'fail-over-load': failOverLoad,
   'flood-load': floodLoad,
-  'frame-load': frameLoad,
   'group-load': groupLoad,
   'job-load': jobLoad,
   'key-load': keyLoad,
   'node-client-load': nodeClientLoad,
-  'queue-load': queueLoad,
   'rabbitmq-sustained-load': rabbitmqSustainedLoad,
   'registry-load': registryLoad,
   'schema-load': schemaLoad,

@@ -51,7 +51,7 @@ export async function measureUsage(
 }
 
 /** The broker's largest memory since its peak was forgotten; nothing where it cannot be known. */
-export function memoryMetrics(broker: Measured): Metric[] {
+function memoryMetrics(broker: Measured): Metric[] {
   const peakBytes = broker.findResidentSet()?.peakBytes
   return peakBytes === undefined
     ? []

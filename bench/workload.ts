@@ -1,11 +1,24 @@
 /**
- * What a benchmark is made of. A workload is one file of `bench/workloads/`, listed in `bench/workloads.ts`; it opens
- * what it needs (brokers, files, load generators in processes of their own) and gives cases, which the runner repeats
- * in turn, so that a machine that changes its mood changes it for all of them.
+ * The parts of a benchmark. A workload, listed in `bench/workloads.ts`, opens what it needs (brokers, files, load generators in
+ * processes of their own) and returns cases. The runner repeats them in rounds, so that a slow phase of the machine affects all of them.
  *
- * Every repetition of a case does the same work, and proves it by a hash. Work is an amount, except in the timed cases of `compare`.
+ * Every repetition of a case does the same work, and proves it by a hash. Work is an amount, except in the timed cases of a comparison.
  */
 import type { Histogram } from './core/histogram.ts'
+import type { ClientName } from './load/generator.ts'
+import type { WarmUpCurve } from './warm-up.ts'
+
+/** The flags of the command line that only some workloads read. */
+export const FLAGS = [
+  '--durability',
+  '--baseline',
+  '--entrants',
+  '--client',
+  '--cases',
+  '--seconds',
+  '--warm-up',
+  '--timeout',
+] as const
 
 /** What an acknowledgement of a topic stands on. */
 export type Durability = 'disk' | 'os' | 'memory'
@@ -18,17 +31,55 @@ export interface Workload {
   readonly fillsMemory?: boolean
   /** It warms up what it measures, so the runner needs no round that does not count. */
   readonly warmsItself?: boolean
+  /** The cases of a section run at the same moment instead of taking turns. */
+  readonly isPaired?: boolean
+  /** The flags that it reads. Default: `--durability`. */
+  readonly flags?: readonly (typeof FLAGS)[number][]
+  /** The number of rounds without `--repeat`, at full size and at toy size. */
+  readonly rounds?: { readonly full: number; readonly toy: number }
   /** Opens all that the cases need; what has to be closed again goes to `context.onClose`. */
   open(context: WorkloadContext): Promise<readonly Case[]>
 }
 
-export interface WorkloadContext {
+/** What the command line has set for the whole run. */
+export interface WorkloadOptions {
   /** Small sizes: all cases of the workload together once in less than 5 s, to show that they work. */
   readonly isToy: boolean
   /** Of the topics that are measured. */
   readonly durability: Durability
   /** Where profiles of the broker and of load generators go; null: none are recorded. */
   readonly profileDirectory: string | null
+  /** The directory that `install-peers` fills. */
+  readonly packages: string
+  /** A built checkout of another commit. */
+  readonly baseline: string | null
+  /** The systems of a comparison, as keys of `ENTRANTS`. A baseline always takes part. */
+  readonly entrants: readonly string[]
+  /** The load generator for the cases that name none. */
+  readonly client: ClientName
+  /** Keys of `SUSTAINED_CASES`. */
+  readonly cases: readonly string[]
+  /** The sizes that `partitions` measures; empty: its own. */
+  readonly partitionCounts: readonly number[]
+  /** The length of each timed run; null: the workload's own. */
+  readonly durationMs: number | null
+  /** The shortest warm-up of a cluster. */
+  readonly warmUpMs: number
+  /** A step of `partitions` fails after this long. */
+  readonly stepMsMax: number
+  /** Ends the run: what was opened is closed, and the runner throws the reason. */
+  readonly interruption: AbortController
+  readonly onAbsent: (absence: Absence) => void
+  readonly onWarmedUp: (curve: WarmUpCurve) => void
+}
+
+/** A system, a client of one, or a case that could not be measured. */
+export interface Absence {
+  readonly system: string
+  readonly why: string
+}
+
+export interface WorkloadContext extends WorkloadOptions {
   /** An empty directory on the volume that is measured; removed afterwards. */
   readonly directory: string
   /** Runs `task` after the last repetition, last one first, also when the run failed. */
@@ -43,6 +94,8 @@ export interface Case {
   /** It runs once, however many rounds there are. */
   readonly isSingle?: boolean
   readonly conditions: Conditions
+  /** Does what must precede each repetition and is not measured. Paired cases all finish this before the first of them runs. */
+  prepare?(): Promise<void>
   /** Does the work once. Called again for every repetition. */
   run(): Promise<Measurement>
 }

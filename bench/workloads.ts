@@ -1,54 +1,30 @@
 /** All workloads, in the order in which they run. */
+import { kafkaSuite } from './compare/kafka-suite.ts'
+import { neighboursSuite } from './compare/neighbours-suite.ts'
+import { pairedSuite } from './compare/paired-suite.ts'
+import { partitionsSuite } from './compare/partitions-suite.ts'
+import { sustainedSuite } from './compare/sustained-suite.ts'
 import { limits } from './limits/limits.ts'
 import type { Workload } from './workload.ts'
 import { balance } from './workloads/balance.ts'
 import { clients } from './workloads/clients.ts'
-import { clusterEndToEnd } from './workloads/cluster-end-to-end.ts'
-import { clusterIdle, clusterStartup } from './workloads/cluster-life.ts'
-import { clusterConsume, clusterProduce, clusterRequests } from './workloads/cluster-throughput.ts'
 import { compression } from './workloads/compression.ts'
-import { consumeCold, consumeTail } from './workloads/consume.ts'
-import { endToEnd } from './workloads/end-to-end.ts'
-import { failOver } from './workloads/fail-over.ts'
 import { gateway } from './workloads/gateway.ts'
-import { resumingPages } from './workloads/resuming-pages.ts'
 import { groups } from './workloads/groups.ts'
 import { jobs } from './workloads/jobs.ts'
 import { keys } from './workloads/keys.ts'
-import { memory } from './workloads/memory.ts'
 import { mirror } from './workloads/mirror.ts'
-import { open } from './workloads/open.ts'
-import { produce } from './workloads/produce.ts'
-import { queues } from './workloads/queues.ts'
-import { requests } from './workloads/requests.ts'
+import { resumingPages } from './workloads/resuming-pages.ts'
 import { schemas } from './workloads/schemas.ts'
-import { security } from './workloads/security.ts'
-import { startup } from './workloads/startup.ts'
 import { tiered } from './workloads/tiered.ts'
 import { transactions } from './workloads/transactions.ts'
 
+/** The machine's limits and one workload for each feature. They run when no workload is named. */
 export const workloads: readonly Workload[] = [
   limits,
-  produce,
   compression,
-  requests,
-  consumeTail,
-  consumeCold,
-  endToEnd,
-  startup,
-  memory,
-  security,
-  open,
-  clusterProduce,
-  clusterConsume,
-  clusterRequests,
-  clusterEndToEnd,
-  failOver,
   balance,
-  clusterStartup,
-  clusterIdle,
   transactions,
-  queues,
   jobs,
   keys,
   schemas,
@@ -58,4 +34,13 @@ export const workloads: readonly Workload[] = [
   mirror,
   gateway,
   resumingPages,
+]
+
+/** The data path beside another build or another system. They take long, so they run only when named. */
+export const comparisons: readonly Workload[] = [
+  pairedSuite,
+  sustainedSuite,
+  kafkaSuite,
+  neighboursSuite,
+  partitionsSuite,
 ]

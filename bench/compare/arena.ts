@@ -5,31 +5,17 @@
  */
 import { spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { PeerContext } from '../peers/system.ts'
-import type { Absence } from '../report.ts'
 import type { Measured } from '../usage.ts'
-import type { Case, Conditions, Measurement, Workload } from '../workload.ts'
-import type { ClientName } from '../load/generator.ts'
-import { caseName, SUITE_WORKLOADS, SUSTAINED_WORKLOAD, SYSTEM, type SuiteName } from './names.ts'
-import { warmUntilFlat, type WarmUpCurve } from './warm-up.ts'
+import { warmUntilFlat, type WarmUpCurve } from '../warm-up.ts'
+import type { Case, Conditions, Measurement, Workload, WorkloadContext } from '../workload.ts'
+import { caseName, SYSTEM } from './names.ts'
 
-export interface CompareOptions {
-  readonly packages: string
-  /** Parts of systems' names; empty: all. */
-  readonly wanted: readonly string[]
-  /** A built checkout of another commit. */
-  readonly baseline: string | null
-  /** For the cases that name no client. */
-  readonly client: ClientName
-  /** Of each system, at least. */
-  readonly warmUpMs: number
+/** What differs between comparisons. */
+export interface ArenaOptions {
+  /** The length of a timed run without `--seconds`, at full size and at toy size. */
+  readonly durationMs: { readonly full: number; readonly toy: number }
   /** Whether the warm-up also runs our own client, whose process needs one too. */
   readonly warmsOwnClient: boolean
-  /** Of each timed run. */
-  readonly durationMs: number
-  /** Told of each system or client that cannot be measured here. */
-  readonly onAbsent: (absence: Absence) => void
-  readonly onWarmedUp: (curve: WarmUpCurve) => void
 }
 
 export interface CaseSpec<T> {
@@ -56,29 +42,30 @@ const SETTLE_MS_MAX = 3000
 /** The topics of a section are deleted at its end, and those of the next are created. */
 const SECTION_SETTLE_MS_MAX = 15_000
 
+/** The share of a cluster's warm-up time that a case adds with its own load, at least. */
+export const CASE_WARM_UP_SHARE = 1 / 10
+
+/** The part of a workload that opens its cases in an arena. */
 export function suiteOf(
-  name: SuiteName | typeof SUSTAINED_WORKLOAD,
-  options: CompareOptions,
   open: (arena: Arena) => Promise<readonly Case[]>,
-): Workload {
-  return {
-    name: name === SUSTAINED_WORKLOAD ? name : SUITE_WORKLOADS[name],
-    summary: `the ${name} suite of compare`,
-    warmsItself: true,
-    open: (context) => open(new Arena({ ...context, packages: options.packages }, options)),
-  }
+  options: ArenaOptions = { durationMs: { full: 2000, toy: 300 }, warmsOwnClient: true },
+): Pick<Workload, 'warmsItself' | 'open'> {
+  return { warmsItself: true, open: (context) => open(new Arena(context, options)) }
 }
 
 export class Arena {
-  readonly context: PeerContext
-  readonly options: CompareOptions
+  readonly context: WorkloadContext
+  /** The length of each timed run. */
+  readonly durationMs: number
+  readonly warmsOwnClient: boolean
   readonly #running: Measured[] = []
   readonly #atSectionEnd: (() => Promise<void>)[] = []
   #section: string | null = null
 
-  constructor(context: PeerContext, options: CompareOptions) {
+  constructor(context: WorkloadContext, { durationMs, warmsOwnClient }: ArenaOptions) {
     this.context = context
-    this.options = options
+    this.durationMs = context.durationMs ?? (context.isToy ? durationMs.toy : durationMs.full)
+    this.warmsOwnClient = warmsOwnClient
   }
 
   /** @returns What starts the system at its first call. */
@@ -94,11 +81,11 @@ export class Arena {
   async warmUp(
     { system, load }: Pick<WarmUpCurve, 'system' | 'load'>,
     turn: () => Promise<readonly Measurement[]>,
-    durationMsMin = this.options.warmUpMs,
+    durationMsMin = this.context.warmUpMs,
   ): Promise<void> {
     const factor = system.startsWith(SYSTEM.kafka) ? KAFKA_WARM_UP_FACTOR : 1
     const curve = await warmUntilFlat(() => this.withDeadline(turn()), factor * durationMsMin)
-    if (curve.points.length > 0) this.options.onWarmedUp({ system, load, ...curve })
+    if (curve.points.length > 0) this.context.onWarmedUp({ system, load, ...curve })
   }
 
   /** Runs `task` before the first case of another section. */
@@ -107,17 +94,20 @@ export class Arena {
   }
 
   caseOf<T>({ system, what, section = what, conditions, singleMs, open, run, abort }: CaseSpec<T>): Case {
+    let opened: T
     return {
       name: caseName(system, what),
       section,
       isSingle: singleMs !== undefined,
       conditions,
-      run: async () => {
+      prepare: async () => {
         const isNewSection = section !== this.#section
         this.#section = section
         for (const task of isNewSection ? this.#atSectionEnd.splice(0) : []) await task()
-        const opened = await open()
+        opened = await open()
         await this.#settle(isNewSection ? SECTION_SETTLE_MS_MAX : SETTLE_MS_MAX)
+      },
+      run: async () => {
         try {
           return await this.withDeadline(run(opened), singleMs)
         } catch (error) {
@@ -129,7 +119,7 @@ export class Arena {
   }
 
   /** @throws {Error} If `work` takes much longer than a timed run. */
-  async withDeadline<T>(work: Promise<T>, durationMs = this.options.durationMs): Promise<T> {
+  async withDeadline<T>(work: Promise<T>, durationMs = this.durationMs): Promise<T> {
     const limitMs = CASE_MS_MAX + durationMs
     const finished = new AbortController()
     const expire = async (): Promise<never> => {

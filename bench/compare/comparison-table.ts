@@ -19,10 +19,9 @@ function find({ metrics }: CaseResult, name: string, unit?: string): MetricResul
   return metrics.find((metric) => metric.name === name && (unit === undefined || metric.unit === unit))
 }
 
-/** A fixed rate is a condition, not a result, unless a reader ran beside it. */
+/** A fixed rate is a condition, not a result. */
 function findRate(result: CaseResult, name: string): MetricResult | undefined {
-  const isFixed = result.conditions.ratePerSecond !== null && !result.name.includes('backlog read')
-  return isFixed ? undefined : find(result, name)
+  return result.conditions.ratePerSecond === null ? find(result, name) : undefined
 }
 
 const spread = (metric?: MetricResult): string => (metric === undefined ? '' : formatSpread(metric))
@@ -65,7 +64,6 @@ const COLUMNS: readonly Column[] = [
   { title: 'Neighbour, /s', cell: (result) => median(find(result, NEIGHBOUR_RATE)) },
   { title: 'Neighbour ratio', cell: ratio((result) => find(result, NEIGHBOUR_RATE)) },
   { title: 'Pause, ms', cell: (result) => spread(find(result, 'without acks')) },
-  { title: 'Restart, ms', cell: (result) => spread(find(result, 'rolling restart')) },
   { title: 'Client cores', cell: (result) => median(find(result, 'client cores')) },
 ]
 

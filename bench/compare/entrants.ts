@@ -1,18 +1,16 @@
-/** The clusters of the kafka, mixed and sustained suites: Millrace, Kafka, and optionally another build of Millrace. */
-import { existsSync } from 'node:fs'
+/** The clusters of the comparisons with other systems: Millrace, Kafka, and optionally another build of Millrace. */
 import { join } from 'node:path'
 import type { Settings } from '../../src/env/node/launch/cluster-settings.ts'
 import { ClusterProcess } from '../cluster-process.ts'
 import type { ClientName, Generator } from '../load/generator.ts'
 import { findGenerator } from '../generators/open-generator.ts'
 import { kafka, startServingKafka } from '../peers/kafka.ts'
-import { isWanted } from '../peers/system.ts'
+import { MIXED_LOAD } from '../warm-up.ts'
 import type { Measurement } from '../workload.ts'
 import { once, type Arena } from './arena.ts'
 import type { ClusterTls } from './cluster-tls.ts'
 import { SYSTEM, type SystemName } from './names.ts'
 import { TopicCluster, type Servers, type TopicSettings, type Write } from './topic-cluster.ts'
-import { MIXED_LOAD } from './warm-up.ts'
 
 /** A cluster with the settings of its topics. */
 export interface Entrant<S extends Servers = Servers> {
@@ -74,7 +72,6 @@ const KAFKA_FLUSH: TopicSettings = { durability: 'disk', configs: { 'flush.messa
  *
  * @param settings - Of every broker.
  * @param roundTripMs - Between the brokers. Clients reach them directly.
- * @throws {Error} If the baseline is not built.
  */
 export async function findEntrants(
   arena: Arena,
@@ -82,26 +79,26 @@ export async function findEntrants(
   tls?: ClusterTls,
   roundTripMs = 0,
 ): Promise<Entrants> {
-  const { context, options } = arena
+  const { context } = arena
   const builds = [
-    ...(isWanted({ name: 'Millrace' }, options.wanted)
+    ...(context.entrants.includes('millrace')
       ? buildEntrants(arena, null, settings, [SYSTEM.disk, SYSTEM.os], tls, roundTripMs)
       : []),
-    ...(options.baseline === null
+    ...(context.baseline === null
       ? []
       : buildEntrants(
           arena,
-          options.baseline,
+          context.baseline,
           settings,
           [SYSTEM.baselineDisk, SYSTEM.baselineOs],
           tls,
           roundTripMs,
         )),
   ]
-  if (!isWanted(kafka, options.wanted)) return { builds, all: builds }
+  if (!context.entrants.some((name) => name.startsWith('kafka'))) return { builds, all: builds }
   const why = await kafka.findObstacle(context)
   if (why !== null) {
-    options.onAbsent({ system: kafka.name, why })
+    context.onAbsent({ system: kafka.name, why })
     return { builds, all: builds }
   }
   const cluster = enter(arena, SYSTEM.kafka, null, KAFKA_DEFAULT, tls, () =>
@@ -130,8 +127,6 @@ export function buildEntrants(
   roundTripMs = 0,
 ): MillraceEntrant[] {
   const { context } = arena
-  if (checkout !== null && !existsSync(join(checkout, 'dist/lib/index.js')))
-    throw new Error(`Cannot use the baseline ${checkout}: it has no build; run npm run build there`)
   const main = checkout === null ? undefined : join(checkout, 'dist/cli/main.js')
   const library = checkout === null ? null : join(checkout, 'dist/src/index.js')
   const directory = join(
@@ -169,13 +164,10 @@ function enter<S extends Servers>(
   const started = arena.enter(async () => new TopicCluster(arena.context, await start(), tls?.ca))
   const open = once(async () => {
     const cluster = await started()
-    const loads = [
-      ...(tls ? TLS_WARM_UP : WARM_UP),
-      ...(arena.options.warmsOwnClient ? [OWN_CLIENT_WARM_UP] : []),
-    ]
+    const loads = [...(tls ? TLS_WARM_UP : WARM_UP), ...(arena.warmsOwnClient ? [OWN_CLIENT_WARM_UP] : [])]
     await arena.warmUp({ system, load: tls ? `${MIXED_LOAD}, TLS` : MIXED_LOAD }, async () => {
       const writes: Measurement[] = []
-      for (const { partitions, load, reads, client = arena.options.client } of loads) {
+      for (const { partitions, load, reads, client = arena.context.client } of loads) {
         const generator = generatorOf(client) ?? generatorOf('millrace')!
         // Only franz-go can read meanwhile.
         const { isFollowed, ...unfollowed } = load

@@ -1,17 +1,14 @@
 /** Short runs of Millrace with fsync beside Apache Kafka without it: each client's writes and reads alone, processes and failover. */
-import { CLUSTER_SIZE } from '../cluster-process.ts'
 import { join } from 'node:path'
 import { CLIENTS } from '../load/generator.ts'
 import { measureSharedDisk, measureSyncs } from '../limits/disk.ts'
-import { startLoad } from '../load/start-load.ts'
 import { REPLICAS } from '../peers/system.ts'
 import { warmMemory } from '../warm-memory.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../workload.ts'
-import { failOverConditions, KILLINGS, measureFailOver } from '../workloads/fail-over.ts'
-import { measureRollingRestart } from '../workloads/rolling-restart.ts'
-import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
-import { BULK, findEntrants, type MillraceEntrant } from './entrants.ts'
-import { SYSTEM } from './names.ts'
+import { suiteOf, type Arena } from './arena.ts'
+import { BULK, findEntrants } from './entrants.ts'
+import { failOverCases } from './fail-over.ts'
+import { SUITE_WORKLOADS, SYSTEM } from './names.ts'
 import { processCases } from './process-cases.ts'
 import { nameOf, TopicCases, type Plan } from './topic-cases.ts'
 import type { Write } from './topic-cluster.ts'
@@ -30,18 +27,21 @@ function read(partitions: number): Plan {
   return { what, section: what, systems, partitions, reads: true }
 }
 
-export function kafkaSuite(options: CompareOptions): Workload {
-  return suiteOf('kafka', options, async (arena) => {
+export const kafkaSuite: Workload = {
+  name: SUITE_WORKLOADS.kafka,
+  summary: 'with fsync beside Kafka without: three clients, one process against two, and failover',
+  flags: ['--baseline', '--entrants', '--client', '--seconds', '--warm-up'],
+  ...suiteOf(async (arena) => {
     const { builds, all } = await findEntrants(arena)
     const cases = new TopicCases(arena, all)
-    const others = CLIENTS.filter((client) => client !== options.client)
+    const others = CLIENTS.filter((client) => client !== arena.context.client)
     const [bulk, paced] = [write('produce 1 KiB', 1), write('ack at 2,000/s', 1, PACED)]
     const path = join(arena.context.directory, 'disk-alone')
     return [
       ...cases.of(bulk),
       diskCase(arena, bulk, () => measureSharedDisk(path, REPLICAS, arena.context.isToy)),
       ...others.flatMap((client) => cases.of({ ...bulk, client })),
-      ...[options.client, ...others].flatMap((client) => cases.of({ ...read(1), client })),
+      ...[arena.context.client, ...others].flatMap((client) => cases.of({ ...read(1), client })),
       ...cases.of(read(128)),
       ...cases.of(paced),
       diskCase(arena, paced, () => measureSyncs(path, arena.context.isToy)),
@@ -49,9 +49,9 @@ export function kafkaSuite(options: CompareOptions): Workload {
       // Last, because a broker that is killed comes back cold.
       ...builds
         .filter(({ settings }) => settings.durability === 'disk')
-        .flatMap((build) => [...failOverCases(arena, build), rollingRestartCase(arena, build)]),
+        .flatMap((build) => failOverCases(arena, build)),
     ]
-  })
+  }),
 }
 
 /** Plain writes and fdatasync on the same volume, in turn with the systems of `plan`. */
@@ -67,41 +67,4 @@ function diskCase(arena: Arena, plan: Plan, run: () => Promise<Measurement>): Ca
       return run()
     },
   })
-}
-
-function rollingRestartCase(arena: Arena, { name, open }: MillraceEntrant): Case {
-  return arena.caseOf({
-    system: name,
-    what: 'rolling restart, own client',
-    conditions: {
-      ...NO_CONDITIONS,
-      durability: 'disk',
-      acks: 'all',
-      replicas: CLUSTER_SIZE,
-      transport: 'TCP',
-    },
-    open,
-    run: ({ servers }) => measureRollingRestart(arena.context, servers),
-  })
-}
-
-function failOverCases(arena: Arena, { name, open }: MillraceEntrant): Case[] {
-  const { context } = arena
-  const prepare = once(async () => {
-    const { servers } = await open()
-    return { servers, load: await startLoad(context, 'fail-over-load', servers.bootstrap) }
-  })
-  return KILLINGS.map((ending) =>
-    arena.caseOf({
-      system: name,
-      what: `failover, ${ending.name}, own client`,
-      conditions: { ...failOverConditions('disk'), transport: 'TCP' },
-      open: prepare,
-      run: async ({ servers, load }) => {
-        // Its unbatched records queue behind the syncs, so their latency says nothing about the failover.
-        const { metrics, work } = await measureFailOver(context, servers, load, ending, 'disk')
-        return { metrics, work }
-      },
-    }),
-  )
 }

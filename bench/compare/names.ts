@@ -1,17 +1,19 @@
 /** The names of a comparison. A case is named `<system>: <what>`. */
 
-export const SUITES = ['kafka', 'mixed', 'neighbours'] as const
+export const SUITES = ['kafka', 'neighbours'] as const
 export type SuiteName = (typeof SUITES)[number]
 
 /** The `workload` of each suite's results. */
 export const SUITE_WORKLOADS: Readonly<Record<SuiteName, string>> = {
   kafka: 'versus-kafka',
-  mixed: 'mixed',
   neighbours: 'neighbours',
 }
 
 /** The `workload` of the sustained comparison, which has a table of its own. */
 export const SUSTAINED_WORKLOAD = 'sustained'
+
+/** The `workload` of the paired comparison of builds. */
+export const PAIRED_WORKLOAD = 'paired'
 
 /** The metric for the work that a busy neighbour got done. */
 export const NEIGHBOUR_RATE = 'neighbour rate'
@@ -33,6 +35,18 @@ export const SYSTEM = {
 } as const
 
 export type SystemName = (typeof SYSTEM)[keyof typeof SYSTEM]
+
+/**
+ * The systems by the names that `--entrants` takes, in the order of their turns. The two clusters of this build are farthest apart, so
+ * that their ratio does not understate the noise.
+ */
+export const ENTRANTS: Readonly<Record<string, SystemName>> = {
+  millrace: SYSTEM.disk,
+  kafka: SYSTEM.kafka,
+  'kafka-flush': SYSTEM.kafkaFlush,
+  rabbitmq: SYSTEM.rabbitmq,
+  again: SYSTEM.again,
+}
 
 export const isBaseline = (system: string): boolean =>
   system === SYSTEM.baselineDisk || system === SYSTEM.baselineOs

@@ -10,9 +10,9 @@ import { askForMetadata } from '../load/metadata-crowd.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { REPLICAS } from '../peers/system.ts'
 import { NO_CONDITIONS, type Case, type Measurement, type Workload } from '../workload.ts'
-import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
+import { once, suiteOf, type Arena } from './arena.ts'
 import { BULK, buildEntrants, findEntrants, type Entrant } from './entrants.ts'
-import { NEIGHBOUR_RATE, SYSTEM } from './names.ts'
+import { NEIGHBOUR_RATE, SUITE_WORKLOADS, SYSTEM } from './names.ts'
 import { TopicCases } from './topic-cases.ts'
 import type { TopicCluster, Write } from './topic-cluster.ts'
 
@@ -80,8 +80,11 @@ const NEIGHBOURS: Readonly<Record<string, Neighbour>> = {
   },
 }
 
-export function neighboursSuite(options: CompareOptions): Workload {
-  return suiteOf('neighbours', options, async (arena) => {
+export const neighboursSuite: Workload = {
+  name: SUITE_WORKLOADS.neighbours,
+  summary: 'beside Kafka: latency next to a busy client, and throughput with distant brokers',
+  flags: ['--baseline', '--entrants', '--client', '--seconds', '--warm-up'],
+  ...suiteOf(async (arena) => {
     const { all } = await findEntrants(arena)
     const sites = new Map(
       [...all, ...buildEntrants(arena, null, {}, [floor])].map((entrant) => [
@@ -107,15 +110,15 @@ export function neighboursSuite(options: CompareOptions): Workload {
       }),
     )
     return [...beside, ...far]
-  })
+  }),
 }
 
-async function openSite({ context, options }: Arena, entrant: Entrant): Promise<Site> {
+async function openSite({ context }: Arena, entrant: Entrant): Promise<Site> {
   const cluster = await entrant.open()
   return {
     entrant,
     cluster,
-    generator: entrant.findGenerator(options.client) ?? entrant.findGenerator('millrace')!,
+    generator: entrant.findGenerator(context.client) ?? entrant.findGenerator('millrace')!,
     sizes: context.isToy ? TOY_SIZES : SIZES,
     quiet: await cluster.createTopic(entrant.settings, REPLICAS),
   }
@@ -128,7 +131,7 @@ function caseOf(
   open: () => Promise<[Site, Site]>,
   neighbour: Neighbour,
 ): Case {
-  const { durationMs } = arena.options
+  const { durationMs } = arena
   const { recordBytes, ratePerSecond } = QUIET
   return arena.caseOf({
     system,
@@ -151,7 +154,7 @@ function caseOf(
       }
       // Millrace's own generator runs one writer at a time, so the quiet producer has another.
       const own =
-        entrant.findGenerator(arena.options.client, 'quiet') ?? entrant.findGenerator('millrace', 'quiet')!
+        entrant.findGenerator(arena.context.client, 'quiet') ?? entrant.findGenerator('millrace', 'quiet')!
       const write = await own.prepare({ kind: 'write', ...order, leadInMs: MARGIN_MS, durationMs })
       const [value, { latency, work: done }] = await Promise.all([
         work(),

@@ -6,15 +6,24 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client, ClientError, silentLogger } from '../../src/index.ts'
+import { findBaseline } from '../broker-process.ts'
 import { ClusterProcess } from '../cluster-process.ts'
 import { startLoad } from '../load/start-load.ts'
 import type { SteadyLoadParameters } from '../load/steady-load.ts'
 import { kafka, startServingKafka } from '../peers/kafka.ts'
-import { REPLICAS, type PeerContext } from '../peers/system.ts'
+import { REPLICAS } from '../peers/system.ts'
 import type { ProcessGroup } from '../process-group.ts'
-import type { Absence } from '../report.ts'
-import { NO_CONDITIONS, type Case, type Durability, type Metric, type Workload } from '../workload.ts'
+import {
+  NO_CONDITIONS,
+  type Case,
+  type Durability,
+  type Metric,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
 
+const COUNTS = [1000, 10_000]
+const TOY_COUNTS = [100]
 const PARTITIONS_PER_TOPIC = 100
 const STEADY = { topic: 'steady', partitions: 6, recordBytes: 100, ratePerSecond: 100 } as const
 /** The idle CPU is measured for this long, after a pause of the same length. */
@@ -22,16 +31,6 @@ const IDLE_MS = 20_000
 const UNDISTURBED_MS = 5000
 const TOY_MS = 500
 const POLL_MS = 250
-
-export interface PartitionsOptions {
-  readonly counts: readonly number[]
-  /** A built checkout of another commit. */
-  readonly baseline: string | null
-  readonly packages: string
-  readonly stepMsMax: number
-  /** Receives a system that is not installed, or a step that failed. The earlier steps keep their figures. */
-  readonly onAbsent: (absence: Absence) => void
-}
 
 type Servers = ProcessGroup & {
   readonly bootstrap: string
@@ -42,25 +41,28 @@ type Servers = ProcessGroup & {
 interface Entrant {
   readonly name: string
   readonly durability: Durability
-  start(context: PeerContext, directory: string): Promise<Servers>
+  start(context: WorkloadContext, directory: string): Promise<Servers>
 }
 
-export function partitionsSuite(options: PartitionsOptions): Workload {
-  const { counts, baseline, packages, onAbsent } = options
-  return {
-    name: 'partitions',
-    summary: 'many partitions with three replicas: creation, idle cost, failover and restart',
-    warmsItself: true,
-    open: async (base) => {
-      const context = { ...base, packages }
-      const entrants = [buildEntrant('Millrace', undefined)]
-      if (baseline !== null) entrants.push(buildEntrant('Baseline', join(baseline, 'dist/cli/main.js')))
+export const partitionsSuite: Workload = {
+  name: 'partitions',
+  summary: 'beside Kafka: creation, idle cost, failover and restart with the counts that follow the name',
+  flags: ['--baseline', '--entrants', '--timeout'],
+  rounds: { full: 1, toy: 1 },
+  warmsItself: true,
+  open: async (context) => {
+    const entrants = context.entrants.includes('millrace') ? [buildEntrant('Millrace', undefined)] : []
+    if (context.baseline !== null)
+      entrants.push(buildEntrant('Baseline', findBaseline(context, 'dist/cli/main.js')))
+    if (context.entrants.includes('kafka')) {
       const why = await kafka.findObstacle(context)
       if (why === null) entrants.push({ name: 'Kafka', durability: 'os', start: startServingKafka })
-      else onAbsent({ system: kafka.name, why })
-      return counts.flatMap((count) => entrants.map((entrant) => caseOf(context, entrant, count, options)))
-    },
-  }
+      else context.onAbsent({ system: kafka.name, why })
+    }
+    const preset = context.isToy ? TOY_COUNTS : COUNTS
+    const counts = context.partitionCounts.length > 0 ? context.partitionCounts : preset
+    return counts.flatMap((count) => entrants.map((entrant) => caseOf(context, entrant, count)))
+  },
 }
 
 function buildEntrant(name: string, main: string | undefined): Entrant {
@@ -74,29 +76,26 @@ function buildEntrant(name: string, main: string | undefined): Entrant {
   }
 }
 
-function caseOf(
-  context: PeerContext,
-  entrant: Entrant,
-  partitions: number,
-  options: PartitionsOptions,
-): Case {
+function caseOf(context: WorkloadContext, entrant: Entrant, partitions: number): Case {
   const name = `${entrant.name}, ${partitions} partitions`
   const { durability } = entrant
   return {
     name,
+    isSingle: true,
     conditions: { ...NO_CONDITIONS, durability, acks: 'all', replicas: REPLICAS, partitions },
     run: async () => {
       // The previous cluster's pages must not be written back during this case. Its files stay until the end of the run, because
       // ext4 is slower to allocate inodes after many were deleted.
       if (process.platform === 'linux' && !context.isToy)
-        execFileSync('sync', ['-f', context.directory], { timeout: options.stepMsMax })
+        execFileSync('sync', ['-f', context.directory], { timeout: context.stepMsMax })
       const servers = await entrant.start(context, join(context.directory, `${entrant.name}-${partitions}`))
       const metrics: Metric[] = []
       try {
-        for await (const metric of measure(context, servers, partitions, options.stepMsMax))
+        for await (const metric of measure(context, servers, partitions, context.stepMsMax))
           metrics.push(metric)
       } catch (error) {
-        options.onAbsent({ system: name, why: (error as Error).message.split('\n', 1)[0]! })
+        // The earlier steps keep their figures.
+        context.onAbsent({ system: name, why: (error as Error).message.split('\n', 1)[0]! })
       } finally {
         for (let nodeId = 1; nodeId <= REPLICAS; nodeId++) await servers.kill(nodeId)
       }
@@ -106,7 +105,7 @@ function caseOf(
 }
 
 async function* measure(
-  context: PeerContext,
+  context: WorkloadContext,
   servers: Servers,
   count: number,
   timeoutMs: number,

@@ -54,7 +54,7 @@ export function processCases(arena: Arena, builds: readonly MillraceEntrant[]): 
           ...{ inFlightMax: PARTITIONS * IN_FLIGHT_MAX, partitions: PARTITIONS, transport: 'TCP' },
         },
         open: once(() => openMachine(arena, `${name} ${count}`, main, count, durability)),
-        run: (measure) => measure(arena.options.durationMs),
+        run: (measure) => measure(arena.durationMs),
       }),
     ),
   )
@@ -67,7 +67,7 @@ async function openMachine(
   count: number,
   durability: Durability,
 ): Promise<Measure> {
-  const { context, options } = arena
+  const { context } = arena
   const child = new BrokerChild({
     ...launchOptionsOf(context, { directory: join(context.directory, name), main }),
     flags: [...loopbackFlags(0), ...(count > 1 ? ['--processes', String(count)] : [])],
@@ -95,6 +95,6 @@ async function openMachine(
     const work: FloodWork = { topic, recordBytes: RECORD_BYTES, inFlightMax: IN_FLIGHT_MAX, durationMs }
     return (await measureOutcome(machine, () => load.call('run', work) as Promise<Outcome>, work)).measurement
   }
-  if (options.warmUpMs > 0) await measure(Math.min(options.warmUpMs, WARM_UP_MS_MAX))
+  if (context.warmUpMs > 0) await measure(Math.min(context.warmUpMs, WARM_UP_MS_MAX))
   return measure
 }

@@ -17,33 +17,14 @@ import { rabbitmq, startRabbitmq } from '../peers/rabbitmq.ts'
 import type { RabbitStream } from '../peers/rabbitmq-sustained-load.ts'
 import { REPLICAS } from '../peers/system.ts'
 import { NO_CONDITIONS, type Case, type Conditions, type Measurement, type Workload } from '../workload.ts'
-import { once, suiteOf, type Arena, type CompareOptions } from './arena.ts'
+import { CASE_WARM_UP_SHARE, once, suiteOf, type Arena } from './arena.ts'
 import { prepareClusterTls, type ClusterTls } from './cluster-tls.ts'
 import { buildEntrants, BULK, findEntrants, type Entrant } from './entrants.ts'
-import { SUSTAINED_WORKLOAD, SYSTEM, type SystemName } from './names.ts'
-import { geometricMean } from './paired-ratio.ts'
+import { ENTRANTS, SUSTAINED_WORKLOAD, SYSTEM, type SystemName } from './names.ts'
+import { geometricMean } from '../paired-ratio.ts'
 import { PEAK_CASE, SUSTAINED_CASES, type SustainedCase } from './sustained-cases.ts'
 import { withTimeline, type Sample } from './timeline.ts'
 import { measureOutcome, withDeleted, type TopicCluster, type Write } from './topic-cluster.ts'
-
-/** In the order of their turns. The two clusters of this build are farthest apart, so their ratio does not understate the noise. */
-export const SUSTAINED_ENTRANTS: Readonly<Record<string, SystemName>> = {
-  millrace: SYSTEM.disk,
-  kafka: SYSTEM.kafka,
-  'kafka-flush': SYSTEM.kafkaFlush,
-  rabbitmq: SYSTEM.rabbitmq,
-  again: SYSTEM.again,
-}
-export const DEFAULT_ENTRANTS = Object.keys(SUSTAINED_ENTRANTS)
-
-export interface SustainedOptions {
-  /** Keys of `SUSTAINED_CASES`. */
-  readonly cases: readonly string[]
-  /** Keys of `SUSTAINED_ENTRANTS`. A baseline always takes part. */
-  readonly entrants: readonly string[]
-  /** Ends the whole run. */
-  readonly interruption: AbortController
-}
 
 /** A topic or stream under load. */
 interface Subject {
@@ -68,8 +49,6 @@ const SEGMENT_MS_MAX = 10_000
 const SEGMENT_MS_PER_PARTITION = 50
 /** Before the first round, segments roll this many times as often, because waiting for them measures nothing. */
 const FILL_SPEEDUP = 4
-/** The share of a cluster's warm-up time that each case adds with its own load, at least. */
-const CASE_WARM_UP_SHARE = 1 / 10
 const FILL_TURN_MS = 1500
 const FILL_MS_MAX = 300_000
 const LEAD_IN_MS = 200
@@ -78,71 +57,76 @@ const FREE_BYTES_MIN = 4e9
 const FREE_CHECK_MS = 500
 const TOY = { count: 8, retentionDivisor: 4, singleMs: 2000 } as const
 
-export function sustainedSuite(options: CompareOptions, chosen: SustainedOptions): Workload {
-  return suiteOf(SUSTAINED_WORKLOAD, options, async (arena) => {
-    const { context } = arena
-    const franzGo = findProgram(context, 'franz-go')
-    if (franzGo === null)
-      throw new Error(
-        'Cannot run the sustained comparison: franz-go is not installed; run npm run bench -- install-peers',
-      )
-    watchFreeSpace(arena, chosen.interruption)
-    const clients = { franzGo, tools: new KafkaTools(context) }
-    const settings = { 'log.retention.check.interval.ms': String(RETENTION_CHECK_MS) }
-    const clustersOf = async (tls?: ClusterTls): Promise<Entrant[]> => [
-      ...(await findEntrants(arena, settings, tls)).all,
-      ...buildEntrants(arena, null, settings, [SYSTEM.again], tls),
-    ]
-    const plain = await clustersOf()
-    const encrypted = await clustersOf(await prepareClusterTls(join(context.directory, 'tls')))
-    const names = [
-      ...Object.entries(SUSTAINED_ENTRANTS).flatMap(([key, name]) =>
-        chosen.entrants.includes(key) ? [name] : [],
-      ),
-      SYSTEM.baselineDisk,
-      SYSTEM.diskAlone,
-    ]
-    const openStream = names.includes(SYSTEM.rabbitmq) ? await findRabbitmq(arena) : null
-    const whyNoTools = await clients.tools.findObstacle()
-    const peak = new PeakRate()
-    const needsPeak = chosen.cases.some((key) => SUSTAINED_CASES[key]!.shareOfPeak !== undefined)
-    return [...new Set([...(needsPeak ? [PEAK_CASE] : []), ...chosen.cases])].flatMap((key) => {
-      const plan = context.isToy ? toyOf(SUSTAINED_CASES[key]!) : SUSTAINED_CASES[key]!
-      if (plan.tool !== undefined && whyNoTools !== null) {
-        options.onAbsent({ system: "Kafka's tools", why: whyNoTools })
-        return []
+export const sustainedSuite: Workload = {
+  name: SUSTAINED_WORKLOAD,
+  summary: 'the published figures: beside Kafka and RabbitMQ, while a consumer reads and retention deletes',
+  flags: ['--baseline', '--entrants', '--cases', '--seconds', '--warm-up'],
+  // A minute of load for each case and entrant. The rounds are even, because their order alternates.
+  rounds: { full: 6, toy: 2 },
+  ...suiteOf(openCases, { durationMs: { full: 10_000, toy: 1000 }, warmsOwnClient: false }),
+}
+
+async function openCases(arena: Arena): Promise<Case[]> {
+  const { context } = arena
+  const franzGo = findProgram(context, 'franz-go')
+  if (franzGo === null)
+    throw new Error(
+      'Cannot run the sustained comparison: franz-go is not installed; run npm run bench -- install-peers',
+    )
+  watchFreeSpace(arena)
+  const clients = { franzGo, tools: new KafkaTools(context) }
+  const settings = { 'log.retention.check.interval.ms': String(RETENTION_CHECK_MS) }
+  const clustersOf = async (tls?: ClusterTls): Promise<Entrant[]> => [
+    ...(await findEntrants(arena, settings, tls)).all,
+    ...buildEntrants(arena, null, settings, [SYSTEM.again], tls),
+  ]
+  const plain = await clustersOf()
+  const encrypted = await clustersOf(await prepareClusterTls(join(context.directory, 'tls')))
+  const names = [
+    ...Object.entries(ENTRANTS).flatMap(([key, name]) => (context.entrants.includes(key) ? [name] : [])),
+    SYSTEM.baselineDisk,
+    SYSTEM.diskAlone,
+  ]
+  const openStream = names.includes(SYSTEM.rabbitmq) ? await findRabbitmq(arena) : null
+  const whyNoTools = await clients.tools.findObstacle()
+  const peak = new PeakRate()
+  const needsPeak = context.cases.some((key) => SUSTAINED_CASES[key]!.shareOfPeak !== undefined)
+  return [...new Set([...(needsPeak ? [PEAK_CASE] : []), ...context.cases])].flatMap((key) => {
+    const plan = context.isToy ? toyOf(SUSTAINED_CASES[key]!) : SUSTAINED_CASES[key]!
+    if (plan.tool !== undefined && whyNoTools !== null) {
+      context.onAbsent({ system: "Kafka's tools", why: whyNoTools })
+      return []
+    }
+    const entries = names.flatMap((name): Entry[] => {
+      // Flushing changes only the writes.
+      if (plan.isRead && name === SYSTEM.kafkaFlush) return []
+      if (plan.singleMs !== undefined && name !== SYSTEM.disk) return []
+      const entrant = (plan.hasTls ? encrypted : plain).find((each) => each.name === name)
+      if (entrant !== undefined) {
+        const { durability } = entrant.settings
+        const open = async (): Promise<Subject> => {
+          const subject = await (plan.isRead ? openBacklog : openTopic)(
+            arena,
+            clients,
+            entrant,
+            peak.resolve(plan),
+          )
+          return key === PEAK_CASE ? peak.observe(name, subject) : subject
+        }
+        return [{ name, durability, acks: 'all', open: once(open) }]
       }
-      const entries = names.flatMap((name): Entry[] => {
-        // Flushing changes only the writes.
-        if (plan.isRead && name === SYSTEM.kafkaFlush) return []
-        if (plan.singleMs !== undefined && name !== SYSTEM.disk) return []
-        const entrant = (plan.hasTls ? encrypted : plain).find((each) => each.name === name)
-        if (entrant !== undefined) {
-          const { durability } = entrant.settings
-          const open = async (): Promise<Subject> => {
-            const subject = await (plan.isRead ? openBacklog : openTopic)(
-              arena,
-              clients,
-              entrant,
-              peak.resolve(plan),
-            )
-            return key === PEAK_CASE ? peak.observe(name, subject) : subject
-          }
-          return [{ name, durability, acks: 'all', open: once(open) }]
-        }
-        if (plan.hasTls || plan.shareOfPeak !== undefined) return []
-        if (name === SYSTEM.diskAlone && key === PEAK_CASE) {
-          const measure = (): Promise<Measurement> =>
-            measureSharedDisk(join(context.directory, 'disk-alone'), REPLICAS, context.isToy)
-          return [{ name, durability: 'disk', acks: null, open: async () => ({ measure }) }]
-        }
-        // A stream has one partition, and Kafka's tools cannot drive it.
-        if (name !== SYSTEM.rabbitmq || openStream === null || plan.partitions > 1 || plan.tool !== undefined)
-          return []
-        return [{ name, durability: 'os', acks: 'majority', open: once(() => openStream(key, plan)) }]
-      })
-      return casesOf(arena, clients, plan, entries, chosen.interruption.signal)
+      if (plan.hasTls || plan.shareOfPeak !== undefined) return []
+      if (name === SYSTEM.diskAlone && key === PEAK_CASE) {
+        const measure = (): Promise<Measurement> =>
+          measureSharedDisk(join(context.directory, 'disk-alone'), REPLICAS, context.isToy)
+        return [{ name, durability: 'disk', acks: null, open: async () => ({ measure }) }]
+      }
+      // A stream has one partition, and Kafka's tools cannot drive it.
+      if (name !== SYSTEM.rabbitmq || openStream === null || plan.partitions > 1 || plan.tool !== undefined)
+        return []
+      return [{ name, durability: 'os', acks: 'majority', open: once(() => openStream(key, plan)) }]
     })
+    return casesOf(arena, clients, plan, entries, context.interruption.signal)
   })
 }
 
@@ -216,7 +200,7 @@ function casesOf(
         signal.throwIfAborted()
         return open()
       },
-      run: (subject) => subject.measure(singleMs ?? arena.options.durationMs),
+      run: (subject) => subject.measure(singleMs ?? arena.durationMs),
       abort,
     }),
   )
@@ -225,7 +209,7 @@ function casesOf(
 /** Runs the case's own load until retention has deleted. */
 async function fill(arena: Arena, subject: Subject): Promise<void> {
   const startMs = performance.now()
-  const turnMs = Math.min(FILL_TURN_MS, arena.options.durationMs)
+  const turnMs = Math.min(FILL_TURN_MS, arena.durationMs)
   for (let hasDeleted = false; !hasDeleted;) {
     if (performance.now() - startMs > FILL_MS_MAX)
       throw new Error(`Cannot fill the topic: retention deleted nothing in ${FILL_MS_MAX / 1e3} s`)
@@ -235,9 +219,9 @@ async function fill(arena: Arena, subject: Subject): Promise<void> {
 }
 
 function warmUp(arena: Arena, subject: Subject, system: SystemName, { title }: SustainedCase): Promise<void> {
-  const { durationMs, warmUpMs } = arena.options
+  const { durationMs, context } = arena
   const turn = async (): Promise<Measurement[]> => [await subject.measure(Math.min(FILL_TURN_MS, durationMs))]
-  return arena.warmUp({ system, load: title }, turn, CASE_WARM_UP_SHARE * warmUpMs)
+  return arena.warmUp({ system, load: title }, turn, CASE_WARM_UP_SHARE * context.warmUpMs)
 }
 
 async function openTopic(
@@ -249,7 +233,7 @@ async function openTopic(
   const cluster = await entrant.open()
   const { durability, configs: own = { durability } } = entrant.settings
   const segmentMs = Math.ceil(
-    Math.max(Math.min(SEGMENT_MS_MAX, arena.options.durationMs), SEGMENT_MS_PER_PARTITION * plan.partitions),
+    Math.max(Math.min(SEGMENT_MS_MAX, arena.durationMs), SEGMENT_MS_PER_PARTITION * plan.partitions),
   )
   const configs = {
     ...own,
@@ -342,10 +326,10 @@ async function measureTool(
 async function findRabbitmq(
   arena: Arena,
 ): Promise<((stream: string, plan: SustainedCase) => Promise<Subject>) | null> {
-  const { context, options } = arena
+  const { context } = arena
   const why = await rabbitmq.findObstacle({ ...context, durability: 'os' })
   if (why !== null) {
-    options.onAbsent({ system: rabbitmq.name, why })
+    context.onAbsent({ system: rabbitmq.name, why })
     return null
   }
   return async (stream, plan) => {
@@ -375,10 +359,10 @@ async function findRabbitmq(
 }
 
 /** Retention bounds the data, unless it fails or falls behind. */
-function watchFreeSpace({ context }: Arena, interruption: AbortController): void {
+function watchFreeSpace({ context }: Arena): void {
   const timer = setInterval(() => {
     if (freeBytes(context.directory) < FREE_BYTES_MIN)
-      interruption.abort(
+      context.interruption.abort(
         new Error(
           `Cannot continue the benchmark: less than ${FREE_BYTES_MIN / 1e9} GB are free in ${context.directory}; choose another --data-dir`,
         ),

@@ -3,8 +3,8 @@ import { formatNumber } from '../core/format.ts'
 import type { CaseResult, MetricResult } from '../runner.ts'
 import { contestsOf } from './contests.ts'
 import { splitName, SUSTAINED_WORKLOAD, SYSTEM } from './names.ts'
-import { findPairedRatio, geometricMean } from './paired-ratio.ts'
-import { MIXED_LOAD, thirdsOf, type WarmUpCurve } from './warm-up.ts'
+import { findPairedRatio, geometricMean } from '../paired-ratio.ts'
+import { MIXED_LOAD, thirdsOf, type WarmUpCurve } from '../warm-up.ts'
 
 interface Row {
   readonly title: string
@@ -40,7 +40,7 @@ const ROWS: readonly Row[] = [
 ]
 
 /** In the order of the columns. */
-const TITLES: ReadonlyMap<string, string> = new Map([
+export const TITLES: ReadonlyMap<string, string> = new Map([
   [SYSTEM.disk, 'Millrace'],
   [SYSTEM.again, SYSTEM.again],
   [SYSTEM.baselineDisk, 'Baseline'],
@@ -51,7 +51,7 @@ const TITLES: ReadonlyMap<string, string> = new Map([
 ])
 
 /** By round. CPU time is also measured per GB, which the table leaves out. */
-function valuesOf(result: CaseResult | undefined, metric: string): readonly number[] {
+export function valuesOf(result: CaseResult | undefined, metric: string): readonly number[] {
   return result?.metrics.find(({ name, unit }) => name === metric && unit !== 's/GB')?.values ?? []
 }
 

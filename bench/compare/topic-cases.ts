@@ -1,4 +1,4 @@
-/** Turns the plans of the kafka and mixed suites into cases, one for each system. */
+/** Turns the plans of the kafka and neighbours suites into cases, one for each system. */
 import type { ClientName, Generator } from '../load/generator.ts'
 import type { TopicSpec } from '../load/topics.ts'
 import { REPLICAS } from '../peers/system.ts'
@@ -6,10 +6,10 @@ import { warmMemory } from '../warm-memory.ts'
 import { NO_CONDITIONS, type Case, type Conditions, type Measurement } from '../workload.ts'
 import type { Arena } from './arena.ts'
 import { BULK, type Entrant } from './entrants.ts'
-import { SYSTEM, type SystemName } from './names.ts'
+import type { SystemName } from './names.ts'
 import type { TopicCluster, Write } from './topic-cluster.ts'
 
-/** It has `write`, `reads`, or both at once. */
+/** It has either `write` or `reads`. */
 export interface Plan {
   /** The client's name is appended. */
   readonly what: string
@@ -33,7 +33,7 @@ const KEPT_PARTITIONS_MIN = 128
 /** Toy runs have at most this many partitions and clients, and a backlog of this many bytes. */
 const TOY = { count: 8, backlogBytes: 2 ** 21, leadInMs: 50 } as const
 
-export const nameOf = (arena: Arena, { what, client = arena.options.client }: Plan): string =>
+export const nameOf = (arena: Arena, { what, client = arena.context.client }: Plan): string =>
   `${what}, ${client === 'millrace' ? 'own client' : client}`
 
 export class TopicCases {
@@ -48,14 +48,14 @@ export class TopicCases {
   }
 
   of(plan: Plan): Case[] {
-    const { context, options } = this.#arena
-    const client = plan.client ?? options.client
+    const { context } = this.#arena
+    const client = plan.client ?? context.client
     return plan.systems.flatMap((name) => {
       const entrant = this.#entrants.find((each) => each.name === name)
       if (entrant === undefined) return []
       const generator = entrant.findGenerator(client)
       if (generator !== null) return [this.#caseOf(entrant, generator, context.isToy ? toyOf(plan) : plan)]
-      options.onAbsent({ system: client, why: 'it is not installed: npm run bench -- install-peers' })
+      context.onAbsent({ system: client, why: 'it is not installed: npm run bench -- install-peers' })
       return []
     })
   }
@@ -85,23 +85,12 @@ export class TopicCases {
     spec: TopicSpec,
     plan: Plan,
   ): Promise<Measurement> {
-    const { durationMs } = this.#arena.options
+    const { durationMs } = this.#arena
     const { isToy, directory } = this.#arena.context
     const leadInMs = isToy ? TOY.leadInMs : LEAD_IN_MS
-    const write = (load: Write): Promise<Measurement> =>
-      cluster.write(generator, spec, load, { leadInMs, durationMs })
-    if (plan.reads !== true) {
-      if (!isToy) await warmMemory(directory, plan.write!)
-      return write(plan.write!)
-    }
-    const read = await cluster.prepareRead(
-      generator,
-      spec,
-      durationMs + (plan.write === undefined ? 0 : leadInMs),
-    )
-    if (plan.write === undefined) return read()
-    const [written, { metrics }] = await Promise.all([write(plan.write), read()])
-    return { ...written, metrics }
+    if (plan.write === undefined) return (await cluster.prepareRead(generator, spec, durationMs))()
+    if (!isToy) await warmMemory(directory, plan.write)
+    return cluster.write(generator, spec, plan.write, { leadInMs, durationMs })
   }
 
   #keptTopic(entrant: Entrant, cluster: TopicCluster, { partitions, reads }: Plan): Promise<TopicSpec> {
@@ -118,8 +107,8 @@ export class TopicCases {
 
   /** The producer decides the size of the batches that are read, so every reader gets the same one. */
   async #fill(entrant: Entrant, cluster: TopicCluster, spec: TopicSpec): Promise<void> {
-    const { context, options } = this.#arena
-    const generator = entrant.findGenerator(options.client) ?? entrant.findGenerator('millrace')!
+    const { context } = this.#arena
+    const generator = entrant.findGenerator(context.client) ?? entrant.findGenerator('millrace')!
     const records = (context.isToy ? TOY.backlogBytes : BACKLOG_BYTES) / BULK.recordBytes
     await cluster.write(
       generator,
@@ -134,11 +123,10 @@ function toyOf(plan: Plan): Plan {
   const { partitions, write } = plan
   const toy = { ...plan, partitions: Math.min(partitions, TOY.count) }
   if (write === undefined) return toy
-  const consumers = write.consumers === undefined ? {} : { consumers: Math.min(write.consumers, TOY.count) }
-  return { ...toy, write: { ...write, ...consumers, producers: Math.min(write.producers, TOY.count) } }
+  return { ...toy, write: { ...write, producers: Math.min(write.producers, TOY.count) } }
 }
 
-function conditionsOf({ name, settings }: Entrant, { partitions, write }: Plan): Conditions {
+function conditionsOf({ settings }: Entrant, { partitions, write }: Plan): Conditions {
   return {
     ...NO_CONDITIONS,
     durability: settings.durability,
@@ -147,7 +135,7 @@ function conditionsOf({ name, settings }: Entrant, { partitions, write }: Plan):
     inFlightBytesMax: write?.ratePerSecond === null ? write.inFlightBytes : null,
     replicas: REPLICAS,
     partitions,
-    transport: write?.isWebSocket === true && name !== SYSTEM.kafka ? 'WebSocket' : 'TCP',
+    transport: 'TCP',
     ratePerSecond: write?.ratePerSecond ?? null,
   }
 }

@@ -13,12 +13,9 @@ import type { Measurement, Metric, WorkloadContext } from '../workload.ts'
 export type TopicSettings = Pick<TopicSpec, 'durability' | 'configs'>
 export type Timing = Pick<Order, 'leadInMs' | 'durationMs'>
 
-/** `url` is for WebSocket. */
-export type Servers = ProcessGroup & { readonly bootstrap: string; readonly url?: string }
+export type Servers = ProcessGroup & { readonly bootstrap: string }
 
 export interface Write extends WriteLoad {
-  /** Falls back to TCP on a cluster without WebSocket. */
-  readonly isWebSocket?: true
   /** franz-go only: one consumer reads the records meanwhile. */
   readonly isFollowed?: true
 }
@@ -86,15 +83,13 @@ export class TopicCluster<S extends Servers = Servers> {
   /** @throws {Error} If the topic did not grow by the acknowledged records, or a replica left the ISR. */
   async write(generator: Generator, spec: TopicSpec, load: Write, timing: Timing): Promise<Measurement> {
     const { topic, partitions } = spec
-    const { bootstrap: tcp, url = tcp } = this.servers
-    const bootstrap = load.isWebSocket === true ? url : tcp
+    const { bootstrap } = this.servers
     const follower = load.isFollowed === true ? { followFrom: await this.endOffsets(spec) } : {}
     const order = { ...load, ...timing, ...follower, bootstrap, topic, partitions }
     return this.measureWrites(
       spec,
       await generator.prepare({ kind: 'write', ca: this.#ca, ...order }),
       timing,
-      load.consumers,
     )
   }
 
@@ -103,12 +98,10 @@ export class TopicCluster<S extends Servers = Servers> {
     spec: TopicSpec,
     run: () => Promise<Outcome>,
     timing: Pick<Timing, 'durationMs'>,
-    consumers = 1,
   ): Promise<Measurement> {
     const before = await this.#sumOffsets(spec)
     const { outcome, measurement } = await measureOutcome(this.servers, run, timing)
-    // With consumers, the outcome counts deliveries.
-    const acknowledged = outcome.records / consumers
+    const acknowledged = outcome.records
     const after = await this.#sumOffsets(spec)
     const stored = after.endOffset - before.endOffset
     if (stored !== acknowledged)

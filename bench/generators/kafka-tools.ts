@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline'
 import { generatorSource } from '../peers/install.ts'
 import { jarsOf, JVM_FLAGS, kafka } from '../peers/kafka.ts'
 import { findCommand } from '../peers/server-process.ts'
-import type { PeerContext } from '../peers/system.ts'
+import type { WorkloadContext } from '../workload.ts'
 
 export type ToolName = 'ProducerPerformance' | 'EndToEndLatency'
 
@@ -38,13 +38,13 @@ const CALL_SHARE_MIN = 0.05
 const STDERR_SIZE_MAX = 3000
 
 export class KafkaTools {
-  readonly #context: PeerContext
+  readonly #context: WorkloadContext
   /** Records per ms of the last measurement, by topic. */
   readonly #rates = new Map<string, number>()
   #jvm: Jvm | null = null
   #stderr = ''
 
-  constructor(context: PeerContext) {
+  constructor(context: WorkloadContext) {
     this.#context = context
     context.onClose(() => this.kill())
   }

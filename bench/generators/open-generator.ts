@@ -4,9 +4,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { startLoad } from '../load/start-load.ts'
 import { FRANZ_GO_PROGRAM, generatorSource, PYTHON_FOLDER } from '../peers/install.ts'
-import type { PeerContext } from '../peers/system.ts'
 import type { Worker } from '../worker.ts'
 import type { ClientName, Generator, Order, Outcome } from '../load/generator.ts'
+import type { WorkloadContext } from '../workload.ts'
 import { ProgramGenerator } from './program.ts'
 
 const IMPORT_MS_MAX = 20_000
@@ -18,7 +18,7 @@ const IMPORT_MS_MAX = 20_000
  * @returns Null if the client is not installed.
  */
 export function findGenerator(
-  context: PeerContext,
+  context: WorkloadContext,
   client: ClientName,
   library: string | null,
 ): Generator | null {
@@ -28,7 +28,7 @@ export function findGenerator(
 
 /** @returns Null if the client is not installed. */
 export function findProgram(
-  context: PeerContext,
+  context: WorkloadContext,
   client: Exclude<ClientName, 'millrace'>,
 ): ProgramGenerator | null {
   const command = client === 'franz-go' ? findFranzGo(context) : findLibrdkafka(context)
@@ -38,12 +38,12 @@ export function findProgram(
   return generator
 }
 
-function findFranzGo({ packages }: PeerContext): string[] | null {
+function findFranzGo({ packages }: WorkloadContext): string[] | null {
   const program = join(packages, FRANZ_GO_PROGRAM)
   return existsSync(program) ? [program] : null
 }
 
-function findLibrdkafka({ packages }: PeerContext): string[] | null {
+function findLibrdkafka({ packages }: WorkloadContext): string[] | null {
   const hasPackage = (python: string): boolean =>
     spawnSync(python, ['-c', 'import confluent_kafka'], { stdio: 'ignore', timeout: IMPORT_MS_MAX })
       .status === 0
@@ -59,11 +59,11 @@ function findLibrdkafka({ packages }: PeerContext): string[] | null {
 
 /** Its processes stay up between orders and keep their compiled code. Reading has its own, so it can run beside writing. */
 class WorkerGenerator implements Generator {
-  readonly #context: PeerContext
+  readonly #context: WorkloadContext
   readonly #library: string | null
   readonly #workers = new Map<Order['kind'], Promise<Worker>>()
 
-  constructor(context: PeerContext, library: string | null) {
+  constructor(context: WorkloadContext, library: string | null) {
     this.#context = context
     this.#library = library
   }

@@ -1,8 +1,7 @@
 /** The writers and readers of `bench/core/` as a worker's task, for workloads that count records instead of time. */
-import { Client, type NodeClientOptions } from '../../src/index.ts'
-import { measureEndToEnd } from '../core/end-to-end.ts'
-import { Meter, type Reading } from '../core/meter.ts'
-import { awaitOffsetRanges, following } from '../core/offset-ranges.ts'
+import { Client } from '../../src/index.ts'
+import { Meter } from '../core/meter.ts'
+import { awaitOffsetRanges } from '../core/offset-ranges.ts'
 import { Readers, type Team } from '../core/readers.ts'
 import { IN_FLIGHT_BYTES_DEFAULT, Writers, type WritersOptions } from '../core/writers.ts'
 import type { LoadResult } from '../usage.ts'
@@ -12,12 +11,17 @@ export interface ProducerSpec extends TopicSpec {
   readonly recordBytes: number
   /** With `compression`, values are JSON. */
   readonly producer?: WritersOptions['producer']
+  /** Each has connections of its own. Default: one. */
+  readonly producers?: number
 }
 
 export interface ProduceWork {
   readonly records: number
-  /** Records are sent one by one, and this many are unacknowledged. Default: in bulk. */
-  readonly inFlightMax?: number
+  /**
+   * Fixes the batches: each producer sends this many records to every partition, and waits for their acknowledgements before it sends
+   * more. Default: the producers keep several calls in flight, and batches grow when the brokers are slow.
+   */
+  readonly batchRecords?: number
 }
 
 export interface ConsumeWork extends Omit<Team, 'clients'> {
@@ -28,77 +32,51 @@ export interface ConsumeWork extends Omit<Team, 'clients'> {
   readonly records?: number
 }
 
-export interface PacedWork {
-  readonly records: number
-  readonly ratePerSecond: number
-  /** Where a record's latency ends. */
-  readonly until: 'acknowledged' | 'consumed'
-}
-
-/** Smaller than any record, so that each is a batch. */
-export const UNBATCHED = { batchBytesMax: 1 } as const
-
 const NEVER = new AbortController().signal
 const UNTIMED = { durationMs: Infinity, ratePerSecond: null, inFlightBytes: IN_FLIGHT_BYTES_DEFAULT }
-const PACED_WARM_UP_RECORDS = 500
 
-/** @param target - Client options, or only the address; its scheme chooses the transport. */
-export async function clientLoad(target: string | NodeClientOptions): Promise<{
+export async function clientLoad(bootstrap: string): Promise<{
   prepare(spec: ProducerSpec): Promise<void>
-  attach(spec: ProducerSpec): Promise<void>
   run(work: ProduceWork): Promise<LoadResult>
-  pace(work: PacedWork): Promise<Reading>
   read(work: ConsumeWork): Promise<LoadResult>
   remove(): Promise<void>
 }> {
-  const client = new Client(typeof target === 'string' ? { bootstrap: target } : target)
+  const client = new Client({ bootstrap })
   await client.connect()
   let spec: ProducerSpec
   let writers: Writers
-  /** Connects to an existing topic, by writing one record to each partition. */
-  const attach = async (wanted: ProducerSpec): Promise<void> => {
-    spec = wanted
-    const { producer = {} } = spec
-    const values = producer.compression === undefined ? 'random' : 'json'
-    writers = new Writers([client], { ...spec, producer, values, keys: 0 })
-    await writers.write({ ...UNTIMED, records: spec.partitions }, new Meter(), NEVER)
-  }
-  const finish = async (meter: Meter): Promise<Reading & LoadResult> => {
-    const reading = meter.read()
-    await requireInSync(client, spec)
-    return { ...reading, work: `${reading.records} records of ${spec.recordBytes} bytes delivered` }
+  /** The clients of the further producers. */
+  let others: Client[] = []
+  const write = async ({ records, batchRecords }: ProduceWork): Promise<Meter> => {
+    const { partitions, recordBytes, producers = 1 } = spec
+    const fixed = batchRecords !== undefined && {
+      lanes: 1,
+      inFlightBytes: producers * partitions * batchRecords * recordBytes,
+    }
+    const meter = new Meter()
+    await writers.write({ ...UNTIMED, records, ...fixed }, meter, NEVER)
+    return meter
   }
   return {
-    attach,
     prepare: async (wanted) => {
-      await createTopic(client, wanted)
-      await attach(wanted)
+      spec = wanted
+      await createTopic(client, spec)
+      const { partitions, producer = {}, producers = 1 } = spec
+      const values = producer.compression === undefined ? 'random' : 'json'
+      others = Array.from({ length: producers - 1 }, () => new Client({ bootstrap }))
+      writers = new Writers([client, ...others], { ...spec, producer, values, keys: 0 })
+      // Each producer writes one record to every partition, so that connecting is not measured.
+      await write({ records: producers * partitions, batchRecords: 1 })
     },
-    run: async ({ records, inFlightMax }) => {
-      const meter = new Meter()
-      const singly = inFlightMax === undefined ? {} : { lanes: inFlightMax, inFlightBytes: 0 }
-      await writers.write({ ...UNTIMED, records, ...singly }, meter, NEVER)
-      return finish(meter)
-    },
-    pace: async ({ records, ratePerSecond, until }) => {
-      const ranges = following(await awaitOffsetRanges(client, spec.topic, spec.partitions, NEVER))
-      const readers = await Readers.open([{ group: null, clients: [client] }], spec.topic, ranges, NEVER)
-      const send = async (count: number): Promise<Meter> => {
-        const [work, meter] = [{ ...UNTIMED, records: count, ratePerSecond }, new Meter()]
-        if (until === 'consumed') await measureEndToEnd(writers, readers, work, meter, NEVER)
-        else await writers.write(work, meter, NEVER)
-        return meter
-      }
-      try {
-        await send(PACED_WARM_UP_RECORDS)
-        return await finish(await send(records))
-      } finally {
-        await readers.close()
-      }
+    run: async (work) => {
+      const reading = (await write(work)).read()
+      await requireInSync(client, spec)
+      return { ...reading, work: `${reading.records} records of ${spec.recordBytes} bytes delivered` }
     },
     read: (work) => read(client, work),
     remove: async () => {
       await writers.close()
+      await Promise.all(others.map((other) => other.close()))
       await deleteTopic(client, spec.topic)
     },
   }

@@ -4,7 +4,6 @@
  * acknowledged must be there, none twice, in the order in which they were sent.
  */
 import { Client, type Producer } from '../../src/index.ts'
-import { Histogram, type HistogramData } from '../core/histogram.ts'
 import { patternedBytes } from '../core/pattern.ts'
 import { Pace } from '../core/pace.ts'
 import { awaitInSync, createTopic, deleteTopic, leaderOf, type TopicSpec } from './topics.ts'
@@ -25,7 +24,6 @@ export interface FailOverSetup {
 export interface FailOverResult {
   /** Longest time without an acknowledgement, in ms. */
   readonly gapMs: number
-  readonly latency: HistogramData
   readonly work: string
 }
 
@@ -57,10 +55,10 @@ export async function failOverLoad(bootstrap: string): Promise<{
       return { leader, sessionTimeoutMs: await readSessionTimeoutMs(client, leader) }
     },
     run: async (work) => {
-      const { gapMs, latency } = await produce(producer!, spec!.topic, work)
+      const gapMs = await produce(producer!, spec!.topic, work)
       await readBack(client, spec!.topic, work.records)
       const told = `${work.records} records of ${work.recordBytes} bytes acknowledged and read, each once and in order`
-      return { gapMs, latency: latency.toData(), work: told }
+      return { gapMs, work: told }
     },
     /** Waits until the broker that went is in sync again, so that the next measurement begins as this one did. */
     remove: async () => {
@@ -76,12 +74,12 @@ async function readSessionTimeoutMs(client: Client, broker: number): Promise<num
   return Number(described!.configs.find(({ name }) => name === 'broker.session.timeout.ms')!.value)
 }
 
+/** @returns The longest time without an acknowledgement, in ms. */
 async function produce(
   producer: Producer,
   topic: string,
   { recordBytes, records, ratePerSecond }: FailOverWork,
-): Promise<{ gapMs: number; latency: Histogram }> {
-  const latency = new Histogram()
+): Promise<number> {
   const source = patternedBytes(recordBytes)
   const pace = await Pace.start(ratePerSecond)
   let lastMs = pace.startMs
@@ -95,12 +93,11 @@ async function produce(
         const nowMs = performance.now()
         gapMs = Math.max(gapMs, nowMs - lastMs)
         lastMs = nowMs
-        latency.recordMs(nowMs - pace.dueMs(index))
       }),
     )
   })
   await Promise.all(sending)
-  return { gapMs, latency }
+  return gapMs
 }
 
 /** @throws {Error} If a record is missing, repeated or out of order. */

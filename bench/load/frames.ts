@@ -1,6 +1,6 @@
 /**
- * Requests of the Kafka protocol, written by hand: for load that the product's client does not make, be it as cheap as
- * possible or hostile. Old versions without compact fields, which are short to write down.
+ * A Produce request that is written by hand, for load that must cost the client as little as possible. Its version is an old one
+ * without compact fields, which is short to write down.
  *
  *   frame   := size: int32 | api key: int16 | version: int16 | correlation id: int32 | client id: string | body
  *   string  := size: int16 | UTF-8        bytes := size: int32 | bytes        all big-endian
@@ -10,27 +10,10 @@
 import { crc32c } from './crc32c.ts'
 
 const PRODUCE = { key: 0, version: 7 }
-const FETCH = { key: 1, version: 4 }
-const API_VERSIONS = { key: 18, version: 0 }
 const CLIENT_ID = 'bench'
 
 /** Bytes of a frame before its size counts. */
 export const SIZE_BYTES = 4
-
-/** Asks which APIs there are: the smallest request that every broker answers. */
-export const apiVersionsFrame = (): Buffer => frame(API_VERSIONS, [])
-
-/** Asks for as many bytes of one partition from its beginning as a fetch may have. */
-export function fetchFrame(topic: string, bytesMax: number): Buffer {
-  const replica = -1
-  const [waitMs, minBytes, isolation] = [0, 1, 0]
-  return frame(FETCH, [
-    int32(replica, waitMs, minBytes, bytesMax),
-    Buffer.of(isolation),
-    ...[int32(1), text(topic)],
-    ...[int32(1), int32(0), int64(0), int32(bytesMax)],
-  ])
-}
 
 /** Produces `records`, whatever is in them, with acks all. */
 export function produceFrame(topic: string, partition: number, records: Buffer): Buffer {

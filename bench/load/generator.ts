@@ -5,7 +5,7 @@ export const CLIENTS = ['franz-go', 'librdkafka', 'millrace'] as const
 export type ClientName = (typeof CLIENTS)[number]
 
 interface TopicOrder {
-  /** `host:port,…`; Millrace's client also takes WebSocket URLs. */
+  /** `host:port,…`. */
   readonly bootstrap: string
   /** PEM: connect with TLS. Not for librdkafka. */
   readonly ca?: string | undefined
@@ -27,10 +27,6 @@ export interface WriteLoad {
   readonly ratePerSecond: number | null
   /** Ends a run of one producer without a rate early, at about this many records. */
   readonly recordsMax?: number
-  /** Millrace's client only: latency ends at each of this many consumers, rather than at the acknowledgement. */
-  readonly consumers?: number
-  /** Millrace's client only. */
-  readonly batchBytesMax?: number
 }
 
 export interface WriteOrder extends TopicOrder, WriteLoad {

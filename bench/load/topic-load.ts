@@ -1,9 +1,8 @@
 /** Millrace's client as a `Generator`: the load generators of `millrace bench` (`bench/core/`) in a worker. */
 import { pathToFileURL } from 'node:url'
 import * as current from '../../src/index.ts'
-import { measureEndToEnd } from '../core/end-to-end.ts'
 import { Meter } from '../core/meter.ts'
-import { awaitOffsetRanges, following } from '../core/offset-ranges.ts'
+import { awaitOffsetRanges } from '../core/offset-ranges.ts'
 import { Readers } from '../core/readers.ts'
 import { Writers } from '../core/writers.ts'
 import type { Order, Outcome, ReadOrder, WriteOrder } from './generator.ts'
@@ -48,21 +47,21 @@ export async function topicLoad(library: string | null): Promise<{
 }
 
 async function openWriters(order: WriteOrder, connect: Connect): Promise<Run> {
-  const { topic, partitions, recordBytes, compression, batchBytesMax, ratePerSecond, consumers = 0 } = order
+  const { topic, partitions, recordBytes, compression, ratePerSecond } = order
   const clients = await connect(order.producers)
-  const ranges = await awaitOffsetRanges(clients[0]!, topic, partitions, NEVER)
+  await awaitOffsetRanges(clients[0]!, topic, partitions, NEVER)
   const writers = new Writers(clients, {
-    ...{ topic, partitions, recordBytes, keys: 0 },
+    topic,
+    partitions,
+    recordBytes,
+    keys: 0,
     values: compression === 'none' ? 'random' : 'json',
-    producer: { compression, ...(batchBytesMax !== undefined && { batchBytesMax }) },
+    producer: { compression },
   })
-  const teams = (await connect(consumers)).map((client) => ({ group: null, clients: [client] }))
-  const readers = await Readers.open(teams, topic, following(ranges), NEVER)
   return async (durationMs) => {
     const meter = new Meter()
     const work = { records: order.recordsMax ?? Infinity, durationMs, inFlightBytes: order.inFlightBytes }
-    if (consumers === 0) await writers.write({ ...work, ratePerSecond }, meter, NEVER)
-    else await measureEndToEnd(writers, readers, { ...work, ratePerSecond: ratePerSecond! }, meter, NEVER)
+    await writers.write({ ...work, ratePerSecond }, meter, NEVER)
     return meter.read()
   }
 }

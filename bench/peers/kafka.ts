@@ -10,10 +10,11 @@ import { freePorts } from '../../src/env/node/launch/free-ports.ts'
 import { Client, silentLogger, type NodeClientOptions } from '../../src/index.ts'
 import { startDelayRelays } from '../load/delay-relay.ts'
 import { createTopic, deleteTopic } from '../load/topics.ts'
+import type { WorkloadContext } from '../workload.ts'
 import { awaitServing } from './await-serving.ts'
 import { KAFKA_JARS } from './install.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { REPLICAS, type PeerContext, type System } from './system.ts'
+import { REPLICAS, type System } from './system.ts'
 
 /** Those of Kafka's start scripts, for brokers and tools alike. */
 export const JVM_FLAGS = [
@@ -26,7 +27,7 @@ export const JVM_FLAGS = [
 ]
 const FORMAT_MS_MAX = 60_000
 
-export const jarsOf = ({ packages }: PeerContext): string =>
+export const jarsOf = ({ packages }: WorkloadContext): string =>
   process.env['COMPAT_KAFKA_LIBS'] ?? join(packages, KAFKA_JARS)
 
 export const kafka: System = {
@@ -39,7 +40,7 @@ export const kafka: System = {
 
 /** Starts three nodes, and waits until they replicate a topic. @param ca - Turns TLS on, with the stores in `settings`. */
 export async function startServingKafka(
-  context: PeerContext,
+  context: WorkloadContext,
   directory: string,
   settings: KafkaOptions['settings'] = {},
   ca?: string,
@@ -81,7 +82,7 @@ export interface KafkaOptions {
 
 /** Formats and starts the nodes. It does not wait until they accept requests. */
 export async function startKafka(
-  context: PeerContext,
+  context: WorkloadContext,
   directory: string,
   { nodes = REPLICAS, protocol = 'PLAINTEXT', settings = {}, roundTripMs = 0 }: KafkaOptions = {},
 ): Promise<{ servers: ServerGroup; bootstrap: string }> {

@@ -1,9 +1,9 @@
 /** Kafka's MirrorMaker 2 in its dedicated mode, with the heap and collector of its own start script. */
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { WorkloadContext } from '../workload.ts'
 import { jarsOf, JVM_FLAGS } from './kafka.ts'
 import { findCommand, ServerProcess } from './server-process.ts'
-import type { PeerContext } from './system.ts'
 
 export interface MirrorMakerOptions {
   /** The source's alias. MirrorMaker keeps its progress under it, so a new one starts from the beginning. */
@@ -14,13 +14,13 @@ export interface MirrorMakerOptions {
   readonly settings: Readonly<Record<string, string | number>>
 }
 
-export function hasMirrorMaker(context: PeerContext): boolean {
+export function hasMirrorMaker(context: WorkloadContext): boolean {
   const jars = existsSync(jarsOf(context)) ? readdirSync(jarsOf(context)) : []
   return findCommand('java') !== null && jars.some((name) => name.startsWith('connect-mirror-'))
 }
 
 export function startMirrorMaker(
-  context: PeerContext,
+  context: WorkloadContext,
   { name, source, target, topic, settings }: MirrorMakerOptions,
 ): ServerProcess {
   const properties = {

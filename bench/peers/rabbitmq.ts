@@ -10,11 +10,12 @@ import { connect } from 'node:net'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
+import type { WorkloadContext } from '../workload.ts'
 import { awaitServing } from './await-serving.ts'
 import { RabbitConnection } from './rabbitmq-connection.ts'
 import { awaitReplicas } from './rabbitmq-streams.ts'
 import { findCommand, ServerGroup, ServerProcess } from './server-process.ts'
-import { REPLICAS, type PeerContext, type System } from './system.ts'
+import { REPLICAS, type System } from './system.ts'
 
 /** Packages have the server's own script here. The one on the path runs as another user, and drops its environment. */
 const SCRIPT = '/usr/lib/rabbitmq/bin/rabbitmq-server'
@@ -34,7 +35,7 @@ export const rabbitmq: System = {
 
 /** Resolves when the nodes replicate a stream. `port` is that of the first. */
 export async function startRabbitmq(
-  context: PeerContext,
+  context: WorkloadContext,
   directory: string,
 ): Promise<{ stop(): Promise<void>; readonly servers: ServerGroup; readonly port: number }> {
   const [epmdPort, ...ports] = await freePorts(1 + 2 * REPLICAS)

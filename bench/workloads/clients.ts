@@ -1,18 +1,18 @@
-/** The CPU time per record of our client, beside other Kafka clients for Node. `BASELINE` names a built checkout to add. */
+/** The CPU time per record of our client, beside other Kafka clients for Node. `--baseline` adds the client of another build. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Client } from '../../src/index.ts'
 import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { PARTITION_COUNT, VALUE_BYTES, type NodeClient } from '../load/node-client-load.ts'
 import { startLoad } from '../load/start-load.ts'
-import { NO_CONDITIONS, type Case, type Workload } from '../workload.ts'
+import { NO_CONDITIONS, type Case, type Workload, type WorkloadContext } from '../workload.ts'
 
 const ROOT = join(import.meta.dirname, '../../..')
 const BACKLOG = 'backlog'
 
 /** `npm run compat` installs `@platformatic/kafka`. A client that is not installed is left out. */
-function findClients(isToy: boolean): [string, NodeClient][] {
-  const baseline = findBaseline('dist/lib/index.js')
+function findClients(context: WorkloadContext): [string, NodeClient][] {
+  const baseline = findBaseline(context, 'dist/lib/index.js')
   const own: [string, NodeClient][] = [
     ['Millrace', { kind: 'millrace', path: join(ROOT, 'dist/lib/index.js') }],
   ]
@@ -27,12 +27,13 @@ function findClients(isToy: boolean): [string, NodeClient][] {
       },
     ],
   ]
-  return isToy ? own : [...own, ...others.filter(([, { path }]) => existsSync(path))]
+  return context.isToy ? own : [...own, ...others.filter(([, { path }]) => existsSync(path))]
 }
 
 export const clients: Workload = {
   name: 'clients',
   summary: 'CPU per record of our client, beside kafkajs and @platformatic/kafka',
+  flags: ['--durability', '--baseline'],
   open: async (context) => {
     const settings = { 'group.initial.rebalance.delay.ms': '0' }
     const broker = await BrokerProcess.start(context, {
@@ -58,7 +59,7 @@ export const clients: Workload = {
     } as const
     const cases: Case[] = []
     let groupCount = 0
-    for (const [name, library] of findClients(context.isToy)) {
+    for (const [name, library] of findClients(context)) {
       const load = await startLoad(context, 'node-client-load', { ...library, bootstrap: broker.bootstrap })
       if (cases.length === 0) await load.call('produce', { ...produce, topic: BACKLOG })
       const add = (section: string, count: number, call: () => Promise<unknown>): void => {

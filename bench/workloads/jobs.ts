@@ -1,6 +1,6 @@
 /** A job queue on one node beside BullMQ on Redis, which is left out unless both are installed. Each run has new processes. */
 import { existsSync, mkdtempSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { freePorts } from '../../src/env/node/launch/free-ports.ts'
 import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { JOB_CONCURRENCY } from '../load/job-load.ts'
@@ -26,18 +26,21 @@ const TOY: readonly JobWork[] = [
 ]
 /** The larger case compares Millrace with itself. */
 const BULLMQ_JOBS_MAX = 100_000
-const BULLMQ = resolve('bench-results/packages', BULLMQ_FOLDER, 'node_modules/bullmq')
+
+const bullmqOf = ({ packages }: WorkloadContext): string =>
+  join(packages, BULLMQ_FOLDER, 'node_modules/bullmq')
 
 export const jobs: Workload = {
   name: 'jobs',
   summary: 'one node: the CPU time of ready and delayed jobs, beside BullMQ on Redis',
+  flags: ['--durability', '--baseline'],
   warmsItself: true,
   open: async (context) => {
-    const hasBullmq = existsSync(BULLMQ) && findCommand('redis-server') !== null
+    const hasBullmq = existsSync(bullmqOf(context)) && findCommand('redis-server') !== null
     return (context.isToy ? TOY : FULL).flatMap((work) =>
       [
         'Millrace',
-        ...(findBaseline('dist/cli/main.js') === undefined ? [] : ['baseline']),
+        ...(context.baseline === null ? [] : ['baseline']),
         ...(hasBullmq && work.oneKeyMs === undefined && work.count <= BULLMQ_JOBS_MAX ? ['BullMQ'] : []),
       ].map((system) => ({
         name: `${work.count} ${kindOf(work)}, ${system}`,
@@ -66,17 +69,20 @@ async function startServer(
   const directory = mkdtempSync(join(context.directory, 'server-'))
   if (system === 'BullMQ') {
     const redisPort = (await freePorts(1))[0]!
-    return [startRedis(context, directory, redisPort), { redisPort, bullmq: BULLMQ }]
+    return [startRedis(context, directory, redisPort), { redisPort, bullmq: bullmqOf(context) }]
   }
   const isBaseline = system === 'baseline'
   const broker = await BrokerProcess.start(context, {
     directory,
-    main: isBaseline ? findBaseline('dist/cli/main.js') : undefined,
+    main: isBaseline ? findBaseline(context, 'dist/cli/main.js') : undefined,
     settings: { 'log.durability': context.durability },
   })
   return [
     broker,
-    { bootstrap: broker.bootstrap, library: isBaseline ? findBaseline('dist/lib/index.js') : undefined },
+    {
+      bootstrap: broker.bootstrap,
+      library: isBaseline ? findBaseline(context, 'dist/lib/index.js') : undefined,
+    },
   ]
 }
 

@@ -1,5 +1,5 @@
 /** Keys and locks beside etcd, the cost of a conditional append, and memory with many leases. etcd is left out unless installed. */
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
 import { Histogram } from '../core/histogram.ts'
 import { VALUE_BYTES } from '../load/key-load.ts'
@@ -72,7 +72,7 @@ export const keys: Workload = {
     const run = (work: OperationsWork): Promise<OperationsResult> =>
       load.call('run', work) as Promise<OperationsResult>
     const millrace: System = { name: 'Millrace', servers: cluster, run }
-    const etcd = await startEtcd(context, resolve('bench-results/packages'))
+    const etcd = await startEtcd(context, context.packages)
     const systems: System[] = etcd === null ? [millrace] : [millrace, { name: 'etcd', ...etcd }]
     const cases = [1, manyClients].flatMap((clients) => [
       ...(['cas', 'lock'] as const).flatMap((kind) =>

@@ -1,6 +1,6 @@
 /** From one Kafka node to three brokers: `millrace mirror` beside MirrorMaker 2, its lag, and a planned switch. Needs Kafka's jars. */
 import { execFile } from 'node:child_process'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Client } from '../../src/index.ts'
@@ -13,9 +13,8 @@ import { createTopic, deleteTopic, requireInSync, type TopicSpec } from '../load
 import { startKafka } from '../peers/kafka.ts'
 import { hasMirrorMaker, startMirrorMaker } from '../peers/mirror-maker.ts'
 import { ServerProcess } from '../peers/server-process.ts'
-import type { PeerContext } from '../peers/system.ts'
 import { findCpuMs, findResidentSet } from '../process-stats.ts'
-import { NO_CONDITIONS } from '../workload.ts'
+import { NO_CONDITIONS, type WorkloadContext } from '../workload.ts'
 import type { Case, Conditions, Measurement, Metric, Workload } from '../workload.ts'
 
 const RECORD_BYTES = 1024
@@ -39,8 +38,7 @@ export const mirror: Workload = {
   summary: 'from Kafka to three replicas: throughput and memory beside MirrorMaker 2, lag, and a switch',
   fillsMemory: true,
   warmsItself: true,
-  open: async (shared) => {
-    const context = { ...shared, packages: resolve('bench-results/packages') }
+  open: async (context) => {
     if (!hasMirrorMaker(context)) {
       process.stderr.write('Left out: mirror: it needs Java and Kafka: npm run bench -- install-peers\n')
       return []
@@ -76,7 +74,7 @@ type Topic = Pick<TopicSpec, 'topic' | 'partitions'>
 
 class MirrorBench {
   readonly sizes: typeof SIZES
-  readonly #context: PeerContext
+  readonly #context: WorkloadContext
   readonly #source: Side
   readonly #target: Side
   #runCount = 0
@@ -84,14 +82,14 @@ class MirrorBench {
   /** Of the mirror's last copy, per second. */
   #recordRate: number | null = null
 
-  private constructor(context: PeerContext, source: Side, target: Side) {
+  private constructor(context: WorkloadContext, source: Side, target: Side) {
     this.sizes = context.isToy ? TOY_SIZES : SIZES
     this.#context = context
     this.#source = source
     this.#target = target
   }
 
-  static async open(context: PeerContext): Promise<MirrorBench> {
+  static async open(context: WorkloadContext): Promise<MirrorBench> {
     const kafka = await startKafka(context, context.directory, {
       nodes: 1,
       settings: { 'offsets.topic.num.partitions': 3 },

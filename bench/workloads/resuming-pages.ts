@@ -20,9 +20,10 @@ const WAIT_MS = 120_000
 export const resumingPages: Workload = {
   name: 'resuming-pages',
   summary: 'CPU of event streams that resume, or open their history, all at once',
+  flags: ['--durability', '--baseline'],
   warmsItself: true,
   open: async (context) =>
-    [...new Set([undefined, findBaseline('dist/cli/main.js')])].flatMap((main) => [
+    [...new Set([undefined, findBaseline(context, 'dist/cli/main.js')])].flatMap((main) => [
       pagesCase(context, main, 'resume', 200, 20),
       pagesCase(context, main, 'open their history', 40, 100),
     ]),

@@ -3,7 +3,7 @@
  * copies. The bucket is MinIO on this machine, or a directory if MinIO is not installed.
  */
 import { rmSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Client } from '../../src/index.ts'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
@@ -50,7 +50,7 @@ export const tiered: Workload = {
   summary: 'three replicas and a bucket: uploads, cold reads, replacing a broker, and memory per segment',
   fillsMemory: true,
   open: async (context) => {
-    const minio = await startMinio(context, resolve('bench-results/packages'))
+    const minio = await startMinio(context, context.packages)
     const directory = join(context.directory, 'cluster')
     const settings = {
       ...TIERING,

@@ -2,7 +2,7 @@
  * The cost of transactions with three replicas. `--durability` also applies to the coordinator's log, in Millrace and in Kafka. Kafka
  * is left out unless its jars are installed.
  */
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { CLUSTER_SIZE, ClusterProcess } from '../cluster-process.ts'
 import { Histogram } from '../core/histogram.ts'
 import type { ConsumeWork } from '../load/client-load.ts'
@@ -143,10 +143,9 @@ async function commitCase(
 }
 
 async function kafkaCases(context: WorkloadContext): Promise<Case[]> {
-  const peerContext = { ...context, packages: resolve('bench-results/packages') }
-  if ((await kafka.findObstacle(peerContext)) !== null) return []
+  if ((await kafka.findObstacle(context)) !== null) return []
   const flush = context.durability === 'disk' ? { 'log.flush.interval.messages': 1 } : {}
-  const { servers, bootstrap } = await startKafka(peerContext, context.directory, {
+  const { servers, bootstrap } = await startKafka(context, context.directory, {
     settings: { ...SETTINGS, ...flush },
   })
   const spec = { ...newTopic(context), configs: {} }

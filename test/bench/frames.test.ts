@@ -1,12 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { crc32c } from '../../bench/load/crc32c.ts'
-import {
-  apiVersionsFrame,
-  fetchFrame,
-  recordBatch,
-  produceFrame,
-  SIZE_BYTES,
-} from '../../bench/load/frames.ts'
+import { recordBatch, produceFrame, SIZE_BYTES } from '../../bench/load/frames.ts'
 import { decodeRequest } from '../../src/protocol/frame.ts'
 import { findBatchFault } from '../../src/records/batch-validator.ts'
 
@@ -18,16 +12,6 @@ const decode = (frame: Buffer) => {
 
 describe('frames written by hand', () => {
   it('are requests that the broker understands', () => {
-    expect(decode(apiVersionsFrame())).toMatchObject({ kind: 'served', name: 'ApiVersions' })
-    expect(decode(fetchFrame('t', 1000))).toMatchObject({
-      kind: 'served',
-      name: 'Fetch',
-      body: {
-        minBytes: 1,
-        maxBytes: 1000,
-        topics: [{ topic: 't', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] }],
-      },
-    })
     expect(decode(produceFrame('topic', 3, Buffer.from('batch')))).toMatchObject({
       kind: 'served',
       name: 'Produce',

@@ -3,15 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { format, resolveConfig } from 'prettier'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Histogram } from '../../bench/core/histogram.ts'
-import {
-  BEGIN_MARKER,
-  COMPARED_BEGIN_MARKER,
-  COMPARED_END_MARKER,
-  END_MARKER,
-  replaceBlock,
-  writeDocument,
-} from '../../bench/markdown.ts'
+import { BEGIN_MARKER, END_MARKER, replaceBlock, writeDocument } from '../../bench/markdown.ts'
 import { type Report } from '../../bench/report.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
 
@@ -21,8 +13,6 @@ beforeEach(() => {
 })
 afterEach(() => rmSync(directory, { recursive: true }))
 
-const latency = new Histogram()
-latency.record(5000)
 const report: Report = {
   version: 1,
   startedAt: '2026-11-21T01:02:03.000Z',
@@ -40,12 +30,14 @@ const report: Report = {
   },
   cases: [
     {
-      workload: 'end-to-end',
-      name: 'a | b',
-      conditions: { ...NO_CONDITIONS, durability: 'disk', transport: 'WebSocket', ratePerSecond: 1000 },
+      workload: 'sustained',
+      name: 'Millrace disk: a | b',
+      conditions: { ...NO_CONDITIONS, durability: 'disk' },
       repetitions: 3,
-      metrics: [{ name: 'p50', unit: 'µs', better: 'lower', median: 5, min: 4, max: 6 }],
-      latency: latency.toData(),
+      metrics: [
+        { name: 'brokers CPU', unit: 's/M records', better: 'lower', median: 5, min: 5, max: 5, values: [5] },
+      ],
+      latency: null,
       workHash: '0123456789abcdef',
     },
   ],
@@ -60,7 +52,7 @@ describe('writeDocument()', () => {
     const text = readFileSync(path, 'utf8')
     writeDocument(report, path, 'A note.')
 
-    expect(written).toEqual([path, join(directory, 'performance-latency.svg')])
+    expect(written).toEqual([path, join(directory, 'performance-cpu.svg')])
     expect(text).toContain('# Title')
     expect(text).toContain('The end.')
     expect(text).toContain('\nA note.\n')
@@ -69,22 +61,21 @@ describe('writeDocument()', () => {
       '2026-11-21 01:02 UTC',
       'Millrace at commit abcdef0',
       'load average 1.50',
-      '5.00 (4.00–6.00)',
+      '| 5.00 ',
       'a \\| b',
     ]) {
       expect(text).toContain(part)
     }
-    expect(text).toContain('WebSocket, disk, 1 000 a second')
-    expect(text).toContain('![performance latency](performance-latency.svg)')
+    expect(text).toContain('![performance cpu](performance-cpu.svg)')
     expect(readFileSync(path, 'utf8')).toBe(text)
-    expect(readFileSync(join(directory, 'performance-latency.svg'), 'utf8')).toContain('<svg')
+    expect(readFileSync(join(directory, 'performance-cpu.svg'), 'utf8')).toContain('<svg')
     const style = await resolveConfig(import.meta.filename)
     expect(await format(text, { ...style, parser: 'markdown' })).toBe(text)
   })
 
   it('leaves a baseline out of the manual', () => {
     const path = join(directory, 'performance.md')
-    writeFileSync(path, `${COMPARED_BEGIN_MARKER}\n${COMPARED_END_MARKER}\n`)
+    writeFileSync(path, `${BEGIN_MARKER}\n${END_MARKER}\n`)
     const systems = ['Kafka', 'Baseline disk']
     const metrics = [{ name: 'throughput', unit: 'MB/s', values: [5] }]
     const cases = systems.map((system) => ({
@@ -103,13 +94,18 @@ describe('writeDocument()', () => {
 
   it('says which systems are missing in a comparison', () => {
     const path = join(directory, 'performance.md')
-    writeFileSync(path, `${COMPARED_BEGIN_MARKER}\n${COMPARED_END_MARKER}\n`)
-    const compared = { ...report.cases[0]!, workload: 'mixed', name: 'Millrace: at a rate' }
+    writeFileSync(path, `${BEGIN_MARKER}\n${END_MARKER}\n`)
+    const compared = { ...report.cases[0]!, workload: 'neighbours', name: 'Millrace: at a rate' }
     const absent = [{ system: 'Another', why: 'its package is not installed' }]
 
     writeDocument({ ...report, cases: [compared], absent }, path)
 
     expect(readFileSync(path, 'utf8')).toContain('Left out: Another: its package is not installed.')
+  })
+
+  it('rejects a report that is no comparison, which would erase the tables', () => {
+    const cases = [{ ...report.cases[0]!, workload: 'keys' }]
+    expect(() => writeDocument({ ...report, cases }, 'd.md')).toThrow('the report is not of a comparison')
   })
 
   it.each([

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { drawCharts, drawPictures } from '../../bench/chart.ts'
+import { drawPictures } from '../../bench/chart.ts'
 import { diffReports, findCaseDifferences, UnlikeError } from '../../bench/diff.ts'
 import { formatBytes, formatDuration, formatNumber, formatTable, spreadOf } from '../../bench/core/format.ts'
 import { Histogram } from '../../bench/core/histogram.ts'
+import { drawLatency } from '../../bench/core/svg-charts.ts'
 import { formatReport, type Report } from '../../bench/report.ts'
 import type { CaseResult } from '../../bench/runner.ts'
 import { NO_CONDITIONS } from '../../bench/workload.ts'
@@ -107,19 +108,8 @@ describe('formatReport()', () => {
   })
 })
 
-describe('drawCharts()', () => {
-  it('draws rates and latencies as well-formed SVG for light and dark pages', () => {
-    const charts = drawCharts(before)
-
-    expect(charts.map(({ name }) => name)).toEqual(['produce-throughput-mb-s', 'produce-latency'])
-    for (const { svg } of charts) {
-      expect(svg).toContain('prefers-color-scheme: dark')
-      expect(svg).toContain('one &lt;partition>')
-      expect(svg).not.toMatch(/NaN|Infinity|undefined/)
-    }
-  })
-
-  it('draws the CPU time per record of Millrace beside Kafka', () => {
+describe('the charts', () => {
+  it('draw the CPU time per record of Millrace beside Kafka', () => {
     const cpu = (unit, median) => ({ name: 'brokers CPU', unit, median, min: median, max: median })
     const cases = ['Millrace disk', 'Kafka', 'Baseline disk'].map((system, index) =>
       caseResult({
@@ -132,14 +122,17 @@ describe('drawCharts()', () => {
     const [picture, ...others] = drawPictures({ ...before, cases })
 
     expect(others).toEqual([])
+    expect(picture!.svg).toContain('prefers-color-scheme: dark')
+    expect(picture!.svg).not.toMatch(/NaN|Infinity|undefined/)
     expect(picture!.svg).toMatch(/bulk: Millrace.*>701\b.*\n.*Kafka, no fsync.*>702\b/)
     expect(picture!.svg.match(/class="bar"/g)).toHaveLength(2)
   })
 
-  it('draws a case of a single operation', () => {
+  it('draw a latency curve of a single operation', () => {
     const single = new Histogram()
     single.record(0)
-    const { svg } = drawCharts(reportOf(caseResult({ metrics: [], latency: single.toData() })))[0]!
+    const svg = drawLatency('one', [caseResult({ latency: single.toData() })], '')
+    expect(svg).toContain('one &lt;partition>')
     expect(svg).not.toMatch(/NaN|Infinity|undefined/)
   })
 })

@@ -35,7 +35,7 @@ const options = {
   durability: 'disk' as const,
   profileDirectory: null,
   only: '',
-  signal: new AbortController().signal,
+  interruption: new AbortController(),
   onProgress: () => undefined,
 }
 
@@ -81,6 +81,35 @@ describe('runWorkload()', () => {
     expect(failures).toEqual(['b broken'])
     expect(saved.join('')).toBe('12111222')
     expect(results).toMatchObject(['a', 'c'].map((name) => ({ name, repetitions: 3 })))
+  })
+
+  it('prepares all paired cases before it runs them together, and drops only one that fails', async () => {
+    const events: string[] = []
+    const paired = (name: string): Case => ({
+      name,
+      conditions: NO_CONDITIONS,
+      prepare: async () => {
+        await Promise.resolve()
+        if (name === 'broken') throw new Error('no cluster')
+        events.push(`prepare ${name}`)
+      },
+      run: async () => {
+        events.push(`start ${name}`)
+        await Promise.resolve()
+        events.push(`end ${name}`)
+        return { metrics: [rate(1)], work: 'same' }
+      },
+    })
+    const workload = { ...workloadOf(['a', 'broken', 'b'].map(paired)), warmsItself: true, isPaired: true }
+    const onFailure = (name: string) => void events.push(`drop ${name}`)
+
+    const results = await runWorkload(workload, { ...options, directory, repetitions: 2, onFailure })
+
+    expect(events.join(', ')).toBe(
+      'prepare a, drop broken, prepare b, start a, start b, end a, end b, ' +
+        'prepare b, prepare a, start b, start a, end b, end a',
+    )
+    expect(results).toMatchObject(['a', 'b'].map((name) => ({ name, repetitions: 2 })))
   })
 
   it('pools latencies and names only percentiles that have samples beyond them', async () => {
@@ -157,7 +186,7 @@ describe('runWorkload()', () => {
     }
     const workload = workloadOf([endless], (onClose) => onClose(() => void closed.push('closed')))
 
-    const running = runWorkload(workload, { ...options, directory, signal: interruption.signal })
+    const running = runWorkload(workload, { ...options, directory, interruption })
 
     await expect(running).rejects.toThrow('interrupted')
     expect(closed).toEqual(['closed'])

@@ -1,4 +1,4 @@
-/** The benchmark as a user runs it: the built command, its worker process, its report and its charts. */
+/** The benchmark as a user runs it: the built command, its worker process and its report. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -51,14 +51,6 @@ describe('npm run bench', () => {
     expect(hashes(readReport(report).cases)).toEqual(expect.arrayContaining(hashes(again.cases)))
   })
 
-  it('draws charts beside the report', () => {
-    const paths = execFileSync(process.execPath, [main, 'chart', report], { encoding: 'utf8' })
-      .trim()
-      .split('\n')
-    expect(paths.length).toBeGreaterThan(1)
-    expect(readFileSync(paths[0]!, 'utf8')).toMatch(/^<svg [\s\S]*<\/svg>\n$/)
-  })
-
   it('compares like with like, and otherwise fails with what differs', () => {
     const same = spawnSync(process.execPath, [main, 'diff', report, report], { encoding: 'utf8' })
     expect(same).toMatchObject({ status: 0, stdout: expect.stringContaining('within the spread') as string })
@@ -70,9 +62,40 @@ describe('npm run bench', () => {
     expect(unlike.stderr).toMatch(/Cannot compare unlike runs:\n {2}cores: \d+ against 999/)
   })
 
-  it('refuses workloads that do not exist', () => {
-    const result = spawnSync(process.execPath, [main, 'speed'], { encoding: 'utf8' })
+  it('compares the CPU time of two builds in paired rounds', () => {
+    const flags = [
+      '--toy',
+      '--only',
+      'single writes',
+      '--entrants',
+      'millrace',
+      '--baseline',
+      join(main, '../../..'),
+    ]
+    const where = ['--data-dir', join(directory, 'data'), '--results', join(directory, 'paired')]
+
+    const { status, stdout } = spawnSync(process.execPath, [main, 'paired', ...flags, ...where], {
+      encoding: 'utf8',
+    })
+
+    expect(status).toBe(0)
+    expect(stdout).toMatch(/^\| single writes +\| Baseline +(\| \d[\d. ]*){5}\| /m)
+  })
+
+  it.each([
+    ['speed', 'Cannot select workloads: no speed, only limits'],
+    ['limits 1000', 'Cannot select workloads: no 1000'],
+    ['limits --warm-up 5', 'Cannot use --warm-up: it applies only to paired, sustained'],
+    ['sustained --durability os', 'Cannot use --durability: it applies only to limits'],
+    ['limits --suite kafka', 'Cannot use --suite: it applies only to compare'],
+    ['paired --baseline nowhere', 'Cannot use the baseline nowhere: it has no build'],
+    ['paired --entrants millrace', 'Cannot compare builds: there is only one'],
+  ])('rejects %s', (line, message) => {
+    const result = spawnSync(process.execPath, [main, ...line.split(' ')], {
+      encoding: 'utf8',
+      cwd: directory,
+    })
     expect(result.status).toBe(1)
-    expect(result.stderr).toContain('Cannot select workloads: no speed, only limits')
+    expect(result.stderr).toContain(message)
   })
 })

@@ -6,7 +6,7 @@ import type { CaseResult } from '../../../bench/runner.ts'
 import { NO_CONDITIONS, type Conditions } from '../../../bench/workload.ts'
 
 const resultOf = (system: string, records: number, conditions: Partial<Conditions> = {}): CaseResult => ({
-  workload: 'mixed',
+  workload: 'neighbours',
   name: `${system}${SEPARATOR}produce 100 B`,
   conditions: {
     ...NO_CONDITIONS,
@@ -72,7 +72,7 @@ describe('comparisonTable()', () => {
   it('keeps apart what was measured apart, and leaves other workloads alone', () => {
     const consumed = { ...resultOf('ours', 300), name: `ours${SEPARATOR}consume 100 B` }
     const other = { ...resultOf('ours', 1), workload: 'produce' }
-    const contests = contestsOf([resultOf('ours', 200), consumed, other], 'mixed')
+    const contests = contestsOf([resultOf('ours', 200), consumed, other], 'neighbours')
     expect(contests.map(({ what, results }) => [what, results.length])).toEqual([
       ['produce 100 B', 1],
       ['consume 100 B', 1],

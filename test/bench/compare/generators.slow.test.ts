@@ -1,9 +1,11 @@
 /** Each load generator against a real cluster, and the checks on what it reports. */
 import { execFileSync, spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { BULK } from '../../../bench/compare/entrants.ts'
 import { TopicCluster } from '../../../bench/compare/topic-cluster.ts'
+import { clientLoad } from '../../../bench/load/client-load.ts'
 import type { Generator } from '../../../bench/load/generator.ts'
 import { ProgramGenerator } from '../../../bench/generators/program.ts'
 import { topicLoad } from '../../../bench/load/topic-load.ts'
@@ -18,13 +20,15 @@ const DISK = { durability: 'disk' } as const
 const TIMING = { leadInMs: 50, durationMs: 200 }
 const SMALL = { ...BULK, inFlightBytes: 2 ** 18 }
 
+const DIRECTORY = temporaryDirectory('generators')
+
 let brokers: ClusterProcesses
 let cluster: TopicCluster
 const closers: (() => unknown)[] = []
 
 beforeAll(async () => {
   const settings = { 'broker.session.timeout.ms': '9000', 'replica.lag.time.max.ms': '30000' }
-  brokers = await ClusterProcesses.start({ directory: temporaryDirectory('generators'), settings })
+  brokers = await ClusterProcesses.start({ directory: DIRECTORY, settings })
   class Servers extends ProcessGroup {
     readonly bootstrap = brokers.bootstrap.join(',')
     readonly pids = brokers.nodeIds.map((id) => brokers.broker(id).pid)
@@ -74,6 +78,25 @@ function itMeasures(open: () => Promise<Generator>): void {
 }
 
 describe("Millrace's client", () => itMeasures(ownClient))
+
+it('the load of the paired comparison writes batches of exactly the given size', async () => {
+  const load = await clientLoad(cluster.servers.bootstrap)
+  const spec = { ...DISK, topic: 'fixed', partitions: 4, replicas: 3, recordBytes: 100, producers: 3 }
+
+  await load.prepare(spec)
+  await load.run({ records: 4 * 7 * 20, batchRecords: 7 })
+
+  const segment = readdirSync(DIRECTORY, { recursive: true, encoding: 'utf8' }).find((name) =>
+    /fixed-3.0+\.log$/.test(name),
+  )!
+  const bytes = readFileSync(join(DIRECTORY, segment))
+  const counts: number[] = []
+  // A batch has its length at byte 8, which counts from byte 12, and its number of records at byte 57.
+  for (let position = 0; position < bytes.length; position += 12 + bytes.readInt32BE(position + 8))
+    counts.push(bytes.readInt32BE(position + 57))
+  await load.remove()
+  expect(counts).toEqual([1, 1, 1, ...Array(20).fill(7)])
+})
 
 const go = {
   name: 'go',

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { findPairedRatio } from '../../../bench/compare/paired-ratio.ts'
+import { findPairedRatio } from '../../../bench/paired-ratio.ts'
 import {
   sustainedNotes,
   sustainedRatios,
@@ -7,7 +7,7 @@ import {
   warmUpTable,
 } from '../../../bench/compare/sustained-table.ts'
 import { timelineMetrics } from '../../../bench/compare/timeline.ts'
-import { warmUntilFlat } from '../../../bench/compare/warm-up.ts'
+import { warmUntilFlat } from '../../../bench/warm-up.ts'
 import { parseToolOutput } from '../../../bench/generators/kafka-tools.ts'
 import { NO_CONDITIONS } from '../../../bench/workload.ts'
 

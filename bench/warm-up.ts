@@ -1,5 +1,5 @@
 /** Warms a system until its CPU time per record has stopped falling. On two cores, a JVM's compiler needs many minutes for that. */
-import type { Measurement } from '../workload.ts'
+import type { Measurement } from './workload.ts'
 import { geometricMean } from './paired-ratio.ts'
 
 export interface WarmUpCurve {
