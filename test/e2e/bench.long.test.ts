@@ -94,6 +94,7 @@ describe('npm run bench', () => {
     const result = spawnSync(process.execPath, [main, ...line.split(' ')], {
       encoding: 'utf8',
       cwd: directory,
+      timeout: 60_000, // Without the check, the whole benchmark would run.
     })
     expect(result.status).toBe(1)
     expect(result.stderr).toContain(message)
