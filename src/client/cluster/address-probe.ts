@@ -1,9 +1,11 @@
 /**
- * Probes unlisted addresses for a healthy broker while the client's metadata comes from a cut-off broker (a broker that
- * has lost its session with the controller).
+ * Looks for a healthy broker while the client's metadata comes from a cut-off broker (a broker that has lost its
+ * session with the controller). It probes the unlisted addresses: those of the bootstrap list and of former brokers
+ * that the current metadata does not list.
  *
- * A normal metadata update would not find that broker. The cut-off broker does not list the brokers that were stopped
- * when it lost contact. It also keeps responding, so the update never falls back to the unlisted addresses.
+ * A normal metadata update would not find a healthy broker at such an address. The cut-off broker does not list the
+ * brokers that were stopped when it lost contact. And an update falls back to the unlisted addresses only if no listed
+ * broker responds, which the cut-off broker still does.
  *
  * Each probe has its own connection. A probe therefore delays no other request, and a load balancer can route it to
  * another broker.

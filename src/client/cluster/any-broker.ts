@@ -30,8 +30,8 @@ export async function askAnyBroker<A extends ApiName>(
     return await firstOf(cluster, links, async (link) => {
       const ready = await link.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // Check the age of the metadata. A broker that is cut off from the controller handles such requests without an
-      // error, so only a metadata update reveals its state.
+      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A broker that has lost its session with the
+      // controller still responds to this request without an error, and reports the loss only in a Metadata response.
       cluster.metadata.keepFresh(cluster.ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     })

@@ -7,9 +7,13 @@
  * 3. Former brokers, which earlier metadata listed. A stopped broker is not listed, but may be the only broker left
  *    after it restarts.
  *
- * A suspect is a broker whose metadata may be stale. A broker becomes a suspect when its response contradicts the
- * metadata, or when it reports that it is cut off from the controller. The broker that was suspected longest ago is
- * tried first, so suspects rotate. Metadata from any broker that is not cut off clears the suspects.
+ * A suspect is a broker whose metadata may be stale; all other brokers are trusted. A broker becomes a suspect when:
+ * - a request to it fails, or its response contradicts the metadata;
+ * - it reports that it is cut off, which means that it has lost its session with the controller;
+ * - it has supplied all metadata for `metadataMaxAgeMs`.
+ *
+ * Among the suspects, the one that was suspected longest ago is tried first, so they rotate. Metadata from any broker
+ * that is not cut off makes all suspects trusted again.
  */
 import type { Env } from '../../env/index.ts'
 import type { Address } from './address.ts'
@@ -69,17 +73,19 @@ export class BrokerDirectory {
    */
   readonly #former = new Map<number, { readonly address: Address; readonly untilMs: number }>()
   /**
-   * The URLs that several brokers share. A URL stays in the set as long as one listed broker has it, so that the pool
-   * key of a connection in use does not change.
+   * The URLs that several brokers share. Such a broker's `connectionKey` includes its ID. A URL stays in the set even
+   * if only one listed broker still has it, because that broker's key would otherwise change while its connections are
+   * in use.
    */
   #sharedUrls: ReadonlySet<string> = new Set()
   /**
-   * The bootstrap address that last supplied metadata. The addresses of the listed brokers take their transport and
-   * path from it.
+   * The bootstrap address that last supplied metadata. Brokers advertise only a host and a port, so their URLs take the
+   * transport (such as `wss`) and the path from this address.
    */
   #template: Address
   /**
-   * The brokers whose metadata may be stale, by pool key. The value is `suspicionCount` at the broker's last suspicion.
+   * The suspects, by their key in the `LinkPool`. The value is a sequence number, taken from `suspicionCount`: the
+   * higher it is, the more recently the broker became a suspect.
    */
   readonly #suspects = new Map<string, number>()
   #suspicionCount = 0
@@ -245,7 +251,7 @@ export class BrokerDirectory {
 
   /**
    * The bootstrap and former addresses that may lead to a broker that is not listed. A WebSocket bootstrap address is
-   * included even if it is listed, because it can be a load balancer.
+   * included even if it is listed, because it can be a load balancer that routes a new connection to another broker.
    */
   unlistedAddresses(): Address[] {
     const listed = new Set(Array.from(this.#nodes.values(), ({ address }) => address.url))

@@ -48,8 +48,9 @@ const HANDSHAKE_ATTEMPTS_MAX = 3
  */
 const FALLBACK_VERSIONS = [3, 0] as const
 /**
- * Only one in this many failed connection attempts tries `FALLBACK_VERSIONS` at a server that has accepted the latest
- * version before. Such a server is probably just restarting.
+ * How often `FALLBACK_VERSIONS` are tried at a server that accepted the latest version of ApiVersions before, but now
+ * resets connections: on every 8th consecutive connection attempt. Such a server is probably just restarting, so the
+ * other attempts try only the latest version.
  */
 const FALLBACK_EVERY = 8
 
@@ -57,8 +58,9 @@ const FALLBACK_EVERY = 8
 const CLUSTER_ID_SINCE_VERSION = 2
 
 /**
- * After this many consecutive connections that the broker closed before its first response, the client certificate
- * counts as rejected. A single such close can be a restart.
+ * After this many consecutive connections that the broker closed before its first response, the client concludes that
+ * the broker rejects its TLS certificate. One closed connection is not enough, because the broker may just be
+ * restarting.
  */
 const EARLY_CLOSES_MAX = 3
 
@@ -76,7 +78,8 @@ export interface RequestOptions {
   /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
   /**
-   * Returns true if a response with an authorization error is to be returned without a retry with a new token.
+   * Decides what happens to a response with an authorization error. If it returns true, the caller gets that response.
+   * Otherwise the link may renew the OAuth token and repeat the request once.
    *
    * @internal
    */
@@ -188,8 +191,9 @@ export class BrokerLink {
   }
 
   /**
-   * Like `connect`, but fails at once if the broker belongs to another cluster. Metadata updates must use this method,
-   * because in that case `connect` waits for a metadata update.
+   * Like `connect`, but fails at once if the broker belongs to another cluster. In that case `connect` first waits for
+   * a metadata update, which may switch the client to that cluster. A metadata update must therefore use this method,
+   * or it would wait for itself.
    *
    * @internal
    */
@@ -353,8 +357,10 @@ export class BrokerLink {
     let login: SaslLogin | undefined
     let negotiatedAtMs: number | undefined
     const afterIdle = (timeoutMs: number): void => {
-      // Without SASL, send no ping before the first request after the handshake. A disconnect at that request shows
-      // that the listener requires SASL, and a response to the ping would hide that.
+      // If the client has no SASL credentials, send no ping ahead of the connection's first request. A listener that
+      // requires SASL responds only to ApiVersions, and disconnects at any other request. `#mayRequireSasl` detects
+      // that by the absence of any response after the handshake. The ping is an ApiVersions request, so its response
+      // would defeat the detection.
       if (sasl === null && channel.lastResponseMs === negotiatedAtMs) return
       // Send no ping while the connection is throttled, because the broker reads nothing from it.
       if (this.#ready?.channel === channel && this.#ready.throttleMs() === 0)
@@ -393,8 +399,9 @@ export class BrokerLink {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
         await abortable(login.start(), this.#attempted(), signal)
-        // Renew the token after authorization errors only at a Millrace broker (recognized by DrainBroker), because
-        // only Millrace takes permissions from the token.
+        // Enable the retry with a new token after authorization errors, but only at a Millrace broker, which is
+        // recognized by its DrainBroker API. Only Millrace takes permissions from the token, so elsewhere a new token
+        // would not help.
         if (
           sasl.mechanism === 'OAUTHBEARER' &&
           typeof sasl.token === 'function' &&
@@ -407,8 +414,8 @@ export class BrokerLink {
       negotiatedAtMs = channel.lastResponseMs
       await this.#checkCluster(ready)
       if (this.#closing.signal.aborted) throw this.#closedError()
-      // The connection can have closed unnoticed: SCRAM verifies the last response asynchronously, and `onClose`
-      // ignores a connection that is not ready yet.
+      // Check that the connection is still open. It may have closed while SCRAM was verifying the last response, which
+      // is asynchronous. `onClose` does not report that, because the connection is not in `#ready` yet.
       if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
       return ready
     } catch (error) {
@@ -432,7 +439,10 @@ export class BrokerLink {
     ready.honourThrottle(response)
   }
 
-  /** Counts a response from the broker. `CloseTimer` uses the count to detect whether brokers respond. */
+  /**
+   * Records that the broker has responded. While the client closes, `CloseTimer` watches the number of responses to see
+   * whether the brokers are still reachable.
+   */
   responded(): void {
     this.owner?.onResponse()
     this.#monitor.responseCount++
@@ -479,8 +489,9 @@ export class BrokerLink {
   }
 
   /**
-   * Whether the broker probably rejects the client certificate. A rejection looks like a dropped connection, so a
-   * client that has ever connected assumes a network fault and keeps retrying.
+   * Whether the broker probably rejects the client certificate. A rejection looks like a dropped connection, so the
+   * result is true only if this client has never connected to any broker. A client that has connected before assumes a
+   * network fault, and keeps retrying.
    */
   #isCertificateRejected(): boolean {
     return this.#earlyCloseCount >= EARLY_CLOSES_MAX && this.#monitor.counters.connections.opened === 0
@@ -613,8 +624,8 @@ export class ReadyLink {
   }
 
   /**
-   * Counts a response and applies its throttle time. Callers that use `channel` directly must call it for each
-   * response.
+   * Records that the broker has responded (`BrokerLink.responded`), and starts the throttle time in the response, if
+   * any. `request` does this itself. Code that sends on `channel` directly must call this method for each response.
    */
   honourThrottle(answer: object): void {
     this.#link.responded()
@@ -647,8 +658,9 @@ async function handshake(
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     const own = ranges.get(key)
-    // After a fallback, keep later ApiVersions requests at version 3 or below. The server may reset the connection on
-    // the latest version although it lists that version. Version 3 still returns the broker's features.
+    // If the handshake had to start with an older version of ApiVersions, limit later ApiVersions requests (such as
+    // pings) to version 3. The server has reset a connection that used the latest version, and may do so again even if
+    // it lists that version. Version 3 is enough, because its response includes the broker's features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
     if (response.errorCode === 0) return ranges

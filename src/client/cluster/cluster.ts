@@ -61,8 +61,8 @@ export class Cluster {
    */
   readonly activeParts = new Set<object>()
   /**
-   * The number of metadata changes so far. A producer that was suspended while idle compares it to detect missed
-   * changes.
+   * How often the callbacks of `watch` have been notified. An idle producer stops watching. When it resumes, it
+   * compares this count with the earlier one to see whether it has missed a notification.
    *
    * @internal
    */
@@ -97,8 +97,8 @@ export class Cluster {
     this.metadata = new MetadataUpdater(ports, config, {
       update: async (reason) => {
         const isCutOff = await this.#source.update()
-        // Evict unused topics, except in the periodic update of an idle client. A suspended producer or consumer will
-        // continue with its topics, and must not lose them through an update that it did not cause.
+        // Evict the topics that nothing has looked up recently, except in the periodic update of an idle client. An
+        // idle producer or consumer is suspended and looks up no topics, but will need them again when it resumes.
         if (reason !== 'idle client') this.#topics.forgetUnused(ports.clock.monotonicMs())
         this.#notify()
         return isCutOff
@@ -121,8 +121,9 @@ export class Cluster {
   }
 
   /**
-   * How often the client has switched to another cluster. An ID that a cluster has issued, such as a producer ID or a
-   * lease ID, is valid only in the generation in which it was issued.
+   * How often the client has switched to another cluster. A switch happens when the known cluster is unreachable and a
+   * bootstrap address leads to a different cluster ID. An ID that a cluster has issued, such as a producer ID or a
+   * lease ID, becomes invalid when this count changes.
    *
    * @internal
    */
@@ -150,8 +151,9 @@ export class Cluster {
   }
 
   /**
-   * Calls `watcher` after every metadata change, and returns the function that unsubscribes. The watcher must call
-   * `findTopic` for the topics that it still uses, or they are evicted from the cache.
+   * Calls `watcher` after every successful metadata update, even one that changed nothing, and after `learnLeader` or
+   * `topicsDeleted` has changed the cache. Returns the function that unsubscribes. The watcher must call `findTopic`
+   * for the topics that it still uses, or they are evicted from the cache.
    */
   watch(watcher: () => void): () => void {
     this.#watchers.add(watcher)
@@ -272,8 +274,8 @@ export class Cluster {
       this.outageLog.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
     }
     return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async () => {
-      // Register the topic on every attempt. It may have been evicted meanwhile, or a failed lookup by another caller
-      // may have reset `mayCreate`.
+      // Add the topic to the cache on every attempt, because updates request only cached topics. Since the last
+      // attempt, the entry may have been evicted, or another caller's failed lookup may have cleared its `mayCreate`.
       const topic = this.#topics.use(name, clock.monotonicMs())
       const known = presentInfo(topic)
       if (known !== null) return known
@@ -346,7 +348,10 @@ export class Cluster {
     return true
   }
 
-  /** Closes all connections of one purpose. The consumer or worker that used them calls this when it stops. */
+  /**
+   * Closes the connections that are reserved for one use (see `Purpose`), such as one consumer's fetches, at all
+   * brokers. A consumer or a queue worker calls this when it stops.
+   */
   closeLinks(purpose: Purpose): void {
     this.#pool.closePurpose(purpose)
   }

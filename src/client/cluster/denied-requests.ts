@@ -6,8 +6,8 @@ const FORBIDDEN = 403
 const READ_ONLY = /^(Metadata|Fetch|OffsetFetch|FindCoordinator|WatchKeys)$|^List|Describe/
 
 /**
- * Whether a response has an authorization error and its request is safe to retry. That is so if every item was denied,
- * or if the request is read-only.
+ * Whether a response has an authorization error and its request is safe to retry. A retry is safe if the request is
+ * read-only, or if every item of the request (such as each topic) was denied, so that nothing was changed.
  */
 export function isRepeatableDenial(api: ApiName, response: object): boolean {
   // Share requests cannot be repeated, because even a denied one uses up its share session epoch.

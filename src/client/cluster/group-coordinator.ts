@@ -54,8 +54,8 @@ export class GroupCoordinator {
    * Sends a request to the coordinator, and looks the coordinator up first if it is unknown.
    *
    * @param bodyFor - Builds the request for the connection that will carry it.
-   * @param purpose - Selects the connection. A request that the coordinator holds for long, such as JoinGroup, needs
-   *   its own.
+   * @param purpose - Selects one of the connections to the coordinator (see `Purpose`). A request whose response can
+   *   take long, such as JoinGroup, needs a separate connection, or it would delay the requests behind it.
    * @throws {ClientError} As `BrokerLink.request`, or the error of FindCoordinator. The next call then repeats the
    *   lookup.
    */
@@ -75,8 +75,9 @@ export class GroupCoordinator {
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // Check the age of the metadata. A coordinator that is cut off from the controller still accepts heartbeats after
-      // another broker has taken over the group, so only a metadata update reveals the change.
+      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A coordinator that has lost its session with the
+      // controller still accepts heartbeats after another broker has taken over the group, so only a metadata update
+      // reveals the change.
       metadata.keepFresh(ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     } catch (error) {
@@ -147,8 +148,8 @@ export class GroupCoordinator {
       this.#cluster,
       'FindCoordinator',
       (ready) => {
-        // Check for key store support first. `version` throws a clearer error than a broker that does not know the key
-        // type.
+        // Check first that the broker supports the key store: `version` throws if the broker lacks the ChangeKeys API.
+        // That error is clearer than the broker's response to an unknown `keyType`.
         if (this.#kind === 'key store') ready.version('ChangeKeys')
         return ready.version('FindCoordinator') >= KEYS_SINCE_VERSION
           ? { keyType, coordinatorKeys: [groupId] }

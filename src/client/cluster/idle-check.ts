@@ -12,13 +12,14 @@ import type { ClientChannel } from '../../rpc/client-channel.ts'
 import { pause } from '../backoff.ts'
 
 /**
- * A connection counts as idle after this many ms without a request in flight. This limits the pings to ten a second.
+ * A connection counts as idle after this many ms without a request in flight. A ping is sent only after such an idle
+ * period, so a connection sends at most ten pings a second.
  */
 export const IDLE_MS = 100
 
 /**
- * The minimum time that the old connection gets to respond after the new one has, in ms. A broker that resumes after a
- * stall serves its connections in any order.
+ * After the probe on a new connection has succeeded, the ping on the old connection gets at least this many ms more
+ * before that connection is closed. A broker that resumes after a stall may serve the new connection first.
  */
 const GRACE_MS_MIN = 1_000
 

@@ -1,4 +1,4 @@
-/** Sends idempotent requests to partition leaders, and retries each partition across leader changes. Control plane. */
+/** Sends idempotent requests to partition leaders, and retries each partition across leader changes. */
 import { abortable, settledBy } from '../backoff.ts'
 import { ClientError, locationOf, throwIfAborted } from '../client-error.ts'
 import { isRetriable, RETRY, retry } from '../retry.ts'
@@ -66,8 +66,8 @@ export async function callLeaders<Item extends TopicPartition, Result>(
     throwIfAborted(signal, attempted)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
     call.onRetry?.(attempt, results.get(failed) as ClientError)
-    // Request metadata from another broker than the failed leader. A leader that is cut off from the controller still
-    // names itself as the leader.
+    // Make the next metadata update try other brokers before the leader that failed. A leader that has lost its session
+    // with the controller still names itself as the leader.
     suspect = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
     return RETRY
   })

@@ -1,15 +1,17 @@
 /**
- * The client's links: one for each broker and purpose. A link connects on first use.
+ * The client's links: one for each broker and purpose. A link (`BrokerLink`) is a connection that opens on first use,
+ * and reopens after it is lost.
  *
- * The pool identifies a broker by a key: `NodeInfo.way` for a broker that the metadata lists, and the URL for any other
- * address.
+ * The pool identifies a broker by a key: `NodeInfo.connectionKey` for a broker that the metadata lists, and the URL for
+ * any other address.
  */
 import type { Address } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
  * What a connection is used for; each purpose has its own connection to a broker. Responses arrive in request order, so
- * a long poll must not share a connection with other requests.
+ * a long poll must not share a connection with other requests. Any dedicated connection is named `fetches <name>`, even
+ * one that carries no Fetch.
  */
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 

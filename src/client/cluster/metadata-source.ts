@@ -1,6 +1,6 @@
 /**
  * Performs one metadata update: finds a broker that responds, applies its metadata, and decides which cluster the
- * client belongs to. Control plane.
+ * client belongs to.
  *
  * Addresses are tried in the order of the `BrokerDirectory`. The next address is tried as soon as the previous one
  * fails or is slow. While the update waits for an unresponsive address, it retries the addresses that have failed,
@@ -9,8 +9,8 @@
  * Metadata from a cut-off broker (one without a session with the controller) is applied too, but the client then looks
  * for a better source: see `#leaveCutOffBroker`.
  *
- * Invariant: the client switches only to a cluster at a bootstrap address, and only if no broker of the known cluster
- * has responded.
+ * Invariant: the client switches to a cluster with another ID only if a bootstrap address leads to that cluster, and no
+ * broker of the known cluster has responded.
  */
 import { sleep, within } from '../../base/wait.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -35,8 +35,9 @@ import type { TopicsInUse } from './topics-in-use.ts'
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
 
 /**
- * The errors after which a Metadata request is retried at the same address on a new connection. Neither a lost
- * connection nor a proxy's request to rebootstrap (KIP-1102) proves that the address is dead.
+ * The errors after which a Metadata request is retried at the same address on a new connection. A lost connection does
+ * not prove that the address is dead. Nor does REBOOTSTRAP_REQUIRED (KIP-1102), with which a proxy asks its clients to
+ * reconnect.
  */
 const NEEDS_NEW_CONNECTION: ReadonlySet<string> = new Set(['CLIENT_DISCONNECTED', 'REBOOTSTRAP_REQUIRED'])
 
@@ -103,8 +104,9 @@ export class MetadataSource {
     try {
       return await retry(this.#parts, policy, (attempt) =>
         this.#update().catch((error: unknown) => {
-          // Retry a first disconnect even if `bootstrapTimeoutMs` is 0. The second connection detects whether the
-          // listener requires SASL.
+          // If the broker closes the very first connection, connect once more, even if `bootstrapTimeoutMs` is 0. A
+          // listener that requires SASL closes the connection without an error code. `BrokerLink` checks for that cause
+          // on the second connection, and can then report it.
           if (attempt === 1 && wasDisconnected(error)) return this.#update()
           throw error
         }),
@@ -121,8 +123,9 @@ export class MetadataSource {
   async #update(): Promise<boolean> {
     const { directory, ports, config } = this.#parts
     if (this.#probeResult !== null) this.#setBrokers(this.#probeResult)
-    // Switch to another broker after `metadataMaxAgeMs` with the same one. Kafka and earlier Millrace releases do not
-    // report that they are cut off from the controller, and would return the same stale leaders forever.
+    // If one broker has supplied all metadata for `metadataMaxAgeMs`, try the other brokers first. Kafka and earlier
+    // Millrace releases do not report that they are cut off from the controller, so such a broker would return the same
+    // stale leaders forever.
     if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
       directory.suspect(this.link)
       this.#sameLinkSinceMs = ports.clock.monotonicMs()
@@ -147,10 +150,10 @@ export class MetadataSource {
   }
 
   /**
-   * Returns the metadata of the first broker that responds. If none of the known cluster does, it may switch to another
-   * cluster at a bootstrap address.
+   * Returns the metadata of the first broker that responds. If no broker of the known cluster responds, but a bootstrap
+   * address leads to another cluster, the client switches to that cluster.
    *
-   * @param mayChangeCluster - False after one switch in this update.
+   * @param mayChangeCluster - Whether that switch is allowed. An update switches at most once.
    */
   async #findReply(mayChangeCluster: boolean): Promise<Reply> {
     const { directory } = this.#parts
@@ -194,8 +197,9 @@ export class MetadataSource {
     })
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
-    // Once a bootstrap address has responded with another cluster's ID, wait only `connectTimeoutMs` for an
-    // unresponsive broker, instead of the request timeout.
+    // Fails an attempt after `connectTimeoutMs` instead of the request timeout, but only once a bootstrap address has
+    // responded with another cluster's ID. The client can switch to that cluster only after all attempts have failed,
+    // so an unresponsive broker of the known cluster would delay the switch.
     const timeOut = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
       await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
@@ -210,8 +214,9 @@ export class MetadataSource {
         ])
       } catch (error) {
         const isOtherCluster = findOtherCluster(error) !== null
-        // The address of a former broker may now belong to another server, so forget it and throw a retriable error. A
-        // login that fails there does not mean that the credentials are wrong for this cluster.
+        // The address of a former (no longer listed) broker has led to another cluster, or has rejected the login. It
+        // probably belongs to another server now, so forget it. The error is retriable, because the credentials may
+        // still be valid for this cluster.
         if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
           throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
         const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
@@ -276,8 +281,9 @@ export class MetadataSource {
     allowAutoTopicCreation: boolean,
   ): Promise<MetadataResponse> {
     const topics = names.map((name) => ({ name }))
-    // Renew the OAuth token only for a newly denied topic. Otherwise a topic that stays denied would cause a renewal at
-    // every update.
+    // The link renews its OAuth token after an authorization error, unless this function returns true. Allow the
+    // renewal only if a topic is denied that was not denied before. Otherwise a topic that stays denied would cause a
+    // renewal at every update.
     const isDenialFinal = (response: MetadataResponse): boolean =>
       response.topics.every(
         (each) =>
@@ -294,8 +300,8 @@ export class MetadataSource {
     try {
       checkClusterId(link.address, response, this.clusterId)
     } catch (error) {
-      // Drop the connection, which passed the cluster check when it opened: a proxy can switch clusters without closing
-      // it.
+      // The response is from another cluster, so drop the connection. The cluster ID was correct when the connection
+      // opened, but a proxy can move an open connection to another cluster.
       link.disconnect('the broker belongs to another cluster')
       throw error
     }
@@ -330,9 +336,9 @@ export class MetadataSource {
   }
 
   /**
-   * Looks for a better metadata source than a cut-off broker. It marks that broker as a suspect, so that the next
-   * update tries the other listed brokers first, and it probes the unlisted addresses. Resolves when the probes have
-   * ended.
+   * Looks for a better metadata source than a cut-off broker. It ranks the cut-off broker lower, so that the next
+   * update tries the other listed brokers first. It also probes the bootstrap addresses and former brokers that the
+   * metadata does not list. Resolves when the probes have ended.
    */
   async #leaveCutOffBroker(link: BrokerLink): Promise<void> {
     const { directory } = this.#parts

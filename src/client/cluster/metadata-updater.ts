@@ -1,5 +1,5 @@
 /**
- * The single loop that decides when the client updates its metadata. Control plane.
+ * The single loop that decides when the client updates its metadata.
  *
  * Each trigger gives a reason, and a deadline by which an update must begin. One update runs at a time. Triggers that
  * arrive during an update share the next one, so a caller never gets metadata that was requested before its call.
@@ -22,21 +22,21 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
- * The maximum metadata age, in ms, for requests that succeed even at a broker that is cut off from the controller, such
- * as heartbeats. Only a metadata update reveals such a broker. A cluster replaces a broker in 9 s, so the client moves
- * within 30 s.
+ * The maximum metadata age, in ms, while the client sends requests that succeed even at a cut-off broker, such as
+ * heartbeats. No error reveals that the broker is cut off; only a metadata update does. A cluster needs 9 s to replace
+ * such a broker. With these 20 s added, the client moves to the replacement within 30 s.
  */
 export const CUT_OFF_CHECK_MS = 20_000
 /**
- * While the metadata comes from cut-off brokers, its maximum age grows by this many ms with each update, for up to
- * `CUT_OFF_STEPS_MAX` steps. The updates slow down because after a lost quorum every broker is cut off, and no better
- * source exists.
+ * While the metadata comes from cut-off brokers, it is updated when it is 1 s old, the next time when it is 2 s old,
+ * and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps of this many ms). The interval grows because no better source may
+ * exist: after the controllers have lost their quorum, every broker is cut off.
  */
 const CUT_OFF_STEP_MS = 1000
 const CUT_OFF_STEPS_MAX = 5
 /**
- * The minimum time before old metadata triggers an update, in ms. It applies after a failed update, and between the
- * updates of an idle client.
+ * The minimum pause between updates that only the metadata's age triggers, in ms. It applies after a failed update, and
+ * between the periodic updates of an idle client, even if `metadataMaxAgeMs` is shorter.
  */
 const AGE_PAUSE_MS = 1000
 /**
@@ -45,8 +45,8 @@ const AGE_PAUSE_MS = 1000
  */
 const UNUSED_MS = 600_000
 /**
- * The maximum number of quick updates after a broker has become unreachable: about 1.5 s with the default backoff.
- * After that, only failing requests trigger updates.
+ * The maximum number of updates that `pollForFailover` runs after a broker has become unreachable. With the default
+ * backoff, they take about 1.5 s in all. After that, only failing requests trigger updates.
  */
 const POLLS_MAX = 20
 
@@ -86,7 +86,9 @@ interface PendingUpdate {
   reason: UpdateReason
   /** When the update must begin, on the monotonic clock. */
   deadlineMs: number
-  /** Whether at least one trigger does not await the update. A failure must then be logged. */
+  /**
+   * Whether `updateSoon` has requested this update. Its caller does not await the result, so a failure must be logged.
+   */
   isInBackground: boolean
   readonly waiters: { resolve(): void; reject(error: Error): void }[]
 }
@@ -108,7 +110,9 @@ export class MetadataUpdater {
   #usedAtMs = -Infinity
   /** The number of consecutive updates that came from brokers that are cut off from the controller. */
   #cutOffCount = 0
-  /** The number of quick updates since a broker last became unreachable. Polling stops at `POLLS_MAX`. */
+  /**
+   * The number of updates by `pollForFailover` since a broker last became unreachable. Polling stops at `POLLS_MAX`.
+   */
   #pollCount = POLLS_MAX
 
   constructor(
@@ -159,8 +163,9 @@ export class MetadataUpdater {
 
   /**
    * Updates the metadata at short intervals after a broker has become unreachable, until that broker is replaced. A
-   * cluster replaces a broker that has exited within a fraction of a second. Relying on the growing backoff of the
-   * failing requests would double that outage.
+   * cluster elects new leaders within a fraction of a second after a broker has exited. Without these updates, the
+   * client would learn of them only at the next retry of a failed request. The backoff between retries grows, so the
+   * outage would last twice as long.
    */
   pollForFailover(): void {
     this.#pollCount = 0

@@ -48,9 +48,9 @@ export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartit
 }
 
 /**
- * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. Callers use it to abandon
- * an older fetch on an unresponsive connection without waiting for the timeout: the broker has probably restarted
- * without closing the connection.
+ * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. A fetch that was sent
+ * before such a change, on a connection that is now unresponsive, can be abandoned without waiting for its timeout. The
+ * broker has probably restarted without closing the connection.
  */
 export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: number): boolean {
   const now = cluster.findTopic(before.name) ?? before

@@ -16,8 +16,8 @@ import type { TopicInfo } from './topic-info.ts'
 export const UNKNOWN_TOPIC_WAIT_MS = 3_000
 
 /**
- * How long an unused topic stays cached, in ms. It equals Kafka's `metadata.max.idle.ms`, and exceeds the duration of
- * an admin request.
+ * How long an unused topic stays cached, in ms. It equals the default of Kafka's `metadata.max.idle.ms`. An admin
+ * request takes less time, so its topics are not evicted while it runs.
  */
 const IDLE_MS = 300_000
 

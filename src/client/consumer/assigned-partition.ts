@@ -24,10 +24,10 @@ export const NOT_IN_FLIGHT = -1
 
 /**
  * The position at which reading started, or to which a seek or an offset reset last moved it. Each move creates a new
- * object.
+ * object, so comparing the objects detects even a seek to the same offset.
  */
 export interface Origin {
-  /** The offset of that position. No record below it has been delivered since. */
+  /** The offset at which reading started or continued. No record below it has been delivered since then. */
   readonly offset: number
   /** Whether the position was moved by an automatic offset reset instead of a seek. */
   readonly isReset: boolean
@@ -74,14 +74,15 @@ export class AssignedPartition {
   /** The `generation` for which a fetch is in flight, or `NOT_IN_FLIGHT`. */
   inFlightGeneration = NOT_IN_FLIGHT
   /**
-   * Whether the application is waiting for this partition after a seek or a resume. Its next fetch must then not wait
-   * behind a long poll.
+   * Whether the partition's next fetch must not wait behind another partition's long poll. It is set when the
+   * application is likely to wait for records: after an assignment, a seek or a resume, and when a worker of a group's
+   * `run` has processed all records that it was given.
    */
   needsPromptFetch = true
   isPaused = false
   /**
-   * @internal Whether a worker of `run` is processing the partition's records. A seek does not clear it, because the
-   * handler may still be running.
+   * @internal Whether a worker of `GroupConsumer.run` is passing the partition's records to the application's handler.
+   * A seek does not clear this flag, because the handler may still be running.
    */
   isHeldByWorker = false
   /**
@@ -91,15 +92,15 @@ export class AssignedPartition {
   /** @internal Lets other partitions go first after one of this partition's records has failed. */
   readonly deferral = new Deferral()
   /**
-   * @internal Records that were decoded but not delivered in the partition's last turn. They are delivered before
-   * `chunks`.
+   * @internal Records that are already decoded, but were not delivered because the loop moved on to another partition,
+   * was paused or ended. They are delivered before the records in `chunks`.
    */
   leftover: DecodedRecords<unknown, unknown> | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /**
-   * The ID of the topic that the position refers to. Unless the assignment has specified the ID, it is null until the
-   * leader's first fetch response, and any topic with this name is accepted.
+   * The ID of the topic that the position refers to, which is used to detect a recreated topic. A group's assignment
+   * specifies the ID. Otherwise it is null at first and after a seek, and is set when the next fetch response arrives.
    */
   topicId: string | null
   /**
@@ -165,8 +166,8 @@ export class AssignedPartition {
   }
 
   /**
-   * @internal Whether the partition has work for the application: a running handler, buffered records, or a backlog at
-   * the broker.
+   * @internal Whether the partition has work for the application: a running handler, buffered records, or records at
+   * the broker that are not fetched yet.
    */
   get isBusy(): boolean {
     if (this.isHeldByWorker) return true
@@ -174,8 +175,8 @@ export class AssignedPartition {
   }
 
   /**
-   * @internal The bytes that the partition keeps in memory: `bufferedBytes`, plus a fully decoded chunk that only
-   * `leftover` still references.
+   * @internal The bytes that the partition keeps in memory. A chunk leaves `chunks` and `bufferedBytes` once it is
+   * fully decoded. But its undelivered records in `leftover` are views of its memory, so its size is added here.
    */
   get heldBytes(): number {
     const chunk = this.leftover?.chunk

@@ -1,7 +1,8 @@
 /**
  * Supports deserializers that return promises. A record is delivered only after its promises have resolved, so a
- * rejection is handled like an exception of the deserializer. The record's key or value is then the resolved promise
- * itself. Only a promise from `json(schema)` is replaced by its value.
+ * rejection is handled like an exception of the deserializer. The promise is not unwrapped: the record's key or value
+ * is the promise itself, already resolved. The exception is a promise from the client's own `json(schema)`
+ * deserializer, which is replaced by its value.
  */
 import { isPromise } from '../../base/object-contents.ts'
 import { deferred, isDeferred } from '../async-serde.ts'
@@ -27,8 +28,8 @@ export function isAsync(result: unknown): result is Promise<unknown> {
 }
 
 /**
- * Suppresses the rejection of an asynchronous key after the record's value has failed to deserialize. Only the value's
- * error is reported.
+ * Prevents an unhandled rejection from a key deserializer's promise. Call it when the same record's value deserializer
+ * has thrown: only the value's error is reported, and nothing awaits the key.
  */
 export function discard(key: unknown): void {
   if (isAsync(key)) key.catch(() => undefined)
@@ -77,8 +78,8 @@ export async function whenDeserialized<K, V>(
 }
 
 /**
- * Applies `wrap` to a deserializer's result. If the result is a promise, so is the return value, and the consumer still
- * waits for it.
+ * Applies `wrap` to a deserializer's result. If the result is a promise, `wrap` runs after it has resolved. The return
+ * value is then a promise too, which the consumer awaits and replaces by the result of `wrap`.
  */
 export function wrapAsync<R, T extends object>(result: R, wrap: (result: R) => T): T {
   if (isDeferred(result)) return deferred(result.then((value) => wrap(value as R)))

@@ -40,7 +40,10 @@ export interface LoopSource<K, V> {
   ): Promise<T | null>
   /** Whether the remaining records of `current` may be delivered now. False after a seek, a pause or a close. */
   isServable(current: DecodedRecords<K, V>): boolean
-  /** Whether the loop has run for so long that it must call `next`, which yields to the event loop. */
+  /**
+   * Whether records have been delivered for so long that timers and I/O must get to run. The iterator must then call
+   * `next`, which yields to the event loop.
+   */
   mustYield(): boolean
   /** Returns the undelivered records of `current` to their partition, which delivers them later. */
   keep(current: DecodedRecords<K, V>): void
@@ -48,7 +51,8 @@ export interface LoopSource<K, V> {
 
 /**
  * A first-in, first-out lock that serializes overlapping calls of an iterator's `next`, as an async generator does.
- * Calls can overlap after a timeout in `Promise.race`, for example. Without contention the lock creates no promise.
+ * Calls overlap, for example, if the application races `next` against a timeout, and calls it again after the timeout
+ * has won. Without contention the lock creates no promise.
  */
 export class FifoLock {
   isLocked = false

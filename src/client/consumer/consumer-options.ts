@@ -91,8 +91,8 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   /** Bytes fetched ahead of the application. It may be exceeded by one batch per partition. Default 33,554,432. */
   readonly prefetchBytesMax?: number | undefined
   /**
-   * Bytes per partition and fetch; a larger batch is still returned. Up to twice this is buffered. Default 2,097,152: with
-   * one partition, half of that costs a third more CPU per byte.
+   * Bytes per partition and fetch; a larger batch is still returned. Up to twice this is buffered. Default 2,097,152 (2
+   * MiB). When reading one partition, 1 MiB costs a third more CPU per byte.
    */
   readonly partitionBytesMax?: number | undefined
   /**
@@ -114,7 +114,10 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly key?: { readonly deserialize: Deserializer<K> } | undefined
   /** The value deserializer, such as `text` or `json()`. Default `bytes`. */
   readonly value?: { readonly deserialize: Deserializer<V> } | undefined
-  /** What to do when a deserializer throws or rejects. Default 'throw', or the `deadLetterTopic` of a group's `run`. */
+  /**
+   * What to do when a deserializer throws or rejects. Default 'throw'; in a group's `run` with a `deadLetterTopic`, the
+   * record is copied to that topic.
+   */
   readonly onDeserializeError?: DeserializePolicy | undefined
 }
 

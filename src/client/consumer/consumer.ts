@@ -7,7 +7,8 @@
  * Invariants:
  * - Only one loop runs at a time. Two loops would share the positions, and each would see half of the log.
  * - A position advances when a record or batch is delivered to the loop. Undelivered records remain for the next loop.
- * - Partitions take turns. A turn lasts at most `TURN_MS`, or one record or batch.
+ * - Partitions take turns at delivering records. A partition's turn ends after `TURN_MS`, but includes at least one
+ *   record or batch.
  * - A partition's records are delivered in ascending offset order, and none is below the requested position.
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
@@ -62,15 +63,16 @@ export interface ReadOptions {
 const YIELD_AFTER_BYTES = 2 * 1024 * 1024
 
 /**
- * The bytes that a skipped, undeserializable record counts towards `YIELD_AFTER_BYTES`. Its exceptions are slow, and a
- * topic full of such records must not delay heartbeats.
+ * Each record that is skipped because it failed to deserialize counts as this many bytes towards `YIELD_AFTER_BYTES`.
+ * The loop thus yields after at most 128 such records. Throwing an exception is slow, and a long run of these records
+ * must not delay the group's heartbeats.
  */
 const BAD_RECORD_BYTES = 16 * 1024
 
 /**
- * How long a consumer without a group keeps its connections open while no loop runs, in ms: `UNREAD_MS` before the
- * first loop, and `BETWEEN_LOOPS_MS` after a loop was left. When an `untilEnd` loop reaches its end, the connections
- * close at once. The next loop reconnects.
+ * How long a consumer without a group keeps its connections open while the application is not iterating over it, in ms.
+ * `UNREAD_MS` applies before the first loop, and `BETWEEN_LOOPS_MS` after the application has left a loop. When an
+ * `untilEnd` loop reaches its end, the connections close at once. The next loop reconnects.
  */
 const UNREAD_MS = 10_000
 const BETWEEN_LOOPS_MS = 1_000
@@ -88,8 +90,8 @@ let nextConsumerId = 0
 interface Member {
   readonly group: string
   /**
-   * The time budget after which the loop yields to the event loop. The member's handlers share it, and it is checked
-   * before every record or batch.
+   * Measures how long the member has run without yielding to the event loop, including the time in the application's
+   * handlers. The consumer checks it before every record or batch, and yields when the time is used up.
    */
   readonly slice: TimeSlice
   /** Called when the offsets `[from, to)` were skipped because a record failed to deserialize. */
@@ -102,8 +104,8 @@ interface Member {
  */
 export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next'> {
   /**
-   * Ends a worker's turn with a partition, and clears `isHeldByWorker`. Unprocessed records are kept for the
-   * partition's next turn.
+   * Called when a worker stops processing the partition of `current`. It clears `isHeldByWorker`, so that the partition
+   * is delivered and fetched again. The unprocessed records of `current` are delivered first.
    */
   endTurn(current: DecodedRecords<K, V>): void
   /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
@@ -129,8 +131,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** @internal Overrides the `onDeserializeError` policy until the current loop ends. */
   loopPolicy: DeserializePolicy | null = null
   /**
-   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown. It is reset
-   * when the loop ends.
+   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown.
+   * `GroupConsumer.run` sets it if it has retry options, and the group also reads it to see whether such a `run` is
+   * active. It is reset when the loop ends.
    */
   retriesCopies = false
   readonly #cluster: Cluster
@@ -143,7 +146,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #member: Member | null
   readonly #badRecords: BadRecords
   readonly #deadLetters: DeadLetterWriter
-  /** Wakes the loop when a deferred partition is due again (see deferral.ts). */
+  /**
+   * Wakes the loop when a partition's deferral ends: the time for which other partitions go first after one of its
+   * records has failed (see deferral.ts).
+   */
   readonly #alarm: Alarm
   readonly #slice: TimeSlice
   readonly #batchLimit: BatchLimit
@@ -183,7 +189,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
-    // A group member reads the clock for every record. Sampling it could delay a heartbeat by 15 slow records.
+    // A consumer without a group saves time by reading the clock only for some records. A group member reads it for
+    // every record, because up to 15 slow records between two readings could delay a heartbeat.
     mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
@@ -382,8 +389,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * @internal Lets other partitions go first in the next loop, because the record at `offset` has ended this one. Call
-   * it after the seek back to that record, since a seek cancels the deferral.
+   * @internal Lets other partitions go first in the next loop, because the failure of the record at `offset` has ended
+   * the current loop. Seek back to that record before this call, because a seek cancels the effect.
    */
   defer({ topic, partition }: TopicPartition, offset: number): void {
     this.#get(topic, partition).deferral.begin(offset)
@@ -493,12 +500,17 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     return true
   }
 
-  /** Decodes the next records of one partition. The result has the same meaning as that of `#find`. */
+  /**
+   * Decodes the next records of one partition, or returns null if it has none. If it returns a promise, the caller must
+   * await it and call again.
+   */
   #read(partition: AssignedPartition): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
-      // The leftover's chunk no longer counts against the buffer limit, so more can be fetched.
+      // These records were decoded earlier, but not delivered. If their chunk is fully decoded, only
+      // `partition.leftover` made it count towards `prefetchBytesMax` (see `heldBytes`). Clearing that field has freed
+      // buffer space, so fetch more.
       if (leftover.chunk.isRead) this.#fetcher.schedule()
       return leftover as DecodedRecords<K, V>
     }
@@ -554,8 +566,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #backOff(partition: AssignedPartition, delayMs: number): void {
     partition.cancelBackoff = this.#cluster.ports.clock.after(delayMs, () => {
       partition.endBackoff()
-      // Let the retry's fetch wait for a running long poll. Interrupting the poll would cost a new connection for each
-      // attempt.
+      // The seek back to the failed record has set `needsPromptFetch`. Clear it, so that the fetch waits for a running
+      // long poll. Interrupting the poll closes its connection, so each retry would cost a new connection.
       partition.needsPromptFetch = false
       this.#progressed()
     })
@@ -568,7 +580,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #dropIfDeleted(topic: string, error: unknown): boolean {
     if (this.#topics.dropIfDeleted(topic, error))
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
-    // Also return true if the topic was dropped earlier, while a lookup was in progress.
+    // Return whether the consumer continues without the topic. That includes a topic that an earlier call dropped while
+    // the caller's lookup was in progress.
     return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
   }
 

@@ -1,7 +1,7 @@
 /**
- * Defers a partition after one of its records has ended the application's loop, so that other partitions go first in
- * the next loop. Otherwise a record that always fails would end each new loop at once, and the other partitions would
- * hardly advance.
+ * Defers a partition after one of its records has failed, and the error has ended the application's loop over the
+ * consumer. In the next loop, the other partitions go first. Otherwise a record that always fails would end each new
+ * loop at once, and the other partitions would hardly advance.
  *
  * Invariant: a partition is deferred only while another partition has work, and for at most `DEFERRAL_MS_MAX`.
  */
@@ -15,8 +15,8 @@ export class Deferral {
   #offset: number | null = null
   #durationMs = 0
   /**
-   * When the deferral ends, on the monotonic clock. It is null until the next loop first checks the partition, because
-   * the time between two loops does not help other partitions.
+   * When the deferral ends, on the monotonic clock. The countdown starts only when the next loop first checks the
+   * partition; until then this is null. Between two loops, the other partitions are not read and would gain nothing.
    */
   #endMs: number | null = null
 

@@ -34,7 +34,8 @@ export interface FetchParameters {
    */
   readonly sendsRack: boolean
   /**
-   * For a pipelined fetch of a single partition, the guessed offset to use instead of its fetch offset; otherwise null.
+   * The offset to request instead of the partition's `fetchOffset`, or null. It is set for a fetch of one partition
+   * that is sent before the previous response has arrived, so that its offset must be guessed (see offset-guess.ts).
    */
   readonly guessedOffset: number | null
 }

@@ -32,8 +32,9 @@ import type { TopicInfo } from '../cluster/topic-info.ts'
  */
 const UNKNOWN_PARTITION_WAIT_MS = 10_000
 /**
- * The largest batch for which the fetch size is raised after a response held only part of it, in bytes. By default,
- * brokers accept batches of 1 MiB.
+ * The largest batch size that the consumer accepts from a response that holds only the start of a batch, in bytes. Up
+ * to this size, the partition is fetched again with a limit that fits the batch. A larger size counts as corruption,
+ * since brokers accept only 1 MiB by default.
  */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
@@ -86,9 +87,11 @@ export class FetchResponses {
         const sent = partition && requested.get(partition)
         if (partition === undefined || sent?.generation !== partition.generation) continue
         if (fetch.guessedOffset !== null) {
-          // Discard the response to a guessed offset if it has an error or an oversized batch. The guess may have
-          // caused the error; if not, the ordinary fetch that follows gets the error too. The memory limit allows for
-          // only one oversized batch, and the preceding fetch may already have returned one.
+          // This fetch was pipelined from a guessed offset. Use its records only if they continue the log without a
+          // gap. Also discard the response in two cases:
+          // - It has an error, which the guess may have caused. A real error recurs in the ordinary fetch that follows.
+          // - It exceeds `partitionBytesMax`. The memory limit allows only one such batch for each partition, and the
+          //   preceding fetch may already have returned one.
           const isUsable = one.errorCode === 0 && partition.error === null && !this.#isOversized(one)
           if (!partition.guess.continues(isUsable ? one.records : null, partition)) continue
         }
@@ -128,7 +131,7 @@ export class FetchResponses {
   /**
    * Handles the response to a fetch that included the rack ID. Returns true if the response must be discarded and the
    * partition fetched again, either from the preferred replica or from the leader without a rack ID. A lagging replica
-   * can wrongly report truncation or an out-of-range offset, so only the leader is trusted with those.
+   * can wrongly report truncation or an out-of-range offset, so the leader must confirm either report.
    */
   #handleRedirect(
     { partition, isAtReplica }: RequestedPartition,
@@ -146,7 +149,8 @@ export class FetchResponses {
       const isValid = !isAtReplica && sourceOf(this.#cluster, partition, nowMs) !== preferredReadReplica
       if (isValid && this.#cluster.nodes.has(preferredReadReplica))
         source.setPreferredReplica(preferredReadReplica, nowMs, this.#cluster.config.metadataMaxAgeMs)
-      // The redirect is circular, or names a broker that is not in the metadata.
+      // Ignore a redirect that comes from a replica, names the leader itself, or names a broker that is not in the
+      // metadata.
       else source.stayWithLeader(nowMs)
       return true
     }

@@ -39,13 +39,16 @@ import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
 /**
- * The maximum number of records that one `read` decodes. It is large enough to amortize the cost of the call, and small
- * enough that the records are freed before the garbage collector copies them. With Node 20, 10,000 cost a fifth more
- * CPU.
+ * The maximum number of records that one `read` decodes. It is large enough to amortize the cost of the call. It is
+ * small enough that the records are usually garbage before the next collection, which would have to copy live ones.
+ * With Node 20, a limit of 10,000 costs a fifth more CPU than this one.
  */
 const RECORDS_PER_PART = 2_000
 
-/** The batch bytes after which one `read` stops decoding. It bounds the work when records are large or compressed. */
+/**
+ * One `read` opens no further batch after it has decoded batches of this many bytes, as fetched. It bounds the work
+ * when records are large or compressed.
+ */
 const BYTES_PER_PART = 1024 * 1024
 
 export interface AbortedTransaction {

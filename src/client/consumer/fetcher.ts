@@ -36,8 +36,9 @@ import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
 
 /**
- * The maximum wait of a fetch that omits partitions because their buffers are full, in ms. A long poll for the idle
- * partitions would delay the next fetch of the busy ones after the application has drained them.
+ * The `maxWaitMs` of a fetch while another partition at the same broker is left out because its buffer is full. The
+ * application may drain that buffer at any moment. A long poll could then still occupy the lane that the drained
+ * partition needs for its next fetch.
  */
 const FULL_BUFFER_WAIT_MS = 10
 
@@ -48,27 +49,28 @@ const FULL_BUFFER_WAIT_MS = 10
 const LANE_COUNT = 2
 
 /**
- * A partition is fetched while it has fewer unread bytes than this many full fetches. With only one, the broker would
- * be idle while the application reads, and the application would be idle while the broker works.
+ * A partition is fetched while its buffered bytes are below this multiple of `partitionBytesMax`. With a multiple of 1,
+ * the broker would be idle while the application reads, and the application would be idle while the broker works.
  */
 const PARTITION_FETCHES_AHEAD = 2
 
 /**
  * The size limit of one fetch over all partitions, in bytes; the broker may exceed it by one batch. Larger responses do
- * not fit into the CPU caches. Reading 100-byte records from six partitions costs 0.20 CPU seconds per million with 4
- * MiB, and 0.25 with 12 MiB.
+ * not fit into the CPU caches. With 100-byte records from six partitions, a million records cost 0.20 CPU seconds at a
+ * limit of 4 MiB, and 0.25 at 12 MiB.
  */
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * How long a full prefetch buffer may block the partitions that have no buffered records, in ms. After that, each of
- * them fetches one batch beyond the limit (the overdraft). A slow application with a backlog in other partitions thus
- * still sees their records.
+ * How long partitions without buffered records wait while other partitions fill `prefetchBytesMax`, in ms. After that,
+ * each waiting partition may fetch one batch beyond the limit; these extra bytes are called the overdraft. A slow
+ * application thus gets the records of a quiet partition while it works through the backlog of others.
  */
 const FULL_MS_MAX = 250
 /**
- * A partition with more unfetched records than this counts as having a backlog. Such a partition may use only half of
- * the overdraft, the bytes that may be fetched beyond a full buffer.
+ * A partition with more unfetched records than this counts as having a backlog. While the prefetch buffer is full, such
+ * a partition may use only the first half of the extra bytes that `#mayOverdraw` allows. The second half stays free for
+ * partitions that are nearly caught up.
  */
 const BACKLOG_RECORDS = 100
 
@@ -247,8 +249,9 @@ export class Fetcher {
       else plan.partitions.push(partition)
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
-    // Check the age of the metadata. A leader that is cut off from the controller gives no sign of that in response to
-    // a fetch that does not wait, or that finds records in another partition.
+    // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A leader that has lost its session with the
+    // controller may have been replaced, and yet respond without an error. It does so if the fetch has no wait time, or
+    // finds records in any of its partitions.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
@@ -293,7 +296,7 @@ export class Fetcher {
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
     const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
     if (isStopped || error !== null || failureCount > 0 || link.ready?.throttleMs() !== 0) return null
-    // Count the fetch in flight as unread data.
+    // Send no guess if the partition's buffer will be full once the fetch in flight has returned.
     if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
       return null
     const offset = partition.guess.findNext(
@@ -323,7 +326,9 @@ export class Fetcher {
   }
 
   /**
-   * Whether a partition may fetch one batch although the prefetch buffer is full. It must have no buffered data.
+   * Whether a partition may fetch one batch although the prefetch buffer is full. It must have no buffered data, and
+   * the bytes beyond `prefetchBytesMax` must be below a limit. That limit is `prefetchBytesMax` again, but at least
+   * twice `partitionBytesMax`. It is halved for a partition with a backlog (`BACKLOG_RECORDS`).
    *
    * @param overdraftBytes - The bytes already held beyond `prefetchBytesMax`.
    */
@@ -357,9 +362,11 @@ export class Fetcher {
   }
 
   /**
-   * Pauses pipelining after a throttled response, because a throttled consumer gains nothing from it. After a long
-   * throttle, it also abandons a pipelined fetch that was already sent. The broker would hold that fetch and respond to
-   * no ping meanwhile, and so would seem to hang. The quota still applies on the next connection.
+   * Pauses pipelining after a throttled response, because a throttled consumer gains nothing from it.
+   *
+   * If the throttle time is long, this also abandons a guess that was already sent, and closes its connection. The
+   * broker reads nothing from a throttled connection, not even a ping, so the client would take it for unresponsive.
+   * Reconnecting does not evade the quota, which applies to the new connection too.
    */
   #stopGuessing(link: BrokerLink, fetch: InFlightFetch, throttleMs: number): void {
     for (const { partition } of fetch.requested) partition.guess.pause()
@@ -392,8 +399,8 @@ export class Fetcher {
   }
 
   /**
-   * Sends a fetch, and records it as in flight. On an open connection it is sent synchronously, so that the broker
-   * works while the application does.
+   * Sends a fetch, and records it as in flight. On an open connection the request is written before this method
+   * returns, so that the broker can serve it while the application processes records.
    */
   #fetch(
     link: BrokerLink,
@@ -508,8 +515,8 @@ export class Fetcher {
       sendsRack,
       guessedOffset,
     })
-    // The response to a pipelined fetch follows that of the preceding fetch, which the broker may hold for the full
-    // `maxWaitMs`.
+    // A guess does not wait for records itself. But its response comes after that of the preceding fetch, which the
+    // broker may hold for the configured `maxWaitMs`, so allow that much time.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs
     const timeoutMs = this.#cluster.config.requestTimeoutMs + expectedMs
     return ready.request('Fetch', body, { versionMax, timeoutMs, expectedMs })

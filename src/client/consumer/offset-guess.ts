@@ -1,7 +1,7 @@
 /**
  * Guesses the offset of a partition's next fetch, so that it can be sent before the response to the current fetch has
  * arrived. A guess is needed because a fetch is limited in bytes, so only its response shows where the next fetch
- * begins. This class does no I/O. Data plane.
+ * begins. This class does no I/O. It runs for every fetch.
  *
  * Invariant: a wrong guess wastes bytes, but never loses records. A response is used only if it continues the fetched
  * data without a gap.
@@ -15,8 +15,9 @@ import {
 } from '../../records/batch-header.ts'
 
 /**
- * The fraction of a response by which a guess deliberately aims too low. A few repeated batches are simply skipped,
- * whereas a gap wastes the whole response.
+ * How far a guess deliberately aims too low, as a fraction of the offsets in the last response. After a response with
+ * 3,200 offsets, it aims 100 offsets low. A low guess only repeats a few batches, which are skipped. A high guess
+ * leaves a gap, so its whole response must be discarded.
  */
 const SHORTFALL = 1 / 32
 /**
@@ -25,8 +26,9 @@ const SHORTFALL = 1 / 32
  */
 const REPEATED_SHARE_MAX = 1 / 8
 /**
- * The number of responses for which guessing pauses after a wrong guess. A wrong guess wastes at most two responses, so
- * irregular data costs about 6 %.
+ * After a wrong guess, guessing pauses for this many responses. A wrong guess wastes at most two responses: its own,
+ * and that of the next guess, which may already have been sent. So even if every guess is wrong, the consumer fetches
+ * only about 6 % more bytes (2 responses in 32).
  */
 const PAUSE_RESPONSES = 32
 
@@ -58,10 +60,12 @@ export class OffsetGuess {
   }
 
   /**
-   * Guesses the offset of the fetch that follows the fetch from `startOffset`. It aims at the middle of a batch,
-   * because a broker returns the whole batch that contains the offset.
+   * Guesses the offset of the fetch that follows the fetch from `startOffset`. It assumes that the response from
+   * `startOffset` covers as many offsets as the last one, less `SHORTFALL`. It then adds half a batch: a broker returns
+   * the whole batch that contains the offset, so the middle of a batch tolerates an error in either direction.
    *
-   * @returns Null while guessing is paused, or unless at least two full responses remain before `endOffset`.
+   * @returns Null while guessing is paused, or if fewer than two responses' worth of offsets remain before `endOffset`,
+   *   the partition's high watermark.
    */
   findNext(startOffset: number, endOffset: number): number | null {
     if (this.#span <= 0 || this.#pauseCount > 0 || startOffset + 2 * this.#span > endOffset) return null
@@ -72,9 +76,10 @@ export class OffsetGuess {
    * Whether the response to a guess continues the log at `fetchOffset` without a gap. Guessing pauses if it does not,
    * or if it repeats too many records.
    *
-   * A guessed fetch cannot use the broker's truncation check. Instead, its first batch and every repeated batch must
-   * have the leader epoch of the last fetched batch. That suffices, because two logs that share a batch of one epoch
-   * are identical up to that batch.
+   * The method also checks for log truncation. The broker cannot do that for a guessed fetch, because the request has
+   * no `lastFetchedEpoch`. So the response's first batch, and every batch that was already fetched, must have the
+   * leader epoch of the last fetched batch. That suffices, because two logs with the same epoch at the same offset are
+   * identical up to that offset.
    */
   continues(
     records: Uint8Array | null,

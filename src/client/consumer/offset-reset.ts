@@ -15,10 +15,10 @@ import type { ConsumerConfig } from './consumer-options.ts'
 type OnOutOfRange = ConsumerConfig<never, never>['onOutOfRange']
 
 /**
- * How long a fetch offset beyond the leader's high watermark is retried before it counts as out of range, in ms. A
- * leader that is cut off from the cluster does not know about its successor, or about the records that the successor
- * has committed. A new client may have received its metadata only from that old leader. The other brokers report the
- * new leader as soon as it is elected.
+ * How long a fetch offset beyond the leader's high watermark is retried before it counts as out of range, in ms. The
+ * offset may be valid: a leader that is cut off from the cluster knows nothing of its successor, or of the records that
+ * the successor has committed. A new client may have received its metadata only from that old leader. The wait lets the
+ * client learn of the new leader from the other brokers.
  */
 const BEYOND_END_WAIT_MS = 10_000
 

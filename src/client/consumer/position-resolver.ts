@@ -150,13 +150,15 @@ export class PositionResolver {
       const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
       if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp, signal))) {
         if (!isCached) return
-        // The partition list came from the cache, so refresh it and repeat. This follows the first offset lookup, so
-        // that the offsets for `from: 'end'` are fixed as early as possible.
+        // The list of partitions came from cached metadata, which may lack new partitions. Refresh it, and repeat the
+        // lookup. The refresh comes after the first offset lookup, because `from: 'end'` misses the records that are
+        // written before its offsets are looked up.
         await tryRefresh(this.#cluster, { deadlineMs, signal })
         isCached = false
         return attempt()
       }
-      // No extra refresh is needed any more, because a failed offset lookup refreshes the metadata itself.
+      // The offset lookup has failed and is retried. It has refreshed the metadata, so the list of partitions is
+      // current.
       isCached = false
       return RETRY
     }

@@ -2,24 +2,26 @@
  * Chooses the broker from which a consumer with a rack ID reads a partition (KIP-392): the preferred read replica, the
  * leader with the rack ID in the request, or the leader without it.
  *
- *   leader, with rack ── redirect ──> replica ── lease expired, or idle ──> leader, with rack
- *     ^                                  │ one error                    (chooses a replica again)
- *     └──────────────────────────────────┤
- *                                        └ second error, or unreachable ──> leader, without rack, for a while
+ * A partition starts at the leader, with the rack ID, and the leader may redirect it to a replica. It leaves that
+ * replica in one of two ways:
+ * - It returns to the leader with the rack ID, and the leader chooses a replica again. This happens after
+ *   `metadataMaxAgeMs`, after 10 s without records, or after one error from the replica.
+ * - It is read from the leader without the rack ID for 30 s. This happens after a second error in a row, or if the
+ *   replica is unreachable.
  *
- * Only the leader reliably knows the high watermark, the log start offset, and whether the log was truncated. A
- * response to a fetch with a rack ID may come from a lagging replica. If it reports such a problem, the fetch is
- * repeated at the leader without a rack ID.
+ * A fetch with a rack ID may be served by a lagging replica, which can wrongly report an out-of-range offset or a
+ * truncated log. Either report therefore also starts those 30 s, so that the leader confirms it.
  *
  * Invariants:
- * - A partition never alternates between brokers without a pause.
+ * - A partition never alternates between the leader and a failing replica without a pause: the second error in a row
+ *   keeps it at the leader for 30 s.
  * - When its replica fails, a partition returns to the leader at once. It stays there for longer than the cluster needs
  *   to detect the failure.
  */
 
 /**
  * How long a partition is read from its leader after its read replica has failed, in ms. It exceeds a broker's session
- * timeout.
+ * timeout, so the cluster has fenced a dead replica before the leader chooses a replica again.
  */
 export const LEADER_STAY_MS = 30_000
 

@@ -3,7 +3,8 @@ import { brandErrorClass } from '../../base/error-brand.ts'
 
 /**
  * Throw this error from a handler if a retry is futile. The record then goes to the dead-letter topic. Without a
- * dead-letter topic, a queue drops the record, and a consumer group does not advance past it.
+ * dead-letter topic, a queue drops the record, and a consumer group does not advance past it. The group's `run` then
+ * rejects, or keeps retrying the record if it has retry options but no finite `deliveryLimit`.
  */
 export class RejectError extends Error {
   static {

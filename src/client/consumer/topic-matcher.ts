@@ -2,7 +2,8 @@
  * Tracks the topics of a consumer without a group. If the consumer has regular expressions, it lists the cluster's
  * topics periodically.
  *
- * A listing only adds topics. A lagging broker may omit a topic, and that must not cost the consumer its positions.
+ * A listing only adds topics, and never removes one. A lagging broker may omit a topic that exists, and removing that
+ * topic would discard the consumer's positions in it.
  */
 import { pause } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'

@@ -52,8 +52,9 @@ export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
 }
 
 /**
- * Forwards a Produce to a partition's leader, with the HTTP client's principal. The call needs no finalized
- * feature level: a broker that is too old to apply the principal does not support this version of Forward.
+ * Forwards a Produce to a partition's leader, with the HTTP client's principal. Unlike the calls above, it
+ * does not wait for all brokers to be upgraded (a finalized feature level). A broker that is too old to apply
+ * the principal lacks this version of Forward, so it never writes the records as another user.
  */
 export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',

@@ -1,6 +1,8 @@
 /**
- * The loop that brings a lagging event stream up to the live position in one partition. The loop uses the key
- * index and the record chunks in memory where it can, and otherwise reads the log.
+ * The loop that brings a lagging event stream (one client's HTTP response) up to date in one partition. The
+ * stream is up to date, or live, when it reaches the partition's feed: the shared reader that follows the end
+ * of the log. The loop uses the key index and the record chunks in memory where it can, and otherwise reads
+ * the log.
  */
 import { sleep } from '../../base/wait.ts'
 import type { Position } from './event-id.ts'
@@ -38,7 +40,8 @@ export class CatchUp {
     // The position at which this stream last waited for another stream's read. The stream waits only once at
     // each position, because the other read may not return the records that this stream needs.
     let waitedAt: Position | null = null
-    // Start in a later microtask, because the caller may be about to update the feed's position.
+    // Start in a later microtask. The caller may be the feed, which is publishing a chunk and advances its
+    // position only afterwards. Until then, the stream would wrongly seem to be live.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()
@@ -74,8 +77,8 @@ export class CatchUp {
   }
 
   /**
-   * If the stream has reached its scan limit, moves it forward and sends the client a `reset` event for the
-   * skipped offsets.
+   * Moves a stream that filters by key forward, if it has read too many bytes of records with other keys (see
+   * scan-limit.ts). It then sends the client a `reset` event for the skipped offsets.
    *
    * @returns Whether the stream was moved.
    */

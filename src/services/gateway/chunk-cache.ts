@@ -1,7 +1,7 @@
 /**
  * A short-lived cache of the record chunks that lagging streams have read from the logs. A stream that is
  * slightly behind another one takes its chunks from the cache, and so catches up with it. The two streams
- * then share their reads. Data plane.
+ * then share their reads. Hot path.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -12,8 +12,9 @@ const BYTES_MAX = 32 * 1024 * 1024
 /** The most chunks in the cache. The number is limited because a lookup is a linear search. */
 const CHUNKS_MAX = 1024
 /**
- * How long a chunk stays in the cache. It is longer than the period over which clients spread their
- * reconnections. It also limits how long a record is still served after compaction has removed it.
+ * How long a chunk stays in the cache. Clients that are disconnected together reconnect within about 2 s
+ * (`RETRY_SPREAD_MS`), so the last of them still finds the chunks that the first one read. The age also
+ * limits how long a record is still served after compaction has removed it.
  */
 const AGE_MS_MAX = 5000
 /** The estimated memory of one record's objects, in addition to `RecordEvent.size`. */
@@ -54,8 +55,8 @@ export class ChunkCache {
   /**
    * Finds a cached chunk that contains the position, or returns null.
    *
-   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
-   *   must match the chunk's.
+   * @param isVerified - True if a fetch from the position has just shown that the log was not truncated
+   *   there. If false, the position's leader epoch must match the chunk's.
    */
   find(generation: LogGeneration, position: Position, isVerified: boolean): RecordChunk | null {
     return (

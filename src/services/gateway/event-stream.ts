@@ -1,13 +1,13 @@
 /**
- * One HTTP response that sends the records of some topics to a client as server-sent events. Data plane.
+ * One HTTP response that sends the records of some topics to a client as server-sent events. Hot path.
  *
  * In each partition the stream is either live or behind. A live stream gets new records from the partition's
  * shared reader (`PartitionFeed`), and uses the reader's position. A stream that is behind has its own
  * position, which a `CatchUp` loop advances.
  *
  * Invariants:
- * - An event's ID covers exactly the records that were queued up to that event. The client can therefore
- *   resume after any event.
+ * - An event's ID holds the stream's position in every partition, just after the records that were queued up
+ *   to that event. A client that resumes from any ID therefore misses no record and gets none twice.
  * - A stream that cannot accept more data (`isFull`) gets no records. It falls behind instead, and catches up
  *   later.
  */
@@ -79,16 +79,18 @@ export class EventStream implements HttpSource {
   readonly openedAtMs: number
   isEnded = false
   /**
-   * The bytes of records with other keys that were read from the log for this stream. Streams that share a
-   * read split its bytes. The count returns to 0 when the stream is live in all partitions.
+   * The bytes of records that were read from the log for this stream, but did not match its `keys`.
+   * `ScanLimit` limits this count. Streams that share a read each count an equal part of it. The count
+   * returns to 0 when the stream is live in all partitions.
    */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
   /**
-   * A string that identifies the stream's topics and keys. Live streams with an equal string send identical
-   * bytes, so they share one `Delivery`.
+   * Equal for live streams that send identical bytes for a chunk, and so can share one `Delivery`. It lists
+   * the stream's topics and keys. For a single topic without keys it is empty, which suffices because only
+   * the streams of one topic are compared.
    */
   readonly #sharingKey: string
   /** When the client's credentials expire. Like all times in this class, it is on the monotonic clock. */
@@ -200,7 +202,7 @@ export class EventStream implements HttpSource {
    * the chunk's end. Call it only while the stream is behind in this partition.
    *
    * @param share - The fraction of the cost of reading the chunk that this stream pays, from 0 to 1.
-   * @returns The bytes of records with other keys that were charged to this stream.
+   * @returns The bytes of the records that did not match the stream's keys, multiplied by `share`.
    */
   replay(feed: PartitionFeed, chunk: RecordChunk, share: number): number {
     const { offset } = this.positionIn(feed)
@@ -248,8 +250,8 @@ export class EventStream implements HttpSource {
   /**
    * Sends a control event, such as `ready` or `reset`.
    *
-   * @param hasId - False omits the event ID, so the client keeps its previous position. If the connection
-   *   breaks right after this event, the client then gets the event again.
+   * @param hasId - False omits the event ID, so the client keeps its previous ID. If the connection breaks
+   *   right after this event, the client resumes from that older ID and gets the event again.
    */
   notify(type: NoticeType, data: object, hasId = true): void {
     if (this.isEnded) return
@@ -349,8 +351,8 @@ export class EventStream implements HttpSource {
   }
 
   #deliver(delivery: Delivery, events: readonly RecordEvent[]): void {
-    // An oversized record is sent as a `reset` event. Only the last record can be oversized, because such a
-    // record ends its chunk.
+    // A record that is too large to send is replaced by a `reset` event, and counts as one. Only the last
+    // record needs checking: such a record exceeds the size of a chunk by itself, so the chunk ends with it.
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount

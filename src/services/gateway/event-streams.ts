@@ -1,6 +1,7 @@
 /**
- * Manages all event streams of a broker. It finds the start position of a new stream, and attaches the stream
- * to the readers of its topics. It ends a stream whose client is no longer authorized.
+ * Manages all event streams of a broker. A stream is one client's HTTP response, which carries records as
+ * server-sent events. It finds the start position of a new stream, and attaches the stream to the readers of
+ * its topics. It ends a stream whose client is no longer authorized.
  */
 import { singleFamily } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
@@ -39,8 +40,9 @@ const LOCATE_MS = 3000
  */
 const FEED_IDLE_MS = 5000
 /**
- * The maximum age of a stream while this broker has no session with the controller. The broker's ACLs and
- * leaders may then be stale, so it makes its clients reconnect.
+ * While this broker has no session with the controller, it ends every stream that has been open for longer
+ * than this. The broker's ACLs and leaders may be stale, so its clients should reconnect, perhaps to another
+ * broker.
  */
 const ISOLATED_STREAM_MS = 5000
 const RECENT_BYTES_MAX = 32 * 1024 * 1024
@@ -224,8 +226,8 @@ export class EventStreams {
       if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
       // The event ID can list more partitions than this topic has, if the topic is a mirrored copy and its
-      // source gained partitions later. The client gets a `reset` event for each such partition that it had
-      // read from.
+      // source gained partitions later. If the client has read from such a missing partition, it gets a
+      // `reset` event, which tells it that its position there is lost.
       for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
         const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
         if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)
@@ -271,6 +273,8 @@ export class EventStreams {
   #tick(): void {
     const { clock, config, isHeard } = this.#broker.services
     const nowMs = clock.monotonicMs()
+    // The broker is isolated if it is part of a multi-node cluster (not `isAlone`), and the controller has
+    // not confirmed its session recently (not `isHeard`).
     const isIsolated = !this.#broker.calls.isAlone && !isHeard()
     this.#ports.outbox.abortBlocked(config.sendStallMs)
     for (const stream of this.#streams) {

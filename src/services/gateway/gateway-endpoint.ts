@@ -1,9 +1,10 @@
 /**
  * The gateway's HTTP routes, and its cross-origin rules for browsers.
  *
- * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. DNS rebinding
- * can give an attacker's page the broker's own origin. So on a listener without SASL, the request's host name
- * must also be one of the broker's names. On a listener with SASL, a page needs a token.
+ * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. The origin
+ * check alone does not ensure that, because DNS rebinding can give an attacker's page the broker's own
+ * origin. So on a listener without SASL, the request's host name must also be one of the broker's names. On a
+ * listener with SASL, the page is stopped because it has no token.
  */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
@@ -27,8 +28,8 @@ const STREAM_PATH = /^(?:\/topics\/([^/]+))?\/events$/
 const PRODUCE_PATH = /^\/topics\/([^/]+)(?:\/partitions\/([^/]+))?\/?$/
 const RETRY_MS_MIN = 250
 /**
- * The range over which the clients' reconnection delays are spread. It keeps the reconnections of 10,000
- * clients within the default `max.connection.creation.rate`.
+ * The range over which the clients' reconnection delays are spread. If 10,000 clients are disconnected at
+ * once, they reconnect at 5,000 a second, which the default `max.connection.creation.rate` allows.
  */
 const RETRY_SPREAD_MS = 2000
 
@@ -150,9 +151,11 @@ function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpRespon
 /**
  * The first lines of an event stream: the reconnection delay (`retry:`), and the client's last event ID.
  *
- * The delay is a hash of the client's address and port. That is random enough, and is available while the
- * broker is still starting. The last event ID is repeated because, by the HTML standard, a first event
- * without an ID would clear it in the client.
+ * The delay should differ between clients, so it is a hash of the client's address and port. Unlike the
+ * gateway's random generator, the hash is available while the broker is still starting.
+ *
+ * The client's `Last-Event-ID` is sent back because, by the HTML standard, a first event without an ID would
+ * make the client forget its ID.
  */
 function streamPreamble({ remote = '', headers }: HttpRequest): string {
   const id = headers.get('last-event-id')

@@ -1,6 +1,9 @@
 /**
  * The gateway of a running broker. It authenticates each HTTP request, and passes it to `HttpProducer` or
  * `EventStreams`.
+ *
+ * A visitor is any client of an event stream, or a client that POSTs from a browser or with a scoped token.
+ * Visitors count against the listener's connection limits, which keep some headroom for other clients.
  */
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
@@ -128,14 +131,20 @@ export class Gateway {
     await within(this.#broker.services.clock, DRAIN_MS, Promise.all(this.#writes))
   }
 
+  /**
+   * Authenticates the client of a request.
+   *
+   * @param enforcesKeys - Whether the caller filters records by the keys that a token lists. If false, a
+   *   token that is limited to keys is rejected.
+   */
   async #logIn(
     request: HttpRequest,
     gate: HttpGate,
     authorization: string | undefined,
     enforcesKeys: boolean,
   ): Promise<Subscriber> {
-    // A browser must use a bearer token. It adds a remembered password to requests automatically, but never a
-    // token.
+    // A browser must use a bearer token. Browsers add a remembered password to requests automatically, so a
+    // malicious page could act as the user. They never add a token automatically.
     if (gate.usesSasl && isFromBrowser(request) && !isBearer(authorization))
       throw new GatewayError(40101, 'Cannot log in: a web page needs a token')
     const login = await gate.logIn(authorization, enforcesKeys)
@@ -161,7 +170,10 @@ function isBearer(authorization = ''): boolean {
   return /^bearer /i.test(authorization)
 }
 
-/** Counts the connection against the listener's limits for visitors (docs/reference/limits.md), or rejects it. */
+/**
+ * Counts the connection against the listener's limits for visitors (see the file header and
+ * docs/reference/limits.md). Throws if a limit is reached.
+ */
 function admitVisitor(request: HttpRequest, { gate, principal }: Subscriber): void {
   const limit = gate.admitVisitor(principal, request.whenSent!)
   if (limit !== null) throw unavailable(`${limit} is reached`)
@@ -181,8 +193,9 @@ function parseSelection(
   const start = query.get('from') ?? 'now'
   const time =
     start === 'now' ? LATEST : start === 'beginning' ? EARLIEST : parseTime('from', start, 'beginning, now, ')
-  // The Last-Event-ID header takes precedence, because EventSource reconnects with its original URL. Some
-  // polyfills append `lastEventId` to the URL instead, so the last such parameter is the newest.
+  // Find the ID to resume from. The Last-Event-ID header takes precedence: EventSource reconnects with its
+  // original URL, so an ID in the URL is older. Some polyfills send no header, and append another
+  // `lastEventId` to the URL instead, so the last such parameter is the newest.
   const id = headers.get('last-event-id') ?? query.getAll('lastEventId').at(-1) ?? ''
   return { topics, keys: keys.length === 0 ? null : keys, from: id === '' ? time : parseEventId(id, topics) }
 }

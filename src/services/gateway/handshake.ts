@@ -71,7 +71,8 @@ export function isValidationRequest(request: HttpRequest): boolean {
 
 /**
  * The response that accepts a CloudEvents validation request. The request needs no authentication, because
- * the response grants no access. The gateway never calls the callback URL that a sender may offer.
+ * the response grants no access: each later POST is authenticated itself. The gateway never calls the
+ * callback URL that a sender may offer.
  *
  * @throws {GatewayError} If `WebHook-Request-Origin` is not a host name.
  */

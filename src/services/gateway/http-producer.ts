@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - The body is read only after the client is authorized, and only into memory that is reserved from the
- *   user's budget.
+ *   user's share of `memory.in.flight.max.bytes`.
  * - Decompression stops at the size limit of a body, `BODY_BYTES_MAX`.
  * - A batch is retried only if the earlier attempt certainly did not write it.
  */
@@ -42,8 +42,8 @@ import type { Outcome, Reply } from './produce-outcome.ts'
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 const BODY_TIMEOUT_MS = 10_000
 /**
- * A request is charged this multiple of its body's size. The data is in memory four times: as the body, the
- * parsed records, the record batch and the Produce frame.
+ * A request reserves this multiple of its body's size from the user's share of the memory for requests. The
+ * data is in memory four times: as the body, the parsed records, the record batch and the Produce frame.
  */
 const BODY_COPIES = 4
 /**
@@ -60,8 +60,9 @@ const THROTTLE_WAIT_MS = 1000
 const THROTTLED_USERS_MAX = 10_000
 
 /**
- * The broker-side check that each of these record headers needs. The Produce request lists the checks as
- * required, so a topic that would ignore the header rejects the batch instead.
+ * Maps each record header that makes a write conditional, such as an expected offset, to the flag of the
+ * leader's check for it. The Produce request carries these flags in `requiredChecks`. If the topic does not
+ * perform a required check, the leader rejects the batch instead of ignoring the header.
  */
 const CHECK_BY_HEADER = new Map([
   [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
@@ -105,8 +106,9 @@ export class HttpProducer {
     if (authorizer.accessOf(caller, 'Produce')?.check('WRITE', 'TOPIC', name) === false)
       throw new GatewayError(40301, `Cannot produce: WRITE on topic ${name} is required`)
     const options = parseProduceOptions(request)
-    // Deduplication IDs need a feature level. A leader of an older release would also reject the batch, but
-    // with a misleading error.
+    // Reject a request with a deduplication ID until the cluster is upgraded to the feature level that
+    // supports such IDs. A leader of an older release would reject the batch too, but with a misleading
+    // error.
     const { idHeaders, idFields, handshake } = options.webhook
     const hasId = request.headers.has('idempotency-key') || idHeaders.length + idFields.length > 0
     if (hasId && !isVersionFinalized(image(), VersionLevel.JOB_TOPICS))
@@ -282,8 +284,9 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
 
 /**
  * Sets the outcome of each record of a batch from the leader's response. The leader rejects the whole batch
- * if it contains duplicates. The other records of such a batch keep their initial outcome, status 503, so
- * they are retried.
+ * if any record has the deduplication ID of an earlier record. Such a duplicate gets the offset of the
+ * earlier record. The records that are not duplicates keep their initial outcome, status 503, so `#write`
+ * sends them again.
  */
 function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response

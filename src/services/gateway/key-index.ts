@@ -1,12 +1,13 @@
 /**
  * An index of the record keys in the parts of the logs that this broker has read for event streams. A stream
  * that subscribes to certain keys uses it to skip other records without reading them. The index exists only
- * in this broker's memory. Data plane: one entry for each record with a key.
+ * in this broker's memory. Hot path: it adds one entry for each record with a key.
  *
  * Invariants:
- * - The index consists of blocks, each of which covers a range of offsets. The blocks of one log generation
- *   are sorted and do not overlap. A block has the hash of every key in its range, so a hash collision only
- *   causes a needless read.
+ * - The index consists of blocks, each of which covers a range of offsets. Blocks are grouped by
+ *   `LogGeneration`, which identifies one partition's log until a gap or truncation is detected. The blocks
+ *   of one generation are sorted and do not overlap. A block has the hash of every key in its range, so a
+ *   hash collision only causes a needless read.
  * - When the index exceeds its memory limit, the oldest blocks are dropped. Their records must then be read
  *   from the log again.
  */
@@ -84,8 +85,8 @@ export class KeyIndex {
   /**
    * Finds how far a stream can skip from `from` without missing a record that has one of its keys.
    *
-   * @param isVerified - True if a read of the log has just confirmed `from`. Otherwise its leader epoch must
-   *   match the index.
+   * @param isVerified - True if a fetch from `from` has just shown that the log was not truncated there. If
+   *   false, the leader epoch of `from` must match the index.
    * @returns The position to continue at. Null if the next record may have one of the keys, or is not
    *   indexed.
    */

@@ -3,8 +3,9 @@
  * and otherwise reads from the leader.
  *
  * Invariant: deleted or truncated records (a `Gap`) are reported only if the leader's response shows them. A
- * truncation also requires current metadata, which confirms that the broker is still the leader. A follower
- * or a replaced leader may simply lack records that the client has received from another broker.
+ * truncation is reported only after this broker has synced its metadata and fetched from the leader a second
+ * time. A follower or a replaced leader may simply lack records that the client has received from another
+ * broker, which looks like a truncation.
  */
 import { AssertionError } from '../../base/assert.ts'
 import { LATEST, listOffsets } from '../../broker/calls/leader-offsets.ts'
@@ -31,8 +32,8 @@ const READ_COMMITTED = 1
 const FETCH_BYTES = 256 * 1024
 const LOOKUP_MS = 2000
 /**
- * How long this broker's metadata may be stale although the controller has confirmed it. A controller that
- * has lost its quorum keeps confirming its old metadata until it resigns, which takes 3 s.
+ * How long this broker's metadata may be stale even after a successful sync with the controller. A controller
+ * that has lost its quorum keeps presenting its old metadata as current until it resigns, which takes 3 s.
  */
 const STALE_CONTROLLER_MS = 5000
 
@@ -148,8 +149,8 @@ export class LogSource {
 
   /**
    * The partition's last stable offset if this broker is certainly its leader, and otherwise null. This
-   * avoids the ListOffsets handler, which leaves 4 kB of garbage in V8's old generation. That is as much
-   * memory as a whole stream needs.
+   * shortcut saves memory when many streams open at once. Each call of the ListOffsets handler leaves 4 kB of
+   * garbage in V8's old generation, which is as much memory as an open stream needs.
    */
   #findLocalEnd(topic: string, index: number): Position | null {
     const { services } = this.#broker
@@ -161,7 +162,8 @@ export class LogSource {
 
   /**
    * Whether the position may come from a newer leader that this broker's metadata does not show yet. That is
-   * assumed for up to `STALE_CONTROLLER_MS` if the position's leader epoch is above the partition's.
+   * possible if the position's leader epoch is higher than the partition's epoch in the metadata. The result
+   * is true only for the first `STALE_CONTROLLER_MS`, after which the metadata should have caught up.
    */
   #mayBeFromNewerLeader({ topicId, partition }: TopicIdPartition, from: Position): boolean {
     const { clock, image } = this.#broker.services
@@ -223,8 +225,10 @@ export class LogSource {
     // Copy the records, so that they do not keep the response's larger buffer in memory.
     if (endOffset < 0)
       return { bytes: new Uint8Array(found.records ?? []), aborted: found.abortedTransactions ?? [] }
-    // An inexact position may name a leader epoch in which nothing was written, and later leaders do not know
-    // such an epoch. That is no truncation, so fetch again with the epoch that the response names.
+    // The leader reports a diverging epoch. That is no truncation if the log still reaches the position, and
+    // the position's epoch was not read from a record (`isExact` is false). Such an epoch may be one in which
+    // nothing was written, and later leaders do not know it. Fetch again with the epoch that the response
+    // names.
     if (!from.isExact && endOffset >= from.offset)
       return this.#fetch(topicPartition, { ...from, epoch }, maxWaitMs, isLocal)
     return gap('log-truncated', Math.min(endOffset, from.offset), epoch)

@@ -1,6 +1,6 @@
 /**
  * Writes the queued events of all streams to their sockets. Everything that one stream has queued goes out in
- * one write. Writing takes at most a few milliseconds in each turn of the event loop. Data plane.
+ * one write. Writing takes at most a few milliseconds in each turn of the event loop. Hot path.
  *
  * Invariant: the outbox never waits for a socket, so a slow client does not delay other clients.
  */
@@ -10,8 +10,8 @@ import { nextTurn } from './waits.ts'
 
 const TURN_MS = 4
 /**
- * The number of socket writes between two readings of the clock. Reading the clock for every write would add
- * a hundredth to its cost.
+ * The number of socket writes between two readings of the clock. Reading the clock for every write would make
+ * each write 1 % more expensive.
  */
 const WRITES_PER_CHECK = 16
 /**
@@ -20,8 +20,10 @@ const WRITES_PER_CHECK = 16
  */
 const BLOCKED_BYTES_MAX = 256 * 1024 * 1024
 /**
- * When `BLOCKED_BYTES_MAX` is exceeded, the streams that have been blocked for at least this long are aborted
- * first. Without a minimum age, clients could evict each other before any of them has read a large record.
+ * When `BLOCKED_BYTES_MAX` is exceeded, the streams that have been blocked for at least this long are
+ * aborted. If that is not enough, the stream that has just become blocked is aborted too. Other recently
+ * blocked streams are spared. Otherwise each newly blocked stream could evict an older one before any client
+ * has finished reading a large record.
  */
 const EVICTION_AGE_MS = 2000
 
@@ -34,8 +36,9 @@ interface BlockedStream {
 }
 
 /**
- * Bytes that a blocked socket has not sent. It is either a buffer that several sockets share, which counts
- * once, or just the size of one socket's own copy.
+ * Bytes that a blocked socket has not sent yet. If several sockets share one buffer, this object is that
+ * buffer, so that its bytes count only once. If a socket has its own copy, this object holds only the copy's
+ * length.
  */
 interface UnsentBuffer {
   readonly length: number

@@ -1,14 +1,15 @@
 /**
  * A feed: the single reader that follows the end of one partition for all event streams on this broker. It
  * also keeps recent records in memory, so that a lagging stream can often catch up without reading the log.
- * Data plane.
+ * Hot path.
  *
  * Invariants:
- * - `position` advances in the same turn of the event loop in which the listener gets a chunk of records. It
- *   is therefore also the position of every live stream.
+ * - The feed passes a chunk of records to the streams and advances `position` in one synchronous step. A live
+ *   stream (one that has caught up) therefore needs no position of its own, and uses the feed's.
  * - The recent chunks are contiguous, and end at `position`.
- * - Only chunks below `position` are indexed or cached. The feed's next fetch detects any truncation of those
- *   offsets. The feed then starts a new log generation, which invalidates the indexed and cached chunks.
+ * - Only chunks below `position` go into the key index and the chunk cache. If the log is truncated below
+ *   `position`, the feed's next fetch detects that. The feed then replaces its `LogGeneration`, the token
+ *   under which its chunks are indexed and cached, so the stale chunks are no longer found.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
@@ -25,8 +26,8 @@ import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 import { Signal } from './waits.ts'
 
 /**
- * The maximum wait of the feed's fetch. It is also the longest time that the feed keeps reading from a local
- * replica that has left the ISR.
+ * The maximum wait of the feed's fetch. Each fetch chooses between the local replica and the leader, so the
+ * feed stops reading from a local replica at most this long after it has left the ISR.
  */
 export const POLL_MS = 2000
 const RECENT_CHUNKS_MAX = 1024
@@ -73,8 +74,8 @@ export class PartitionFeed {
   /**
    * Finds the records that follow a position, without reading the log.
    *
-   * @param isVerified - True if a read of the log has just confirmed the position. Otherwise its leader epoch
-   *   must match.
+   * @param isVerified - True if a fetch from the position has just shown that the log was not truncated
+   *   there. If false, the position's leader epoch must match that of the chunk or the feed.
    * @returns A chunk from memory, `live` if the position is the feed's own, or null if the log must be read.
    */
   findNext(position: Position, isVerified: boolean): RecordChunk | 'live' | null {
@@ -152,8 +153,9 @@ export class PartitionFeed {
       this.#publish(chunk),
     )
     if (typeof result === 'string' || this.isClosed) return result === 'read'
-    // The records at the feed's position were deleted or truncated. All streams fall behind, and each then
-    // detects the gap with its own read, as it would after a reconnection.
+    // The records at the feed's position were deleted or truncated. `onGap` leaves each stream at the old
+    // position, from which it must catch up. Each stream then finds the gap with its own read and reports it
+    // to its client, as it would after a reconnection.
     this.#listener.onGap(this)
     this.#trim(-1)
     this.#endGeneration()

@@ -19,8 +19,9 @@ import type { WebhookOptions } from './webhook.ts'
 const RECORDS_MAX = 10_000
 const DEPTH_MAX = 200
 /**
- * The nesting that the REST Proxy's binary format allows, as opening brackets: the body, its `records` array,
- * a record, and the record's `headers`.
+ * The nesting that a body in the REST Proxy's binary format may have, as the opening bracket of each level.
+ * The levels are the body (an object), its `records` (an array), a record (an object), and the record's
+ * `headers` (an object).
  */
 const BINARY_OUTLINE = '{[{{'
 /**
@@ -29,8 +30,8 @@ const BINARY_OUTLINE = '{[{{'
  */
 const COPIED_BYTES_MAX = 2 * 1024 * 1024
 /**
- * A valid Idempotency-Key. The limit of 250 characters leaves space to append the record's index to its
- * deduplication ID.
+ * A valid Idempotency-Key. Each record's deduplication ID is this key, followed by the record's index for all
+ * but the first. The limit of 250 characters leaves space for that index.
  */
 const IDEMPOTENCY_KEY = /^[ -~]{1,250}$/
 const FIELDS = ['key', 'value', 'partition', 'headers', 'notBefore']
@@ -42,14 +43,14 @@ export interface PostedRecord {
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
   /**
-   * The bytes that are hashed to choose the partition if the record has no key: the request's deduplication
-   * ID, or else the record's. The request's ID puts all its records in one partition, which keeps them in
-   * order.
+   * The bytes that are hashed to choose the partition if the record has no key. They are the deduplication ID
+   * of the whole request if it has one, which puts all its records in one partition and keeps them in order.
+   * Otherwise they are the record's own deduplication ID, if any.
    */
   readonly partitioningKey: Uint8Array | null
   /**
-   * The index of an earlier record in the same request that has the same ID from `idField`. Null if there is
-   * none.
+   * The index of an earlier record of this request with the same deduplication ID, or null. That can happen
+   * if the URL's `idField` parameter takes each record's ID from a field of its value.
    */
   readonly duplicateOf: number | null
 }
@@ -145,8 +146,9 @@ export function checkRecordParameters(
 }
 
 /**
- * The deduplication ID of the whole request. The headers that `idHeader` names take precedence over
- * `Idempotency-Key`. Null if the request has no ID, or if `idField` gives each record its own.
+ * The deduplication ID of the whole request. It comes from the HTTP headers that the URL's `idHeader`
+ * parameter names, or else from `Idempotency-Key`. Null if the request has no ID, or if the `idField`
+ * parameter takes a separate ID from each record's value.
  */
 function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Array | null {
   if (webhook.idFields.length > 0) return null
@@ -159,8 +161,8 @@ function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Ar
 
 function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[] {
   const text = textOf(body)
-  // The `json` format serializes its keys and values again, so its numbers must be parsed without losing
-  // digits. The `binary` format can use `JSON.parse`.
+  // In the `json` format, keys and values are JSON that is serialized again for the record, so large numbers
+  // must keep all their digits. In the `binary` format they are base64 strings, so `JSON.parse` is enough.
   const json = readJson(() =>
     format === 'json' ? parseExactly(text) : JSON.parse(outlinedJson(text, BINARY_OUTLINE)),
   )
@@ -173,8 +175,8 @@ function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[]
 }
 
 /**
- * Splits the body into record values. Each value comes with its parsed fields, in which `idField` looks up
- * the deduplication ID.
+ * Splits the body into record values. Each value comes with its parsed fields, if the URL's `idField`
+ * parameter names a field that holds the deduplication ID.
  */
 function valuesOf(
   { format, type, webhook, event, keepsEncoding }: ProduceOptions,
@@ -234,7 +236,10 @@ function textOf(body: Uint8Array): string {
   return text
 }
 
-/** Validates JSON text, and parses it only as deep as the paths in `idField` reach. */
+/**
+ * Validates JSON text, and parses only the levels that the URL's `idField` parameter needs. For
+ * `idField=data.id`, that is two levels. Without the parameter, it only validates.
+ */
 function parseFields(text: string, { idFields }: WebhookOptions, what?: string): unknown {
   const depth = Math.max(0, ...idFields.map((path) => path.split('.').length))
   return readJson(() => (depth === 0 ? scanJson(text) : parseExactly(shallowJson(text, depth))), what)

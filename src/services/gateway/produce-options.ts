@@ -92,8 +92,8 @@ export function parseUrl(request: HttpRequest): Pick<ProduceOptions, 'query' | '
 }
 
 /**
- * Maps a media type to a body format. An HTML form cannot send any of these types, so a form's body is
- * accepted only if the URL has `body=raw`.
+ * Maps a media type to a body format. Any other type is rejected, including all types that an HTML form can
+ * send. Such a body is accepted if the URL has `body=raw`, in which case this function is not called.
  */
 function formatOf(type: string): BodyFormat {
   if (/^application\/vnd\.kafka\.json\.v[12]\+json$/.test(type)) return 'json'

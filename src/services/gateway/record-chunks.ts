@@ -1,6 +1,6 @@
 /**
  * Splits fetched record batches into chunks of committed records. A chunk is the unit in which the gateway
- * sends, caches and indexes records. Data plane.
+ * sends, caches and indexes records. Hot path.
  */
 import {
   attributesAt,
@@ -47,8 +47,8 @@ export interface FetchedRecords {
 /**
  * Whether a range of records contains the next record at a position.
  *
- * @param isVerified - True if a read of the log has just confirmed the position. Otherwise the position's
- *   leader epoch must match the range's, because the position may date from before a truncation.
+ * @param isVerified - True if a fetch from the position has just shown that the log was not truncated there.
+ *   If false, the position may date from before a truncation, so its leader epoch must match the range's.
  */
 export function containsPosition(
   { start, end }: Pick<RecordChunk, 'start' | 'end'>,

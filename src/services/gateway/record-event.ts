@@ -1,6 +1,6 @@
 /**
  * Formats a Kafka record as a server-sent event. Each record is formatted at most once, however many streams
- * send it. Data plane.
+ * send it. Hot path.
  *
  * Invariant: the event's data is one line of JSON, in which CR and LF are escaped. A record's content
  * therefore cannot inject a field or an event into the stream.
@@ -8,11 +8,14 @@
 import type { RecordView } from '../../records/record-reader.ts'
 
 /**
- * The size above which a record is replaced by a `reset` event. A compressed batch can hold a record of 100
- * MiB, and JSON escaping would make it up to six times as large.
+ * The largest record that is sent, in bytes. For a larger one, the client gets a `reset` event that names the
+ * skipped offset. A compressed batch can hold a record of 100 MiB, and JSON escaping would make it up to six
+ * times as large.
  */
 const RECORD_BYTES_MAX = 4 * 1024 * 1024
-/** The overhead that is added to the size of each record and of each header. */
+/**
+ * The estimated bytes of a record or a header apart from its key and value. `RecordEvent.size` includes them.
+ */
 const ITEM_BYTES = 100
 /**
  * The number of bytes that are encoded to base64 at a time. It is a multiple of 3, so that no padding appears
@@ -26,7 +29,8 @@ const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 /**
  * The record header that marks a key as a JSON string. The REST Proxy's JSON format stores a string key with
  * its quotes, and streams remove the quotes if the record has this header. Without the header the quotes must
- * stay, because the keys `"bob"` and `bob` could belong to different users.
+ * stay. A token can limit a stream to certain keys, and the keys `"bob"` and `bob` could belong to different
+ * users.
  */
 export const JSON_KEY_HEADER = { key: 'millrace-key-format', value: new TextEncoder().encode('json') }
 

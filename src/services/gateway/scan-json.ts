@@ -2,9 +2,10 @@
  * Validates JSON text without building its values. It accepts exactly what `JSON.parse` accepts, at any
  * depth.
  *
- * `JSON.parse` allocates an array for every two bytes of `[[[…]]]`, and 1 kB of gzip can hold half a million
- * such arrays. A limit on the depth would reject valid bodies. This scanner needs only one step for each
- * token, and one byte for each level of nesting.
+ * `JSON.parse` is too expensive for untrusted bodies. It allocates an array for every two bytes of `[[[…]]]`,
+ * and a 1 kB gzip body can expand to half a million such arrays. Limiting the depth is no solution, because
+ * that would reject valid bodies. This scanner needs only one step for each token, and one byte for each
+ * level of nesting.
  *
  * @see RFC 8259
  */
@@ -83,7 +84,7 @@ export function scanJson(
 
 /**
  * Replaces each array or object that is nested inside `depth` others with `null`. The resulting text is cheap
- * to parse.
+ * to parse. With a `depth` of 1, `{"a":1,"b":[2]}` becomes `{"a":1,"b":null}`.
  *
  * @throws {SyntaxError} If the text is not JSON.
  */

@@ -1,11 +1,15 @@
 /**
- * Limits how much of one partition a stream with keys scans while it catches up. Only the bytes of records
- * with other keys count. At `http.gateway.scan.max.bytes`, the stream skips ahead to the newest records,
- * because a client needs those most.
+ * Limits how much of one partition a stream reads while it catches up, if the stream subscribes only to
+ * certain record keys. Only the bytes of records with other keys count as scanned. The limit is
+ * `http.gateway.scan.max.bytes`. A stream that reaches it skips ahead to the newest records, because a client
+ * needs those most.
  *
- * Invariant: a stream scans at most three times the limit, plus the reads in progress. After the first skip,
- * its allowance in this partition is the limit divided by the number of its partitions. Each later allowance
- * is half of the previous one.
+ * At first, the limit applies to all of the stream's partitions together. After that, each partition gets an
+ * allowance: the bytes that it may scan before it skips ahead again. The first allowance is the limit divided
+ * by the number of partitions, and each later one is half of the previous one.
+ *
+ * Invariant: a stream scans at most three times the limit, plus the reads in progress. That is the limit
+ * itself, and then 1 + 1/2 + 1/4 + ... times the limit for the allowances.
  */
 import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
@@ -44,8 +48,8 @@ export class ScanLimit {
     this.scannedBytes = 0
     const indexStart = feed.findIndexStart()
     const end = indexStart.offset > offset ? indexStart : feed.position!
-    // The number of offsets that the stream may still scan. It uses only half of the allowance, in case the
-    // next records are larger than the last ones.
+    // Skip to this many offsets before `end`, from where the stream needs no more scanning. The count is
+    // estimated to use only half of the allowance, in case the next records are larger than the last ones.
     const count = Math.floor(this.#allowanceBytes / 2 / bytesPerOffset)
     if (end.offset - count <= offset) return null
     return count === 0 ? end : { offset: end.offset - count, epoch: -1, isExact: false }

@@ -18,8 +18,8 @@ import { Gateway } from './gateway.ts'
 
 interface GatewayParts {
   /**
-   * Holds the gateway, which is null until `connect` and stays null if the gateway is disabled. Such a broker
-   * still serves the fetches of other brokers' gateways.
+   * Holds the gateway, which is null until `connect`, and stays null if the gateway is disabled. A broker
+   * with a disabled gateway still serves the fetches of other brokers' gateways.
    */
   readonly http: { gateway: Gateway | null }
 }
@@ -32,6 +32,7 @@ export const gatewayService: ServiceDefinition<GatewayParts, unknown, never> = {
     hasPath: isGatewayPath,
     respondAtGate: (parts, ...request) => respondAsGateway(parts?.http.gateway ?? null, ...request),
   },
+  // The gateway issues no IDs or epochs that could be issued twice after a quorum recovery or a restore.
   recovery: 'issues no numbers',
   create(env, node) {
     const http: GatewayParts['http'] = { gateway: null }

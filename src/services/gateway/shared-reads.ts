@@ -1,9 +1,10 @@
 /**
- * Reads the log for event streams that are catching up. Streams at the same position share one read, and
- * split its cost. Data plane.
+ * Reads the log for event streams that are catching up. Streams at the same position share one read, and each
+ * counts an equal part of the scanned bytes towards its quota and its `ScanLimit`. Hot path.
  *
- * Invariant: a stream that is too full to accept a chunk of records is removed from the read. It then gets no
- * later chunk of that read, and does not delay the other streams.
+ * Invariant: a stream that cannot accept a chunk of records now (`EventStream.isFull`), for example because
+ * its client is slow, is removed from the read. It then gets no later chunk of that read, and does not delay
+ * the other streams.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -62,9 +63,12 @@ export class SharedReads {
   }
 
   /**
-   * Finds a pending read that the stream cannot join, but that will probably cache the records at the
-   * stream's position. Returns a promise for the end of that read. Returns null if there is no such read, or
-   * if the stream can join one.
+   * Finds a pending read that is worth waiting for, because it will probably put the records at the stream's
+   * position into the cache. Such a read starts at or shortly before that position. The stream cannot join
+   * it, because joining needs the same position and a read that has delivered nothing yet.
+   *
+   * @returns A promise for the end of that read. Null if there is no such read, or if the stream can join
+   *   one.
    */
   findNearby(stream: EventStream, feed: PartitionFeed): Promise<unknown> | null {
     const { pending, last } = this.#readsOf(feed)

@@ -1,7 +1,7 @@
 /**
  * Distributes the new records of one topic to the event streams that follow it, and owns the `PartitionFeed`
  * of each partition. Streams are looked up by record key, so a record costs nothing for streams that
- * subscribe to other keys. Data plane.
+ * subscribe to other keys. Hot path.
  */
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { FIRST_POSITION } from './event-id.ts'

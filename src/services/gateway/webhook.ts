@@ -17,9 +17,9 @@ import { headerBytes } from './request-input.ts'
 
 const HEADER_NAME = /^[\w.-]+$/
 /**
- * The record header in which `keep` stores the time at which the gateway received the request. It never comes
- * from the sender. The record's timestamp cannot serve that purpose, because a job that is redriven from a
- * dead-letter topic gets a new timestamp.
+ * The record header for the time at which the gateway received the request. The gateway adds it if the URL's
+ * `keep` parameter names it, and never accepts it from the sender. The record's timestamp cannot serve that
+ * purpose, because a queue job gets a new timestamp when it is moved back from a dead-letter topic.
  */
 export const RECEIVED_HEADER = 'millrace-received-at'
 /**
@@ -29,8 +29,8 @@ export const RECEIVED_HEADER = 'millrace-received-at'
 const CREDENTIAL =
   /authorization|cookie|passw|secret|credential|session|(?<!idempotency.)token|(api|access|sas|functions|subscription|private).?key|\bauth(entication)?\b(?!.(algo|version))|jwt|assertion|x-amzn-oidc/
 /**
- * The size limit of a deduplication ID. As with `Idempotency-Key`, it leaves space to append a record's
- * index.
+ * The size limit of a deduplication ID. If a request with one ID has several records, the gateway appends
+ * each later record's index to that ID. The limit leaves space for the index.
  */
 const ID_BYTES_MAX = 250
 /**
@@ -116,8 +116,8 @@ function headerNames(query: URLSearchParams, parameter: string): string[] {
 }
 
 /**
- * Returns the field at a dotted path as text, or an empty string if the field is not a string or a number. A
- * top-level field whose name contains the dots takes precedence over a nested field.
+ * Returns the field at a dotted path as text, or an empty string if the field is not a string or a number.
+ * For the path `a.b`, a top-level field named `a.b` takes precedence over the field `b` inside `a`.
  */
 function findField(fields: unknown, path: string): string {
   const value = memberOf(fields, path) ?? path.split('.').reduce(memberOf, fields)
