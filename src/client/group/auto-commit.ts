@@ -37,9 +37,10 @@ export class AutoCommit {
   /** Returns the processed offsets of these partitions that are not committed yet. */
   offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
-      // Commit the start offset too, even before any record is processed. Otherwise the partition's next owner would
-      // resolve `from` again, to a different offset. The consumer's position cannot be used for this, because it may be
-      // past a record that the loop has not received yet.
+      // Count the offset at which reading started as processed, so that it is committed even before the first record.
+      // Otherwise the partition's next owner would resolve the `from` option again: 'end' would then be a later offset.
+      // The consumer's current position is no substitute, because it may be past a record that the application has not
+      // received yet.
       if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
     }
     return this.#ports.progress.toCommit(partitions)

@@ -20,7 +20,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 
 export interface ClassicSubscription {
   readonly topics: ReadonlySet<string>
-  /** The partitions that the member keeps during the rebalance. */
+  /** The partitions that the member claims to own when it joins. */
   readonly owned: readonly TopicPartition[]
   /** The group generation in which the member owned those partitions; -1 for none. */
   readonly generation: number
@@ -58,7 +58,8 @@ export function readClassicSubscription(metadata: Uint8Array): ClassicSubscripti
   return read(metadata, (reader, version) => {
     const topics = new Set(readList(reader, NAME_BYTES_MIN, () => reader.string(reader.int16())))
     const userData = new ByteReader(reader.slice(Math.max(0, reader.int32())))
-    // Check that bytes remain, because some kafkajs assigners declare version 1 but write version 0.
+    // Version 1 added the owned partitions. Read them only if bytes remain, because some kafkajs assigners declare
+    // version 1 but write the fields of version 0.
     const owned = version >= 1 && reader.remaining > 0 ? readPartitions(reader) : []
     const source = version >= 2 ? reader : userData
     const hasGeneration = version >= 2 || userData.remaining === INT32_BYTES
@@ -69,8 +70,8 @@ export function readClassicSubscription(metadata: Uint8Array): ClassicSubscripti
 /**
  * Encodes a member's subscription.
  *
- * @param isSticky - Also writes the generation into the user data. Java's `cooperative-sticky` assignor reads it from
- *   there before subscription version 2.
+ * @param isSticky - Whether to write the generation into `userData` too. Java clients that predate the `generation`
+ *   field (version 2) look for it there when they run `cooperative-sticky`.
  */
 export function writeClassicSubscription(
   { topics, owned, generation }: ClassicSubscription,

@@ -1,7 +1,8 @@
 /**
- * One incarnation of a member under the classic group protocol: JoinGroup, SyncGroup, then heartbeats until the next
- * rebalance. `Membership` calls `step` in a loop, retries its failures, and replaces this object when the group has
- * removed the member. The host is the consumer, which revokes and assigns partitions to reach each target assignment.
+ * A group member under the classic protocol, from its first join until it leaves or is removed. It sends JoinGroup and
+ * SyncGroup, and then heartbeats until the next rebalance. `Membership` calls `step` in a loop, retries its failures,
+ * and replaces this object when the group has removed the member. The "host" is the `GroupConsumer`, which revokes and
+ * assigns partitions to reach each target assignment.
  *
  * A member that offers only `cooperative-sticky` keeps its partitions through a rebalance (KIP-429). Any other member
  * rebalances eagerly, as in the Java client: it revokes all partitions before it joins, because the group may select an
@@ -41,14 +42,11 @@ const PROTOCOL_TYPE = 'consumer'
  * rebalance may wait for the member to notice it.
  */
 const HEARTBEAT_INTERVAL_MS = 1_000
-/**
- * The timeout of a heartbeat, in ms. It is also the margin that JoinGroup and SyncGroup get beyond the rebalance
- * timeout.
- */
+/** The timeout of a heartbeat, in ms. JoinGroup and SyncGroup time out this long after the rebalance timeout. */
 const RESPONSE_TIMEOUT_MS = 5_000
 /**
- * The minimum time to wait for a rebalance, in ms. JoinGroup waits for the slowest member, which may be a Java client
- * with this default rebalance timeout.
+ * The shortest time that the member waits for a JoinGroup or SyncGroup response, in ms. The coordinator responds only
+ * when the slowest member has rejoined. That member may be a Java client, whose default rebalance timeout is this long.
  */
 const REBALANCE_WAIT_MS_MIN = 300_000
 /** The first version of LeaveGroup that takes a list of members instead of a single member. */
@@ -66,13 +64,16 @@ export class ClassicMember {
   readonly #config: GroupConfig
   readonly #host: ClassicHost
   readonly #topics: ClassicTopics
-  /** Gives the member its own connection, because JoinGroup blocks a connection until the rebalance ends. */
+  /**
+   * A unique key in the connection pool, which gives the member its own connection, because JoinGroup blocks a
+   * connection until the rebalance ends. Despite the key's `fetches` prefix, that connection never fetches.
+   */
   readonly #purpose: Purpose
   readonly #closing = new AbortController()
   #mustJoin = true
   /**
-   * The partitions that the last SyncGroup assigned. `#reportedTarget` is the serialized form last passed to the host,
-   * which is used to detect changes.
+   * The partitions that the last SyncGroup assigned. `#reportedTarget`, below, is the assignment that was last passed
+   * to the host, as JSON, so that an unchanged one is not passed again.
    */
   #granted: readonly TopicPartition[] = []
   #reportedTarget: string | null = null
@@ -122,8 +123,9 @@ export class ClassicMember {
     if (this.#mustJoin && (!isEager || this.#owned().length === 0)) {
       if (!(await this.#join(subscription, assignors))) return 0
     } else if (!(await this.#heartbeat()) && !wasDue) return 0
-    // Send several heartbeats within `handlerTimeoutMs` too. Only a heartbeat response announces a rebalance, and the
-    // rebalance waits for this member no longer than that.
+    // Send at least three heartbeats per session timeout, and three per `handlerTimeoutMs`, which is the member's
+    // rebalance timeout. The member learns of a rebalance only from a heartbeat response, and must rejoin within that
+    // timeout.
     const { sessionTimeoutMs, handlerTimeoutMs } = this.#config
     return Math.min(HEARTBEAT_INTERVAL_MS, sessionTimeoutMs / 3, handlerTimeoutMs / 3)
   }
@@ -181,7 +183,7 @@ export class ClassicMember {
   async #heartbeat(): Promise<boolean> {
     const sentMs = this.#nowMs()
     const response = await this.#request('Heartbeat', this.#identity(), RESPONSE_TIMEOUT_MS)
-    const isStable = this.#isStable(response.errorCode)
+    const isStable = this.#handleErrorCode(response.errorCode)
     this.#confirmedAt(sentMs)
     return isStable
   }
@@ -217,7 +219,7 @@ export class ClassicMember {
       this.memberId = joined.memberId
       return false
     }
-    if (!this.#isStable(joined.errorCode)) return false
+    if (!this.#handleErrorCode(joined.errorCode)) return false
     this.memberId = joined.memberId
     this.generation = joined.generationId
     const { protocolName } = joined
@@ -228,15 +230,15 @@ export class ClassicMember {
     const sentMs = this.#nowMs()
     const body = { ...this.#identity(), protocolType: PROTOCOL_TYPE, protocolName, assignments }
     const synced = await this.#request('SyncGroup', body, waitMs)
-    if (!this.#isStable(synced.errorCode)) return false
+    if (!this.#handleErrorCode(synced.errorCode)) return false
     const granted = readClassicAssignment(synced.assignment)
     if (granted === null) throw this.#violation("the leader's assignment is not in the consumer format")
     const kept = new Set(granted.map(keyOf))
     this.#granted = granted
     this.#revoking = new Set(owned.map(keyOf).filter((key) => !kept.has(key)))
     this.#joinedWith = this.#describeTopics()
-    // Join again if the subscription changed during this join. As the group leader, this member has looked up topics,
-    // and may have found new ones that match its own pattern.
+    // Join again if the set of subscribed topics changed during this join. That can happen to the group leader: `#lead`
+    // looks up topics, and may find new ones that match this member's pattern.
     this.#mustJoin = [...topics].join() !== [...this.#topics.subscribed].join()
     this.#confirmedAt(sentMs)
     this.#reportedTarget = null
@@ -264,7 +266,10 @@ export class ClassicMember {
     }))
   }
 
-  /** Passes the assignment, with the current topic IDs, to the host. It does nothing if neither has changed. */
+  /**
+   * Passes the assignment, with the current topic IDs, to the host. Does nothing if the host already has the same
+   * assignment and IDs.
+   */
   #reportTarget(isInterim: boolean): void {
     const target = [...groupBy(this.#granted, ({ topic }) => topic)].flatMap(([topic, items]) => {
       const topicId = this.#topics.find(topic)?.topicId
@@ -277,11 +282,12 @@ export class ClassicMember {
   }
 
   /**
-   * Checks a coordinator's error code. Returns true for success, and false if the group is rebalancing.
+   * Checks a coordinator's error code. Returns true for success, and false if the group is rebalancing, in which case
+   * it sets `#mustJoin`.
    *
    * @throws {ClientError} For any other error code.
    */
-  #isStable(code: number): boolean {
+  #handleErrorCode(code: number): boolean {
     if (code === 0) return true
     if (code === REBALANCE_IN_PROGRESS) {
       this.#mustJoin = true
@@ -328,8 +334,8 @@ export class ClassicMember {
   }
 
   /**
-   * Throws if the member is closed. It is also called after each request, because a response can arrive in the same
-   * event loop turn as the close.
+   * Throws if the member is closed. `#request` calls this after the response too, because aborting the request has no
+   * effect on a response that arrived just before `close`.
    */
   #checkOpen(): void {
     if (this.#closing.signal.aborted)

@@ -9,6 +9,9 @@
  *   Consumer       the "engine": fetches and delivers the assigned partitions
  *   Workers        call the handler of `run`; `RetryPolicy` decides what follows a failure
  *
+ * A "loop" is the application's way of reading: a `for await` over the consumer, `run` or `transform`. A "listener" is
+ * one of the rebalance callbacks `onAssigned`, `onRevoked` and `onLost`.
+ *
  * Delivery is at least once. A record counts as processed when the loop requests the next one, or when its handler has
  * resolved. After a crash, the partition's next owner processes the uncommitted records again.
  *
@@ -61,13 +64,16 @@ import type { Producer } from '../producer/producer.ts'
 import { TransformLoop } from './transform.ts'
 import type { TransformHandler, TransformOptions } from './transform.ts'
 
-/** A member's lag in one partition, in offsets. With compaction or transaction markers, fewer records remain than that. */
+/**
+ * A member's lag in one partition, in offsets. Compaction and transaction markers can make it exceed the number of
+ * records left.
+ */
 export interface PartitionLag extends TopicPartition {
   /** The offset of the next record to deliver; null until it is known. */
   readonly position: number | null
   readonly committed: number | null
   readonly end: number
-  /** `end` minus the committed offset, or minus the position if there is none. */
+  /** `end` minus the committed offset, or minus the position if nothing is committed. */
   readonly lag: number
 }
 
@@ -98,8 +104,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   #isUnreachable = false
   /**
-   * The partitions that were paused automatically because they were assigned after a `pause()` without arguments. Null
-   * unless such a pause is in effect; any `resume` ends it.
+   * The partitions that were assigned after a `pause()` without arguments, and were therefore paused at once. Null
+   * unless such a pause of all partitions is in effect. Any call of `resume` sets it to null.
    */
   #pausedOnArrival: WeakSet<TopicPartitionState> | null = null
   #isSubscribed = false
@@ -109,8 +115,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   #readyWaiters: { resolve: () => void; reject: (error: Error) => void }[] = []
   #failure: Error | null = null
   /**
-   * The records and rebalance listeners that have exceeded `handlerTimeoutMs`, by work ID. The member stays out of its
-   * group until all of them have ended.
+   * The records and rebalance listeners that have exceeded `handlerTimeoutMs`, by the ID that `Progress` gave them. The
+   * member stays out of its group until all of them have ended.
    */
   readonly #overdue = new Map<number, 'record' | 'listener'>()
   #hasLeft = false
@@ -149,8 +155,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFenced: () => this.#rebalance.lose(),
       onSessionTimeout: () => {
         this.#rebalance.suspendDelivery()
-        // Resume delivery at once, because an outage of the coordinator alone must not stop a loop. The exception is
-        // `run` with retries, which would retry and dead-letter records that other members may own by now.
+        // `suspendDelivery` has paused all partitions and aborted the running handlers' signals. Resume at once, with
+        // new signals, because consumption must continue if only the coordinator is down. A `run` with retry options
+        // (which sets `retriesCopies`) stays paused until `onConfirmed`. Otherwise it would retry and dead-letter
+        // records that other members may own by now.
         if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
       onConfirmed: () => this.#rebalance.resumeDelivery(),
@@ -271,12 +279,13 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Calls a handler for each record, in order within a partition and concurrently across partitions, until the signal is
-   * aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that takes
-   * longer than the client's `closeTimeoutMs`, the uncommitted offsets are logged.
+   * Calls a handler for each record, in order within a partition and concurrently across partitions, until the signal
+   * is aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that
+   * commit takes longer than the client's `closeTimeoutMs`, it fails, and the uncommitted offsets are logged.
    *
-   * @throws Without retry options, the handler's error, after the other handlers have finished. Its record is `failedRecord`, and
-   *   is delivered again. Also the errors of a loop.
+   * @throws The handler's error: without retry options, or at `deliveryLimit` without a dead-letter topic. The other
+   *   handlers finish first. The record is then in `failedRecord`, and is delivered again. `run` also throws the errors
+   *   that iterating over `records` throws.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {
     if (typeof handler !== 'function')
@@ -301,7 +310,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       signals: [options.signal, this.#closing.signal],
       onReleased: (inFlight) => this.#workEnded(inFlight.workId),
       rewind: (owned, offset) => this.#rewind(owned, offset),
-      onRejected: (record) => (this.#failedRecord = record),
+      onRunFailed: (record) => (this.#failedRecord = record),
       onAbandoned: ({ topic, partition, offset }) =>
         cluster.ports.logger.warn(
           'Cannot end a handler within handlerGraceMs after its timeout; going on without it. Make the handler honour its signal',
@@ -331,8 +340,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Writes records to a Node `Writable` or a Web `WritableStream`, and commits only those whose write has completed. Use it instead
-   * of `pipeline(consumer, writable)`, which reads ahead. It stops as `run` does, or when the destination closes.
+   * Writes records to a Node `Writable` or a Web `WritableStream`, and commits only those whose write has completed.
+   * Use it instead of `pipeline(consumer, writable)`, which reads ahead and so commits unwritten records. Piping stops
+   * when the signal is aborted, or when the consumer or the destination closes.
    *
    * @throws The error of the destination or of `map`; that record is delivered again. Otherwise as `run`.
    */
@@ -350,13 +360,14 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Produces the handler's output for each record exactly once, by committing it with the input offsets in transactions. It runs
-   * until the signal is aborted or the consumer closes, and retries after rebalances and broker failures. The consumer needs
-   * `commit: 'manual'` and `isolation: 'read_committed'`.
+   * Calls the handler for each record, and produces its output exactly once: each transaction commits the output
+   * together with the input offsets. `transform` runs until the signal is aborted or the consumer closes, and retries
+   * after rebalances and broker failures. The consumer needs `commit: 'manual'` and `isolation: 'read_committed'`.
    *
-   * @param producer - A producer with a `transactionalId` that no other worker uses.
-   * @throws The handler's error, or a `TransactionError` that a retry cannot fix. Uncommitted records are delivered again. An
-   *   unknown outcome also closes the consumer; a new one resumes at the right offsets.
+   * @param producer - A producer whose `transactionalId` no other producer uses.
+   * @throws The handler's error, or a `TransactionError` that a retry cannot fix. Uncommitted records are delivered
+   *   again. If it stays unknown whether a transaction was committed, this consumer also closes. Create a new consumer,
+   *   which resumes at the group's committed offsets.
    */
   async transform<OutK, OutV>(
     producer: Producer<OutK, OutV>,
@@ -377,7 +388,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       handlers: this.#handlers,
       reconnect: () => this.#reconnect(),
       failedBefore: this.#failedRecord,
-      onRejected: (record: ConsumerRecord<K, V>) => (this.#failedRecord = record),
+      onRunFailed: (record: ConsumerRecord<K, V>) => (this.#failedRecord = record),
       closeSignal: this.#closing.signal,
       groupMetadata: () => this.groupMetadata(),
       onReleased: (inFlight: InFlightWork) => this.#workEnded(inFlight.workId),
@@ -402,10 +413,11 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Commits offsets, after all earlier commits. A handler of `run` that has lost its partition cannot move the group back: its offset is
-   * left out, with a warning.
+   * Commits offsets, after all earlier commits. A handler of `run` that has lost its partition cannot lower the
+   * committed offset: such an offset is left out of the commit, with a warning.
    *
-   * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned partitions.
+   * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned
+   *   partitions.
    * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the member was removed from the group; `CLIENT_BAD_ARGUMENT` for an
    *   unassigned partition; `CLIENT_TIMED_OUT` if the result is unknown; or a Kafka error.
    */
@@ -433,7 +445,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   /**
    * Looks up the end offsets and returns the lag of each assigned partition.
    *
-   * @throws {ClientError} As the loop does.
+   * @throws {ClientError} The same errors as iterating over `records`.
    */
   async lag(options: ReadOptions = {}): Promise<PartitionLag[]> {
     this.#checkOpen()
@@ -477,7 +489,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Resumes paused partitions (default: all). Partitions that this member does not own are ignored: they may have moved. */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
-    // Also resume the partitions that were paused on assignment, because the caller's list may be older than they are.
+    // Also resume the partitions that were paused automatically because they were assigned after a `pause()` without
+    // arguments. The caller may have built its list before they were assigned.
     const arrived = this.#progress.all().filter((owned) => this.#pausedOnArrival?.has(owned) === true)
     this.#pausedOnArrival = null
     for (const partition of [...partitions, ...arrived]) {
@@ -495,8 +508,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Ends the loop, commits processed records in `auto` mode, and leaves the group. It first aborts the signals of running handlers
-   * and waits for them, for at most `drainTimeoutMs`. It does not wait for the body of a `for await` loop. Never rejects.
+   * Ends the loop, commits processed records in `auto` mode, and leaves the group. Before that, it aborts the signals
+   * of running handlers, and waits at most `drainTimeoutMs` for the handlers to end. It does not wait for the body of a
+   * `for await` loop. Never rejects.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close()
@@ -508,7 +522,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#runCount > 0 || this.#isTransforming || !this.#handlers.isEmpty
   }
 
-  /** @internal Begins to close the consumer, and resolves when `close` no longer waits for handlers. */
+  /**
+   * @internal Begins to close the consumer. Resolves when the running handlers have ended, or after `drainTimeoutMs`.
+   */
   async drain(): Promise<void> {
     this.#closed ??= this.#close()
     if (this.#handlers.isEmpty) return
@@ -589,7 +605,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     )
   }
 
-  /** Whether the engine still has the partition: its revocation has not begun, and the consumer is open. */
+  /** Whether the inner `Consumer` still reads the partition: its revocation has not begun, and the consumer is open. */
   #isReadable(owned: TopicPartitionState): boolean {
     return !owned.isRevoking && !this.isClosed
   }
@@ -618,8 +634,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Handles a cluster that has never been reached: rejects the waiting loop and `ready` calls. Until the application's
-   * next call, the member sends nothing, and no timer keeps the process alive.
+   * Called when joining fails and the client has never reached a broker. Rejects the waiting loop and `ready` calls.
+   * The member then sends nothing until the application calls it again (`#reconnect`), so that no timer keeps the
+   * process alive.
    */
   #unreachable(error: ClientError): void {
     this.#isUnreachable = true
@@ -646,8 +663,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Calls a rebalance listener and awaits it. Like a record, it must end within `handlerTimeoutMs`; otherwise the
-   * member leaves the group, so that other members get its partitions.
+   * Calls a rebalance listener and awaits it. If the listener exceeds `handlerTimeoutMs`, the member leaves the group
+   * until the listener returns, so that other members get the partitions.
    */
   async #callListener(what: keyof GroupListener, partitions: readonly TopicPartition[]): Promise<void> {
     const workId = this.#progress.beginListener()
@@ -659,7 +676,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     }
   }
 
-  /** Leaves the group because a record or a listener (`owned` is null) has exceeded `handlerTimeoutMs`. */
+  /**
+   * Leaves the group because a record's processing or a listener has exceeded `handlerTimeoutMs`. `owned` is the
+   * record's partition, or null for a listener.
+   */
   #handlerTimedOut(workId: number, owned: TopicPartitionState | null): void {
     const { handlerTimeoutMs, group } = this.#config
     const message =
@@ -679,8 +699,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Leaves the group because no loop has run for `handlerTimeoutMs`. Returns false without leaving if the member has
-   * already left because of an overdue record or listener, or if `ready` is waiting for it to join.
+   * Leaves the group because no loop has run for `handlerTimeoutMs`. Returns false and does nothing in two cases: the
+   * member has already left because a record or listener timed out, or a `ready` call is waiting for the member to
+   * join.
    */
   #leaveIdle(): boolean {
     if (this.#overdue.size > 0 || this.#readyWaiters.length > 0) return false
@@ -696,8 +717,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Called when a record or listener has ended. If it was the last one that had exceeded `handlerTimeoutMs`, the member
-   * rejoins the group.
+   * Called when a record's processing or a listener has ended. Rejoins the group if the member left because this work
+   * exceeded `handlerTimeoutMs`, and no other such work is still running.
    */
   #workEnded(workId: number): void {
     if (this.#overdue.size > 0 && this.#overdue.delete(workId) && this.#overdue.size === 0)
@@ -712,8 +733,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #settled(): void {
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
-      // The assignment is empty, so check in the background whether the topics exist. This only logs a warning, and
-      // other requests report a broker failure.
+      // The assignment is empty, so check in the background whether the topics exist. Ignore a failure of the check: it
+      // serves only a warning, and other requests will report a broker failure.
       warnOfMissingTopics(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(
         () => undefined,
       )
@@ -732,8 +753,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Throws if `transform` is running. Between two of its transactions, another loop could consume records whose offsets
-   * `transform` would then commit.
+   * Throws if `transform` is running. A second loop could take records between two transactions. `transform` would then
+   * commit their offsets without having produced their output.
    */
   #checkNotTransforming(): void {
     if (this.#isTransforming)

@@ -2,8 +2,9 @@
  * Wraps the consumer's iterator for a group member. A record or batch counts as processed when the application requests
  * the next one.
  *
- * Invariant: the item that is in flight when the application leaves the loop counts as unprocessed. It is delivered
- * again, either in this member's next loop or to the partition's next owner.
+ * Invariant: an item (a record or batch) is "in flight" from its delivery until the next one is requested. If the
+ * application leaves its `for await` loop, the item in flight counts as unprocessed. It is delivered again, either in
+ * this member's next loop or to the partition's next owner.
  */
 import { FifoLock } from '../consumer/consumer-loops.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -12,8 +13,8 @@ import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
   /**
-   * The event loop's time budget. The inner iterator checks it before it returns an item, so its last clock reading is
-   * current.
+   * Tracks how long the consumer has run without yielding to the event loop. The consumer's iterator checks it just
+   * before each item, and the time of that check is reused as the item's delivery time.
    */
   readonly slice: TimeSlice
   /** Called when the first item is requested. Returns the function to call when the loop has ended. */
@@ -33,8 +34,9 @@ export interface GroupLoopPorts {
    */
   ended(): void
   /**
-   * Seeks back to the offset `to`, and lets other partitions go first. It does nothing if the member no longer reads
-   * the partition.
+   * Seeks back to the offset `to`, so that its record is delivered again. The partition is also deferred for a while,
+   * so that a record that keeps failing does not block other partitions. Does nothing if the member no longer reads the
+   * partition.
    */
   seek(owned: TopicPartitionState, to: number): void
 }
@@ -67,8 +69,9 @@ export function groupLoop<T extends TopicPartition>(
   let stopped: (() => void) | null = null
 
   /**
-   * Seeks back to the last delivered item, so that it is delivered again. Offsets that the application has committed
-   * meanwhile are not repeated, and a seek by the application takes precedence.
+   * Seeks back to the last delivered item, so that it is delivered again. If the application has committed part of the
+   * item since its delivery, only the rest is repeated. If the application has called `seek` since then, its position
+   * is kept.
    */
   const rewindUnprocessed = (): void => {
     if (delivered === null) return

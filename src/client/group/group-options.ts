@@ -21,11 +21,14 @@ export type Subscription =
   | { readonly pattern: string | RegExp }
 
 /**
- * Rebalance callbacks. They run in order, one at a time, and are awaited for up to `handlerTimeoutMs`. An error thrown
- * by one closes the consumer.
+ * Rebalance callbacks. They run in order, one at a time, and are awaited. If one exceeds `handlerTimeoutMs`, the member
+ * leaves the group until that callback returns. An error thrown by a callback closes the consumer.
  */
 export interface GroupListener {
-  /** Called before the first record of new partitions. `seek` works here; `position` is null without a committed offset. */
+  /**
+   * Called before the first record of new partitions. `seek` works here; `position` may be null without a committed
+   * offset.
+   */
   readonly onAssigned?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
   /** Called before partitions move to another member. `commit` still works here. */
   readonly onRevoked?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
@@ -41,8 +44,8 @@ export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | 
   /** The subscription. Omit it to call `subscribe` later. */
   readonly topics?: Subscription | undefined
   /**
-   * Static membership (`group.instance.id`): a member that restarts within the session timeout keeps its partitions. It
-   * must be unique in the group.
+   * Static membership (`group.instance.id`): a member that restarts within the session timeout keeps its partitions.
+   * The ID must be unique in the group.
    */
   readonly instanceId?: string | undefined
   /**
@@ -53,14 +56,17 @@ export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | 
   /** Time between automatic commits, in ms. A crash redelivers the records processed since the last one. Default 1,000. */
   readonly commitIntervalMs?: number | undefined
   /**
-   * How long one record (or batch, in `batches`) may take to process, in ms, before the member leaves the group. A member
-   * without a running loop leaves after the same time. It is also the rebalance timeout. Default 300,000.
+   * How long one record (or batch, in `batches`) may take to process, in ms, before the member leaves the group. A
+   * member also leaves if the application does not read from it for this long. The value is also the rebalance timeout.
+   * Default 300,000.
    */
   readonly handlerTimeoutMs?: number | undefined
   /**
-   * With the consumer protocol, a server-side assignor: `uniform` or `range`; default: the broker's. With the classic protocol,
-   * `range`, `cooperative-sticky` (or `uniform`), `roundrobin` or kafkajs's `RoundRobinAssigner`; default: whichever the other
-   * members support, preferably `range`.
+   * The partition assignor.
+   *
+   * - Consumer protocol: `uniform` or `range`, run by the broker. Default: the broker's choice.
+   * - Classic protocol: `range`, `cooperative-sticky` (or `uniform`), `roundrobin` or kafkajs's `RoundRobinAssigner`.
+   *   Default: whichever the other members support, preferably `range`.
    */
   readonly assignor?: string | undefined
   /**

@@ -1,9 +1,12 @@
 /**
- * Detects the handlers of `run` that are still running `handlerGraceMs` after their timeout, and abandons them: the
- * member continues without waiting for them. One timer serves all workers, so a record costs only a field assignment.
+ * Abandons hung handlers of `run`. A handler times out after `handlerTimeoutMs`. If it is still running
+ * `handlerGraceMs` later, it is "abandoned": the member continues without waiting for it.
  *
- * Invariant: at most `ABANDONED_MAX` abandoned handlers are running. Further overdue handlers are awaited until one of
- * those has ended.
+ * Each worker (which calls the handler for the records of one partition) has a `Deadline`. One timer checks all of
+ * them, so starting a record only has to set `dueMs`.
+ *
+ * Invariant: at most `ABANDONED_MAX` abandoned handlers are running. At that limit, no further handler is abandoned
+ * until an abandoned one has ended.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 

@@ -5,7 +5,7 @@
 import { onAbort } from '../../base/on-abort.ts'
 import type { TopicPartitionState } from './progress.ts'
 
-/** How many levels of an error's causes are examined. The limit is needed because they may form a cycle. */
+/** How many levels of an error's causes are examined. The limit is needed because the causes may form a cycle. */
 const CAUSES_MAX = 8
 
 interface ThrownObject {
@@ -64,8 +64,9 @@ export class HandlerSignals {
 }
 
 /**
- * Whether a handler threw because its signal was aborted. `fetch` throws the signal's reason, and Node's functions make
- * the reason the error's cause. Other libraries show it only in the error's name, such as `CanceledError`.
+ * Whether a handler threw because its signal was aborted. Libraries show that in three ways: `fetch` throws
+ * `signal.reason` itself, Node's functions throw an error whose `cause` is that reason, and others only use an error
+ * name or code such as `CanceledError`.
  */
 export function isCausedByAbort(signal: AbortSignal, thrown: unknown): boolean {
   if (!signal.aborted) return false

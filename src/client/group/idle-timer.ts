@@ -1,7 +1,7 @@
 /**
- * Makes a member leave its group when the application has run no loop for `handlerTimeoutMs`, as `max.poll.interval.ms`
- * does in the Java client. Otherwise heartbeats would keep the member's partitions assigned forever, for example after
- * `run` has rejected.
+ * Makes a member leave its group when the application has run no read loop (`for await`, `run` or `transform`) for
+ * `handlerTimeoutMs`, as `max.poll.interval.ms` does in the Java client. Otherwise heartbeats would keep the member's
+ * partitions assigned forever, for example after `run` has rejected.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
@@ -9,7 +9,8 @@ interface IdleHost {
   /** Commits the processed offsets before the member leaves. Never rejects. */
   prepare(): Promise<void>
   /**
-   * Leaves the group. Returns false if the member does not leave; the timeout then restarts with its next assignment.
+   * Leaves the group. Returns false if the host declines to leave now. The idle timeout then restarts when the member
+   * receives its next assignment.
    */
   leave(): boolean
   rejoin(): void
@@ -20,9 +21,7 @@ export class IdleTimer {
   readonly #timeoutMs: number
   readonly #host: IdleHost
   #loopCount = 0
-  /**
-   * Cancels the idle timeout. It is set from the start of the timeout until the member has left or a loop has started.
-   */
+  /** Cancels the idle timeout. Non-null while the timeout is running, and during the commit that follows its expiry. */
   #cancel: Cancel | null = null
   #hasLeft = false
   #isClosed = false

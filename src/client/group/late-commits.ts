@@ -2,21 +2,25 @@
  * Drops late commits: a handler that is still running after its partition was lost must not move the group's offset
  * back.
  *
- * For example, the handler of offset 0 hangs and is abandoned. The member rejoins, is assigned the partition again, and
- * commits offset 1,000. The old handler then commits offset 1. The coordinator cannot reject that commit, because it
- * comes from the partition's current owner. The same can happen to a member that was stalled while another member
- * processed its partition.
+ * For example, the handler of offset 0 hangs and is abandoned: after `handlerTimeoutMs` plus `handlerGraceMs`, the
+ * member stops waiting for it. The member rejoins, is assigned the partition again, and commits offset 1,000. The old
+ * handler then commits offset 1. The coordinator cannot reject that commit, because it comes from the partition's
+ * current owner. The same can happen to a member that was stalled while another member processed its partition.
  *
- * The application may also rewind the group on purpose, so a late commit must be recognized by its caller. An async
- * call context identifies the caller exactly, but slows every promise of the process before Node 24. It is therefore
- * used only if commits are manual and handlers can be abandoned. Otherwise a late commit is recognized by its offset.
+ * A low offset alone does not prove that a commit is late, because the application may rewind on purpose. So an offset
+ * below the processed offset is dropped only if it comes from a handler that has lost the partition. There are two ways
+ * to tell:
+ *
+ * - With manual commits and a finite `handlerGraceMs`, an async call context (`AsyncLocalStorage`) identifies the
+ *   calling handler exactly. It is not used otherwise, because it slows every promise of the process before Node 24.
+ * - Without the context, a commit counts as that handler's if its offset is the offset of the handler's record plus 1.
  */
 import type { Logger } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
 import type { OwnedOffset } from './offsets.ts'
 import type { TopicPartitionState } from './progress.ts'
 
-/** A turn: the period in which one worker processes the records of one partition. */
+/** A turn: a series of handler calls, one after another, for fetched records of one partition (see workers.ts). */
 export interface HandlerTurn {
   readonly owned: TopicPartitionState
   /** The offset of the record that was last passed to the handler; -1 before the first. */
@@ -49,7 +53,7 @@ export class LateCommits {
 
   /**
    * Returns the offsets without the late ones, for which it logs a warning. Call it before the first `await` of a
-   * commit.
+   * commit, while the handler that requested the commit is still known to be running.
    */
   withoutLate(offsets: readonly OwnedOffset[]): OwnedOffset[] {
     return offsets.filter((one) => {
@@ -64,8 +68,8 @@ export class LateCommits {
   }
 
   #isLate({ topic, partition, offset, owned }: OwnedOffset): boolean {
-    // Only an offset below the processed offset can be late. A seek lowers the processed offset, so committing the new
-    // position is allowed.
+    // Only an offset below the processed offset can be late. A deliberate rewind with `seek` is never late, because the
+    // seek lowers the processed offset to its target.
     if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
     return [...this.#turns].some(

@@ -11,12 +11,12 @@
  * Invariants:
  * - One heartbeat is in flight at a time. After a failed or timed-out heartbeat, the next one includes all fields
  *   again.
- * - A member that the coordinator may know sends a leave request, even if the response to its join never arrived.
+ * - Once a join has been sent, leaving sends a leave request, even if the response to the join never arrived.
  * - A member that left on its own rejoins under a new member ID. The leave request may be retried and arrive after the
- *   next join. Under the same ID, it would make the coordinator reassign partitions that this member is reading
- *   (docs/development/faults.md G1).
- * - `epoch` is the member epoch of the coordinator's last response. It is 0 while the coordinator may not know the
- *   member, and no offset can be committed then.
+ *   next join. If the member had kept its ID, that late request would make the coordinator reassign partitions that
+ *   this member is reading (docs/development/faults.md G1).
+ * - `epoch` is the member epoch of the coordinator's last response. It is 0 until a join has succeeded, and again after
+ *   the member was fenced or has left; no offset can be committed then.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import type { Cancel } from '../../env/index.ts'
@@ -64,13 +64,13 @@ export interface MembershipHost {
 type Heartbeat = RequestInputOf<'ConsumerGroupHeartbeat'>
 
 /**
- * This many consecutive heartbeat failures are logged as info instead of as warnings. They are normal while a
- * coordinator moves or is created for the first group, which takes less than a second.
+ * How many consecutive heartbeat failures are logged as info instead of as warnings. A few failures are normal while
+ * the coordinator moves to another broker, or starts up for the cluster's first group. Either takes less than a second.
  */
 const QUIET_FAILURES = 3
 /**
- * The timeout of one heartbeat, in ms. After it, the coordinator is looked up again. Several attempts fit into any
- * session timeout.
+ * The timeout of one heartbeat, in ms. After a timeout, the coordinator is looked up again. The value is short so that
+ * several attempts fit into a session timeout.
  */
 const HEARTBEAT_TIMEOUT_MS = 5_000
 /**
@@ -79,8 +79,9 @@ const HEARTBEAT_TIMEOUT_MS = 5_000
  */
 const LEAVE_TIMEOUT_MS = 3_000
 /**
- * How long a static member retries UNRELEASED_INSTANCE_ID, in ms. A crashed predecessor holds the instance ID until its
- * session expires, so this exceeds the usual session timeouts.
+ * How long a static member retries UNRELEASED_INSTANCE_ID, in ms. After a crash and restart, the old process's
+ * membership holds the instance ID until its session expires. The value is therefore longer than the usual session
+ * timeouts.
  */
 const UNRELEASED_WAIT_MS = 120_000
 
@@ -108,7 +109,9 @@ export class Membership {
   readonly #host: MembershipHost
   readonly #closing = new AbortController()
   #memberId: string
-  /** The classic protocol's member; null under the consumer protocol. It is replaced whenever `incarnation` changes. */
+  /**
+   * The classic protocol's member; null under the consumer protocol. It is replaced whenever the membership is lost.
+   */
   #classic: ClassicMember | null = null
   #epoch = JOINING
   #incarnation = 0
@@ -121,8 +124,9 @@ export class Membership {
   #mayBeKnown = false
   #failureCount = 0
   /**
-   * Until when the last successful heartbeat vouches for the session, on the monotonic clock. By then the next
-   * heartbeat has succeeded or timed out, unless the process was stalled.
+   * When `hasLiveSession` turns false, on the monotonic clock: one heartbeat interval plus `HEARTBEAT_TIMEOUT_MS` after
+   * the last successful heartbeat was sent. The next heartbeat normally ends before then, so reaching this time reveals
+   * that the process was stalled.
    */
   #liveUntilMs = -Infinity
   /** When the last heartbeat succeeded, on the monotonic clock. */
@@ -175,8 +179,8 @@ export class Membership {
    * Whether the last heartbeat succeeded and is recent. While this is false, the member must not start to read new
    * partitions, for two reasons:
    *
-   * - A heartbeat without a response may still reach the coordinator late. It omits the new partitions, so the
-   *   coordinator would treat them as revoked.
+   * - A heartbeat without a response may still reach the coordinator late. Its list of owned partitions lacks the new
+   *   ones, so the coordinator could treat those as revoked and give them to another member.
    * - After a stall of the process, the session may have expired, and other members may own the partitions.
    */
   get hasLiveSession(): boolean {
@@ -278,8 +282,8 @@ export class Membership {
   }
 
   /**
-   * Waits for `pauseMs`. The wait ends early on close, or when there is a change to report, unless it is a backoff
-   * after a failure.
+   * Waits for `pauseMs`. Closing ends the wait early. So does a change that the coordinator must learn of
+   * (`#heartbeatSoon`), but not during the backoff after a failed heartbeat.
    */
   #waitForNextHeartbeat(pauseMs: number): Promise<void> {
     const isOver = (): boolean => (this.#isUrgent && this.#failureCount === 0) || this.#closing.signal.aborted
@@ -347,8 +351,8 @@ export class Membership {
       if (classic !== this.#classic) return 0
       if (!(error instanceof ClientError)) throw error
       if (!CLASSIC_FENCED.has(error.code)) return this.#retryOrFail(error)
-      // Keep the member ID after ILLEGAL_GENERATION. It is still registered, and the next rebalance would wait for it
-      // to rejoin.
+      // Keep the member ID after ILLEGAL_GENERATION. The coordinator still has that ID. If the member joined under a
+      // new one, the rebalance would wait in vain for the old one to rejoin.
       this.#resetMembership(error.code === 'ILLEGAL_GENERATION' ? classic.memberId : '')
       this.#host.onFenced(error)
       return this.#backOff(error, 'warn')
@@ -393,8 +397,8 @@ export class Membership {
   }
 
   /**
-   * Switches to the classic protocol, because the broker or the group does not accept the consumer protocol. It fails
-   * instead unless `protocol` is 'auto'.
+   * Switches to the classic protocol, because the broker or the group does not accept the consumer protocol. If the
+   * `protocol` option is not 'auto', the member fails with the error instead.
    */
   #fallBack(error: ClientError): number | null {
     if (this.#config.protocol !== 'auto') return this.#failed(error)
@@ -439,7 +443,8 @@ export class Membership {
     const error = brokerError(attempted, response.errorCode, response.errorMessage)
     if (this.#coordinator.handleTransientError(response.errorCode) || error.retriable)
       return this.#backOff(error)
-    // In response to a join, GROUP_ID_NOT_FOUND means that the broker cannot convert a classic group.
+    // In response to a join, GROUP_ID_NOT_FOUND means that the group uses the classic protocol, and that the broker
+    // cannot convert it to the consumer protocol.
     const isClassicGroup = name === 'GROUP_ID_NOT_FOUND' && this.#epoch === JOINING
     if (name === 'UNSUPPORTED_VERSION' || isClassicGroup) return this.#fallBack(error)
     if (FENCED.has(name)) {
@@ -476,7 +481,10 @@ export class Membership {
     return null
   }
 
-  /** Resets the member to the state before a join, and starts a new incarnation. */
+  /**
+   * Resets the member to the state before a join, and increments `incarnation`, which invalidates commits of the
+   * records read so far.
+   */
   #resetMembership(classicMemberId = ''): void {
     if (this.#classic !== null) {
       this.#classic.close()

@@ -2,12 +2,13 @@
  * Commits and fetches a group's offsets on behalf of one member.
  *
  * Invariants (the IDs refer to docs/development/faults.md):
- * - Commits are sent one at a time, in call order, and each is retried until its outcome is known. An older commit
- *   therefore never overwrites a newer one (CG-8).
+ * - Commits are sent one at a time, in call order, and each is retried until it succeeds, fails permanently or times
+ *   out. A retry of an older commit is therefore never sent after a newer commit, where it would overwrite the newer
+ *   offset (CG-8).
  * - Every commit carries the member epoch, so a member that was removed from the group cannot commit (G3). Offsets that
  *   it read before the removal are not committed after it has rejoined either.
- * - A partition that was revoked meanwhile is left out of the commit, because its next owner may have committed a
- *   higher offset (CG-8).
+ * - A partition that is revoked while its commit is waiting is left out of the commit, because its next owner may have
+ *   committed a higher offset (CG-8).
  * - Topics are identified by the IDs with which they were assigned. An offset of a deleted topic thus never applies to
  *   a recreated topic of the same name (CG-9).
  */
@@ -81,14 +82,15 @@ export class GroupOffsets {
   readonly #membership: Membership
   readonly #instanceId: string | null
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
-  /** An abort controller for each pending commit, through which the close timeout fails it. */
+  /** An abort controller for each pending commit. All are aborted if a shutdown exceeds `closeTimeoutMs`. */
   readonly #pending = new Set<AbortController>()
   /** The number of `whileStopping` calls in progress. */
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
   /**
-   * Until this time on the monotonic clock, commits during a shutdown get only a short grace period, because an earlier
-   * one has already timed out at this coordinator. A successful commit resets it.
+   * Until this time (monotonic clock), a shutdown waits for commits only for the short `closeTimer.graceMs` instead of
+   * `closeTimeoutMs`. It is set when a shutdown's wait has timed out, so that the next shutdown step does not wait in
+   * full for the same unresponsive coordinator. A successful commit resets it.
    */
   #shortCloseUntilMs = -Infinity
 
@@ -124,8 +126,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Runs one step of a shutdown. While it runs, pending commits fail with `CLIENT_TIMED_OUT` when the client's close
-   * timeout expires.
+   * Runs one step of a shutdown, such as the final commit or revocation. During the step, pending commits fail with
+   * `CLIENT_TIMED_OUT` once the client's `closeTimeoutMs` has expired.
    */
   async whileStopping(step: () => Promise<void>): Promise<void> {
     this.#stoppingCount++

@@ -1,11 +1,13 @@
 /**
  * Decides where a group starts in a partition without a committed offset. The `from` option applies only to the
- * partitions that existed when the group began to read. Later partitions are read from their beginning, because
- * otherwise the records sent before their first assignment would be skipped.
+ * partitions that existed when the group began to read. Partitions that were created later are read from their
+ * beginning. Otherwise, with `from: 'end'`, the records sent before their first assignment would be skipped.
  *
  * A topic's baseline is its partition count when the group began to read; it is 0 for a topic that was created later.
  * The Kafka protocol reports no creation times, so a member records the counts when it first joins. It shares them with
- * later members in the metadata of its commits, as the text `millrace.partitions=<count>`. The lowest count wins.
+ * later members in the metadata of its commits, as the text `millrace.partitions=<count>`. If members have recorded
+ * different counts, the lowest applies. For example, with a baseline of 4, partitions 0 to 3 start at `from`, and
+ * partition 4 starts at its beginning.
  */
 import { askAnyBroker } from '../cluster/any-broker.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -41,8 +43,8 @@ export class PartitionBaseline {
   /**
    * Counts the partitions of the subscribed topics, once per subscription.
    *
-   * @param assigned - The assigned partitions. They count as existing even if the responding broker lags behind the
-   *   coordinator.
+   * @param assigned - The assigned partitions. They are counted even if the Metadata response lacks them, because the
+   *   responding broker may lag behind the coordinator.
    * @throws {ClientError} As `askAnyBroker`.
    */
   async learnFromCluster(assigned: readonly OwnedPartition[], signal: AbortSignal): Promise<void> {
@@ -66,7 +68,7 @@ export class PartitionBaseline {
 
   /**
    * Reads the baselines that earlier members stored in their commit metadata. If an assigned partition has no committed
-   * offset, it also fetches the commits of the topic's other partitions.
+   * offset, this also fetches the commits of the topic's other partitions, since any of them may carry the baseline.
    *
    * @throws {ClientError} As `GroupOffsets.committed`.
    */

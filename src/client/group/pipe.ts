@@ -1,6 +1,6 @@
 /**
- * Writes a group consumer's records to a Node or Web stream. It writes to the destination directly instead of offering
- * a readable stream, because a readable stream never learns when its destination has finished with a chunk.
+ * Writes a group consumer's records to a Node or Web stream. The consumer is not offered as a readable stream to pipe
+ * from, because a readable stream never learns when the destination has finished writing a chunk.
  *
  * Invariant: a record counts as processed only after its write has completed.
  */
@@ -21,7 +21,7 @@ export interface PipeOptions<K, V> {
   readonly map?: ((record: ConsumerRecord<K, V>) => unknown) | undefined
   /** Ends the destination when piping stops, and destroys it on failure. Never applies to stdout or stderr. Default true. */
   readonly end?: boolean | undefined
-  /** Partitions that may have a write pending at the same time. Default 8. */
+  /** How many partitions may have a write pending at the same time. Default 8. */
   readonly concurrency?: number | undefined
   /** Stops piping after the pending writes. `pipeTo` then resolves. */
   readonly signal?: AbortSignal | undefined

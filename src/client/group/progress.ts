@@ -1,15 +1,16 @@
 /**
  * Tracks a member's progress in each assigned partition: the record or batch that the application is processing (in
- * flight), the processed offset, and the committed offset. It also detects work that exceeds `handlerTimeoutMs`.
+ * flight), the processed offset, and the committed offset. "Work" is the processing of one record or batch, or one call
+ * of a rebalance listener. This class also detects work that exceeds `handlerTimeoutMs`.
  *
  * Invariants:
  * - `processedOffset` never passes a record that is in flight. Every committed record has therefore been processed (at
  *   least once).
  * - After a seek, work that was in flight before the seek does not change `processedOffset`.
  * - In-flight work counts against `handlerTimeoutMs` until it ends, even if its partition was lost or moved by a seek.
- *   A stuck member must not keep partitions that were assigned to it again.
+ *   Otherwise a member with a hung handler could be assigned the partition again, and keep it without making progress.
  *
- * Data plane: each delivered record or batch costs two field assignments and one clock reading.
+ * Hot path: each delivered record or batch costs two field assignments and one clock reading.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 import type { ClientError } from '../client-error.ts'
@@ -33,7 +34,7 @@ export interface TopicPartitionState extends OwnedPartition {
    * after a seek or an offset reset.
    */
   manualCommitOffset: number
-  /** The last start position or seek target that `noteOrigin` has applied; null before the first. */
+  /** The start position, seek target or offset reset that `noteOrigin` applied last; null before the first. */
   origin: Origin | null
   /** The ID of the work that the application is processing in this partition; 0 if there is none. */
   inFlightId: number
@@ -53,8 +54,9 @@ export interface TopicPartitionState extends OwnedPartition {
   /** Whether the application has paused the partition. */
   isPaused: boolean
   /**
-   * Aborted when the partition is lost or may be lost: another member may own it without an orderly revocation. It is
-   * replaced if the member turns out to have kept the partition.
+   * Aborted when the partition is lost or may be lost: another member may own it without an orderly revocation. "May be
+   * lost" means that no heartbeat has succeeded for `sessionTimeoutMs`. If delivery resumes after that, a new
+   * controller replaces this one.
    */
   lost: AbortController
   /** Whether the partition was lost because one of its records exceeded `handlerTimeoutMs`. */
@@ -85,7 +87,10 @@ export interface RecordFailure {
   readonly reason: string
   /** Whether the record has used up its attempts. */
   readonly isFinal: boolean
-  /** The state of the record's copy in the dead-letter topic, or the error of that write; null before a write. */
+  /**
+   * The state of the write that copies the record to the dead-letter topic, or its error. Null before the first write
+   * and between retries.
+   */
   copy: 'pending' | 'written' | ClientError | null
   copyFailureCount: number
 }
@@ -116,7 +121,8 @@ export class Progress {
   readonly #detached = new Map<number, DetachedWork>()
   /**
    * The old state of each partition that was lost through a handler timeout, until the partition is assigned again. The
-   * new state inherits its `failure`, so that the attempts of a record that always times out add up.
+   * new state then inherits the old one's count of failed attempts (`failure`), so that a record that always times out
+   * still reaches `deliveryLimit`.
    */
   readonly #overdue = new Map<string, TopicPartitionState>()
   #lastWorkId = 0
@@ -190,7 +196,8 @@ export class Progress {
    * Records that the record or batch at `offset` is being delivered to the application. Returns null if it must not be
    * delivered, because the partition is being revoked or the consumer is closing.
    *
-   * @param slice - A time slice that the caller has just checked. Reusing its time saves a clock reading.
+   * @param slice - The caller's `TimeSlice`, if that has just read the clock. Its reading is reused as the delivery
+   *   time.
    */
   begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
     if (owned.isRevoking || this.#isEnded) return null
@@ -273,11 +280,13 @@ export class Progress {
   }
 
   /**
-   * Updates the processed offset when reading has started or jumped to a new origin, because no record below the origin
-   * remains to be processed. After an offset reset, the processed offset may also move back, since the old offset was
-   * not valid in this log. At worst, a few records are processed again.
+   * Raises the processed offset to `origin`, the offset at which reading started or to which a seek moved it. No record
+   * below that offset remains to be processed.
    *
-   * @param origin - The start position or seek target; null while it is unknown.
+   * After an automatic offset reset, the processed offset is set to the new offset even if that is lower, because the
+   * old offset is no longer valid. Records may then be processed again.
+   *
+   * @param origin - The start position, seek target or reset target; null while it is unknown.
    */
   noteOrigin(owned: TopicPartitionState, origin: Origin | null): void {
     if (origin === null || origin === owned.origin) return
@@ -326,8 +335,8 @@ export class Progress {
       if (owned.inFlightId !== 0) inFlight.push([owned.inFlightId, { owned, sinceMs: owned.inFlightSinceMs }])
     let leastMs = Infinity
     for (const [workId, { owned, sinceMs }] of inFlight) {
-      // Use the same value for the expiry test and for the timer. Two formulas could round differently, so that the
-      // work has not expired although the timer has no time left.
+      // Use `leftMs` both to test for expiry and to set the timer. Two separate formulas could round differently: the
+      // timer would fire at once, again and again, for work that does not count as expired yet.
       const leftMs = sinceMs + this.#limitMs - nowMs
       if (leftMs <= 0) {
         if (owned !== null) {
@@ -335,8 +344,9 @@ export class Progress {
           this.#overdue.set(`${owned.topic}-${owned.partition}`, owned)
         }
         this.#onTimeout(workId, owned)
-        // The member now stays out of its group until this work ends, so stop timing it and the other handlers. Keep
-        // timing other listeners, such as the `onLost` that has just begun.
+        // `onTimeout` has made the member leave its group and lose all partitions. Stop timing this work and all
+        // handlers, since the member has nothing more to lose. Keep timing the other listeners, such as the `onLost`
+        // call that has just begun.
         for (const [other, detached] of this.#detached)
           if (other === workId || detached.owned !== null) this.#detached.delete(other)
         return

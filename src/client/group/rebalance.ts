@@ -14,8 +14,8 @@
  * - A revocation is reported to the coordinator only when no record of the partition is in flight
  *   (docs/development/faults.md G1).
  * - Heartbeats never omit an owned partition, because the coordinator treats an omitted partition as revoked.
- * - No partition is assigned while the last heartbeat has failed, because that heartbeat may have released the
- *   partition to another member (`Membership.hasLiveSession`).
+ * - No partition is assigned while the last heartbeat has failed. That heartbeat did not list the partition as owned,
+ *   so the coordinator may have given the partition to another member (`Membership.hasLiveSession`).
  * - Listeners are called one at a time. A partition that is lost during its revocation goes to `onLost` instead of
  *   `onRevoked`.
  * - After every wait, a step checks that the member has not been removed from the group (`Membership.incarnation`).
@@ -98,8 +98,9 @@ export class Rebalance {
     const granted = this.#target ?? []
     this.#target = target
     this.#isInterim = isInterim
-    // Acknowledge partitions that the old target granted and the new one withdraws before they were assigned locally.
-    // There is nothing to revoke, but the coordinator waits for a heartbeat that omits them.
+    // The new target may withdraw a partition of the old target that the member has not started to read. There is
+    // nothing to revoke then. But the coordinator waits for a heartbeat whose owned partitions lack that partition, so
+    // send one now.
     const owned = byTopicId(progress.all())
     if (hasPartitionOutside(granted, [...target, ...owned])) membership.setOwned(owned)
     this.#start()
@@ -123,8 +124,8 @@ export class Rebalance {
 
   /**
    * Pauses all partitions and aborts their handlers' signals, because the member's session has probably expired. The
-   * positions are kept, because a restarted coordinator renews all sessions, and so the member may still own the
-   * partitions.
+   * partitions and their positions are kept, because the member may still own them: a coordinator that was down
+   * restarts all session timeouts when it returns.
    */
   suspendDelivery(): void {
     const { progress, engine, signal } = this.#ports
@@ -208,8 +209,8 @@ export class Rebalance {
     const { engine, progress, callListener, membership, commitProcessed } = this.#ports
     const { incarnation } = membership
     for (const owned of revoking) {
-      // Commit the start offset too, even if no record was processed. Otherwise the partition's next owner would
-      // resolve `from` again, to a different offset.
+      // Count the offset at which reading started as processed, so that it is committed even if no record was.
+      // Otherwise the partition's next owner would resolve the `from` option again: 'end' would then be a later offset.
       progress.noteOrigin(owned, engine.originOf(owned))
       owned.isRevoking = true
     }

@@ -1,10 +1,11 @@
 /**
- * Decides what happens after a handler of `run` has failed. Control plane. The next step is one of:
+ * Decides what happens after a handler of `run` has failed. The next step is one of:
  *
  * - `wait`: seek back to the record, and deliver it again after a backoff. Other partitions continue meanwhile.
  * - `copy`: write the record to the dead-letter topic.
  * - `pass`: advance past the record.
- * - `reject`: end the run with the handler's error.
+ * - `reject`: end the run, so that its promise rejects with the handler's error. This is not the step for a
+ *   `RejectError`, which normally leads to `copy`.
  *
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
@@ -25,14 +26,14 @@ export type NextStep =
   | { readonly kind: 'reject' }
 
 /**
- * The default number of attempts with a dead-letter topic, as in `createQueue`. Nine retries, after 1, 2, 4 ... 256 s,
- * outlast an outage of eight minutes.
+ * The default number of attempts with a dead-letter topic, as in `createQueue`. With the default backoff, the nine
+ * retries wait 1, 2, 4 ... 256 s. That is 511 s in all, so a record survives an outage of eight minutes.
  */
 const DELIVERY_LIMIT = 10
 /**
- * How long a worker waits for a dead-letter write, in ms. A slower write continues in the background and is checked at
- * this interval, so that it delays no other partition, rebalance or shutdown. This is also the minimum delay before a
- * failed write is retried.
+ * How long `copy` waits for a dead-letter write, in ms. A slower write continues in the background and is checked at
+ * this interval, so that the write delays no other partition, rebalance or shutdown. This is also the minimum delay
+ * before a failed write is retried.
  */
 const COPY_WAIT_MS = 1_000
 /** The cap on the exponent of the backoff. After this many doublings, every delay has reached its maximum. */
@@ -107,15 +108,18 @@ export class RetryPolicy<K, V> {
   }
 
   /**
-   * The dead-letter topic for a record, or null. A record from the dead-letter topic itself gets none, because its copy
-   * would be read and copied again endlessly.
+   * The dead-letter topic for a record, or null. It is null for a record that was read from the dead-letter topic
+   * itself, because its copy would be read and copied again endlessly.
    */
   #topicFor({ topic }: ConsumerRecord<K, V>): string | null {
     const { deadLetterTopic } = this.#config
     return deadLetterTopic === topic ? null : deadLetterTopic
   }
 
-  /** The exponential backoff after this many failures, in ms. It has no jitter, like that of a queue. */
+  /**
+   * The exponential backoff after this many failures, in ms. It has no jitter, to match the retry delays of a work
+   * queue.
+   */
   #delayMs(failureCount: number): number {
     const { initialMs, maxMs } = this.#config.backoff
     return Math.min(maxMs, initialMs * 2 ** Math.min(DOUBLINGS_MAX, failureCount - 1))
@@ -131,7 +135,8 @@ export class RetryPolicy<K, V> {
       logger.warn('Cannot process a record of a group', { event: 'client.handler_failed', ...fields })
       return
     }
-    // Call `onError` in a microtask, so that the application's code cannot interrupt a state transition.
+    // Call `onError` in a microtask, so that the application's code does not run while the partition's retry state is
+    // half updated.
     Promise.resolve({ ...record, deliveryCount })
       .then((failed) => onError(error, failed))
       .catch((thrown: unknown) =>

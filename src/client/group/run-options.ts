@@ -1,4 +1,7 @@
-/** The options of a group's `run`, and their defaults. Names and defaults follow those of a queue. */
+/**
+ * The options of a group's `run`, and their defaults. Names and defaults match those of a work queue
+ * (`client.queue()`).
+ */
 import type { BackoffOptions } from '../../base/backoff.ts'
 import type { Logger } from '../../env/index.ts'
 import { show } from '../check-options.ts'
@@ -11,7 +14,10 @@ import type { Unchecked } from '../unchecked.ts'
 
 /** A record whose handler has failed. */
 export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> extends ConsumerRecord<K, V> {
-  /** The number of the failed attempt, from 1. The count restarts when the partition is reassigned. */
+  /**
+   * The number of the failed attempt, from 1. The count restarts when the partition is reassigned, unless the member
+   * lost it through a handler timeout.
+   */
   readonly deliveryCount: number
 }
 
@@ -20,11 +26,12 @@ export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> ex
  * `retryBackoffMaxMs`, `deadLetterTopic` or `onError`, a failed record is retried while the other partitions continue.
  */
 export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
-  /** Partitions whose records are handled at the same time. Default 8. */
+  /** How many partitions have their records handled at the same time. Default 8. */
   readonly concurrency?: number | undefined
   /**
-   * Attempts for each record. It then goes to `deadLetterTopic`; without one, `run` rejects and stays at the record. Default 10 with
-   * a dead-letter topic, and `Infinity` without.
+   * The maximum number of attempts for each record. After the last one, the record goes to `deadLetterTopic`. Without
+   * that topic, `run` rejects, and the partition's position stays at the record. Default 10 with a dead-letter topic,
+   * and `Infinity` without.
    */
   readonly deliveryLimit?: number | undefined
   /** The delay before the first retry, in ms. It doubles with each attempt. Default 1,000. */
@@ -39,13 +46,15 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
   /** Called when a handler throws, or a dead letter cannot be stored. It is not awaited. Default: log a warning. */
   readonly onError?: ((error: Error, record: FailedRecord<K, V>) => void) | undefined
   /**
-   * How long a stop waits for running handlers, in ms. Their records are then delivered again. Default for `close()`: 5,000, or half of
-   * the client's `closeTimeoutMs` if that is less. By default `run` itself waits without a limit.
+   * How long `close()` or an aborted `run` waits for running handlers, in ms. The records of unfinished handlers are
+   * delivered again. By default, an aborted `run` waits without a limit, and `close()` waits 5,000 ms, or half of the
+   * client's `closeTimeoutMs` if that is less.
    */
   readonly drainTimeoutMs?: number | undefined
   /**
-   * How long a handler may still run after `handlerTimeoutMs`, in ms. The member then rejoins its group without it, so it can overlap
-   * with its retry and with later records. Default 5,000 with retries, and `Infinity` without.
+   * How long a handler may still run after `handlerTimeoutMs`, in ms. The member then rejoins its group without waiting
+   * any longer. The handler may therefore still be running while its record is retried and later records are handled.
+   * Default 5,000 with retries, and `Infinity` without.
    */
   readonly handlerGraceMs?: number | undefined
 }
@@ -76,8 +85,8 @@ const OPTIONS = {
 } as const satisfies Record<keyof RunOptions, true>
 
 /**
- * Validates the options of `run` and applies the defaults. Unknown options cause only a warning, because existing
- * programs may pass some.
+ * Validates the options of `run` and applies the defaults. Unknown options cause only a warning, because an error would
+ * break existing programs that pass extra properties.
  *
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */

@@ -14,8 +14,8 @@ import { runtime } from '../runtime.ts'
  */
 const DRAIN_TIMEOUT_MS = 5_000
 /**
- * The shorter default wait for handlers, in ms, in a runtime that cannot detect whether a handler is the caller of
- * `close()`.
+ * The shorter default wait for handlers, in ms, in a runtime without async call contexts. Such a runtime cannot detect
+ * that a handler is itself awaiting `close()`, and that handler would block the shutdown for the whole wait.
  */
 const UNKNOWN_CALLER_TIMEOUT_MS = 1_000
 
@@ -41,7 +41,8 @@ export class RunningHandlers {
   readonly #excluded = new Set<Runner>()
   #timeoutMs: number | null = null
   /**
-   * The wait for the current loop's handlers. All callers of `drain` share it, so that their timeouts do not add up.
+   * The shutdown's wait for the handlers of the current `run` or `transform`. All callers of `drain` share it, so that
+   * their timeouts do not add up.
    */
   #draining: Promise<void> | null = null
   #onDrained: (() => void) | null = null
@@ -66,8 +67,8 @@ export class RunningHandlers {
   }
 
   /**
-   * Runs and tracks `work`, which calls handlers one at a time. Once `work` has called `abandon`, a shutdown no longer
-   * waits for it.
+   * Runs and tracks `work`, which calls handlers one at a time. `work` receives a function `abandon`, to call if a
+   * handler hangs. After that call, a shutdown no longer waits for `work`.
    */
   async run<T>(work: (abandon: () => void) => T | Promise<T>): Promise<T> {
     const runner = this.#idle.pop() ?? createRunner()
@@ -86,8 +87,9 @@ export class RunningHandlers {
   }
 
   /**
-   * If a handler is the caller of `close()`, excludes that handler from the shutdown's wait. Await this method
-   * directly, because it inspects the async stack trace (`CallContext.isAwaited`).
+   * If a handler is the caller of `close()`, excludes that handler from the shutdown's wait. The caller is found in the
+   * async stack trace, so await this method directly. `runtime.heldLocks` is used only for its stack inspection
+   * (`CallContext.isAwaited`); no locks are involved.
    */
   async excludeCaller(): Promise<void> {
     for (const runner of [...this.#busy])

@@ -1,6 +1,6 @@
 /**
- * The exactly-once consume-transform-produce loop of a group member (KIP-447). Each round reads records for
- * `commitIntervalMs`, and then commits the output and the input offsets in one transaction.
+ * The exactly-once consume-transform-produce loop of a group member (KIP-447). The loop runs in "rounds". Each round
+ * reads records for `commitIntervalMs`, and then commits the output and the input offsets in one transaction.
  *
  * Invariants:
  * - A partition is not revoked while a transaction includes its records. If the partition is lost instead, the
@@ -8,9 +8,9 @@
  * - After an abort, each partition is read again from its first record in that transaction.
  * - After a commit with an unknown outcome, nothing is read until the outcome is known.
  *
- * The broker's transaction timeout starts at the first write. Output is normally written at once, so one slow record
- * can make the transaction of the records before it time out. After a slow round, output is therefore held back in
- * memory until the end of each round.
+ * Output is normally sent as soon as the handler returns it. The broker's transaction timeout starts at the first send,
+ * so a slow handler later in the round can make the transaction time out. After a slow round (one that took at least
+ * half of `transactionTimeoutMs`), output is therefore held back in memory and sent at the end of each round.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -39,7 +39,10 @@ import type { RunningHandlers } from './running-handlers.ts'
 /** The records to produce for one input record: one, several or none. */
 export type TransformOutput<K, V> = SendableRecord<K, V> | readonly SendableRecord<K, V>[] | null | undefined
 
-/** Computes the output of one record. It runs again after an abort. The signal is aborted when `transform` is stopping, or the partition is lost. */
+/**
+ * Computes the output of one record. It is called again for the same record if the transaction aborts. The signal is
+ * aborted when `transform` is stopping, or the partition is lost or may be lost.
+ */
 export type TransformHandler<K, V, OutK, OutV> = (
   record: ConsumerRecord<K, V>,
   context: { readonly signal: AbortSignal },
@@ -50,8 +53,8 @@ export interface TransformOptions {
   /** How long each transaction collects records, in ms. Keep it well below `transactionTimeoutMs`. Default 100. */
   readonly commitIntervalMs?: number | undefined
   /**
-   * Commits the records processed so far and stops. `transform` then resolves. If the commit takes longer than the client's
-   * `closeTimeoutMs`, the producer is aborted.
+   * Aborting this signal commits the records processed so far and stops. `transform` then resolves. If the commit takes
+   * longer than the client's `closeTimeoutMs`, the producer is aborted.
    */
   readonly signal?: AbortSignal | undefined
   /** How long `close()` waits for a running handler, in ms. Default as for `run`. */
@@ -72,7 +75,7 @@ interface TransformPorts<K, V> {
   reconnect(): void
   onReleased(inFlight: InFlightWork): void
   /** Called with the record whose handler's error ends the loop. */
-  onRejected(record: ConsumerRecord<K, V>): void
+  onRunFailed(record: ConsumerRecord<K, V>): void
   /** Closes the consumer after a commit with an unknown outcome, because its positions can no longer be trusted. */
   onFailed(error: unknown): void
 }
@@ -80,7 +83,10 @@ interface TransformPorts<K, V> {
 /** The input offsets `[firstOffset, nextOffset)` of one partition in the current transaction. */
 interface InputRange {
   readonly inFlight: InFlightWork
-  /** The partition's `lost` signal when the range began. If it is aborted, the transaction must not commit. */
+  /**
+   * Aborted if the member has lost, or may have lost, the partition since the range began. The transaction must then
+   * not commit.
+   */
   readonly lost: AbortSignal
   readonly firstOffset: number
   nextOffset: number
@@ -88,13 +94,16 @@ interface InputRange {
 
 const ATTEMPTED = 'Cannot transform records'
 /**
- * For how long after a slow round the output is held back until the end of each round, in ms. Another slow round
- * extends the period.
+ * After a slow round (see the file header), later rounds hold back their output for this many ms. Another slow round
+ * restarts the period.
  */
 const HOLD_BACK_MS = 600_000
 /** A round ends early when its held-back output reaches this estimated size, in bytes. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024
-/** Size estimates for held-back output: a record without its value, and a value that is not serialized yet. */
+/**
+ * Size estimates for held-back output, in bytes. `RECORD_BYTES` is a record's overhead besides its value.
+ * `OBJECT_BYTES` stands for a value that is neither a string nor bytes, whose size is unknown until it is serialized.
+ */
 const RECORD_BYTES = 1024
 const OBJECT_BYTES = 16 * 1024
 
@@ -107,8 +116,8 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #stopping = new AbortController()
   readonly #signals = new HandlerSignals(this.#stopping.signal)
   /**
-   * The record that failed in the previous loop and may fail again. The round ends just before it, so that another
-   * failure does not abort the work on the earlier records too.
+   * The record whose handler made the previous `transform` or `run` fail; it may fail again. When it is reached, the
+   * current round commits first, so that a second failure does not also abort the output of the earlier records.
    */
   #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
@@ -173,7 +182,8 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   /**
-   * Starts the close timeout, once the loop is stopping and no handler is running, so that only brokers are awaited.
+   * Starts the `closeTimeoutMs` timer, which aborts the producer. The timer limits only the wait for brokers, so it
+   * starts once the loop is stopping and no handler is running.
    */
   #limitShutdown(): void {
     if (this.#isInHandler || !this.#stopping.signal.aborted) return
@@ -192,8 +202,8 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   async #round(): Promise<void> {
     const { progress } = this.#ports
-    // Initialize before reading. This aborts the open transaction of a crashed predecessor, whose pending offsets would
-    // block the fetch of the committed offsets.
+    // Initialize transactions before reading. That aborts a transaction that a crashed process with the same
+    // `transactionalId` left open. Its pending offsets would otherwise block the fetch of the committed offsets.
     await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#stopping.signal)
     this.#ports.reconnect()
     const transaction = await this.#producer.beginTransaction()
@@ -263,11 +273,11 @@ export class TransformLoop<K, V, OutK, OutV> {
         } catch (thrown) {
           if (!isCausedByAbort(signal, thrown)) {
             this.#failed = record
-            this.#ports.onRejected(record)
+            this.#ports.onRunFailed(record)
             throw thrown
           }
-          // The handler was aborted, so seek back to its record. The round still commits the earlier records, unless it
-          // has lost a partition.
+          // The handler was aborted, so seek back to its record. The round still commits the earlier records, unless a
+          // partition was lost or the consumer is closing.
           if (!owned.isRevoking && !this.#ports.closeSignal.aborted) engine.seek(owned, record.offset)
           break
         } finally {
@@ -319,14 +329,14 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   #offsets(): OwnedOffset[] {
     const { engine, progress, closeSignal } = this.#ports
-    // Abort if an input partition was lost. The broker cannot detect that once the member has rejoined with a valid
-    // epoch.
+    // Abort the transaction if the member lost one of its input partitions. The broker would not reject the commit if
+    // the member has rejoined meanwhile, because the member's epoch is then valid again.
     const hasLostInput = [...this.#inputs].some(
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
-    // Commit the consumer's positions, which also cover transaction markers, skipped records, and the start offset of a
-    // partition without records.
+    // Commit each partition's position instead of the offset after its last handled record. The position is also past
+    // transaction markers and skipped records, and in a partition without records it is the start offset.
     for (const owned of progress.all()) {
       const position =
         owned.isRevoking || owned.isAwaitingOnAssigned || owned.lost.signal.aborted
@@ -391,8 +401,8 @@ function isRetriable(error: unknown, kind: TransactionError['kind']): error is T
 }
 
 /**
- * Whether this signal caused the error. An unrelated `CLIENT_ABORTED` from a handler must not be mistaken for the end
- * of a round.
+ * Whether this signal caused the error. The error code is not enough to tell: a handler may throw an unrelated
+ * `CLIENT_ABORTED`, which must not be mistaken for the signal that ends a round.
  */
 function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   return (

@@ -1,10 +1,13 @@
 /**
- * Runs the handler of `run` on several partitions concurrently, and in order within each partition. A worker processes
- * the decoded records of one partition; that period is called a turn. Data plane: a record costs one clock reading, and
- * no promise, timer or signal.
+ * Runs the handler of `run` on several partitions concurrently, and in order within each partition. A "worker" is an
+ * async task that calls the handler for fetched records of one partition, one after another. That series of calls is
+ * the worker's "turn". At most `concurrency` workers run at a time. Hot path: a record costs one clock reading, and no
+ * promise, timer or signal.
  *
  * To retry a failed record, the worker seeks back to it, puts the partition into a backoff, and ends its turn.
  * `RetryPolicy` chooses between a retry, a dead letter and ending the run.
+ *
+ * A handler that is still running `handlerGraceMs` after its timeout is "abandoned": the run stops waiting for it.
  *
  * Invariants:
  * - The handler has at most one record of a partition at a time, in ascending offset order. This also holds if the
@@ -33,8 +36,9 @@ import type { GroupRunConfig } from './run-options.ts'
 import type { RunningHandlers } from './running-handlers.ts'
 
 /**
- * Processes one record for `run`. What it returns is awaited and then ignored. The signal is aborted when `run` is stopping or the
- * partition is lost, but not by an orderly rebalance.
+ * Processes one record for `run`. The handler's result is awaited and then ignored. The signal is aborted when `run` is
+ * stopping or the partition is lost or may be lost (after `sessionTimeoutMs` without a heartbeat), but not by an
+ * orderly rebalance.
  */
 export type RecordHandler<K, V> = (
   record: ConsumerRecord<K, V>,
@@ -60,14 +64,14 @@ export interface WorkerPorts<K, V> {
    */
   rewind(owned: TopicPartitionState, offset: number): boolean
   /** Called with the record whose failure ends the run. */
-  onRejected(record: ConsumerRecord<K, V>): void
+  onRunFailed(record: ConsumerRecord<K, V>): void
   onAbandoned(record: ConsumerRecord<K, V>): void
 }
 
 /** A turn: the period in which one worker processes the records of one partition. */
 interface Turn<K, V> extends Deadline, HandlerTurn {
   readonly current: DecodedRecords<K, V>
-  /** The in-flight work of the latest handler call; null before the first. */
+  /** The entry in `Progress` for the record of the latest handler call; null before the first. */
   inFlight: InFlightWork | null
   isAbandoned: boolean
 }
@@ -81,7 +85,8 @@ export class Workers<K, V> {
   readonly #signals = new HandlerSignals(this.#stop.signal)
   readonly #active = new Set<Promise<void>>()
   /**
-   * The latest running worker of each partition, by topic and partition. A new worker for the partition waits for it.
+   * The latest running worker of each partition, by topic and partition. A new worker for the same partition waits
+   * until this one has ended.
    */
   readonly #lastWorkers = new Map<string, Promise<void>>()
   #isStopping = false
@@ -193,14 +198,14 @@ export class Workers<K, V> {
     const lost = owned.lost.signal
     if (previousWorker !== undefined) {
       // The partition was lost and assigned again, and a handler from the earlier assignment is still running. Wait for
-      // it. The waiting record counts as in flight, so that a member that stays stuck times out and releases the
-      // partition.
+      // that handler. Meanwhile mark the next record as in flight, so that `handlerTimeoutMs` applies to the wait: if
+      // the old handler never ends, the member leaves the group and another member gets the partition.
       const waiting = progress.begin(owned, records[current.index]!.offset)
       if (waiting === null) return
       await previousWorker
       this.#release(waiting)
     }
-    // The turn's time starts with its first record, so that every turn processes at least one.
+    // `TURN_MS` counts from the turn's first record, so that every turn processes at least one record.
     let turnEndMs = Infinity
     while (current.index < records.length) {
       if (slice.isOver()) await slice.pause()
@@ -240,13 +245,13 @@ export class Workers<K, V> {
     }
   }
 
-  /** Stops waiting for a hung handler, and treats it as if its signal had ended it. */
+  /** Stops waiting for a hung handler, and treats the handler as aborted, so that its record is delivered again. */
   #abandon(turn: Turn<K, V>): void {
     const { current, owned, inFlight } = turn
     const record = current.batch.records[current.index - 1]!
     turn.isAbandoned = true
-    // Trigger the handler timeout first, so that the member loses the partition. Otherwise the partition would continue
-    // after the unprocessed record.
+    // Make `Progress` detect the handler timeout now, in case its timer has not fired yet, so that the member loses the
+    // partition. Otherwise the next worker would continue after this record, which was never processed.
     this.#ports.progress.checkNow()
     this.#ports.onAbandoned(record)
     this.#afterAbort(owned, record)
@@ -270,8 +275,9 @@ export class Workers<K, V> {
 
   /**
    * Returns the next step after a handler was aborted: deliver the record again. An abort does not count as an attempt,
-   * unless the record exceeded `handlerTimeoutMs`. If that was its last attempt, the dead letter is written once the
-   * partition is assigned again.
+   * unless the record exceeded `handlerTimeoutMs`. If that timeout used up the record's last attempt, the dead letter
+   * is not written now, because the timeout has cost the member the partition. It is written when the member is
+   * assigned the partition again.
    */
   #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
     if (owned.isOverdue && this.#ports.retries !== null) {
@@ -289,7 +295,7 @@ export class Workers<K, V> {
   #countFailure(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const step = this.#ports.retries?.failed(owned, record, thrown) ?? { kind: 'reject' }
     if (step.kind === 'reject') {
-      if (this.#failure === null) this.#ports.onRejected(record)
+      if (this.#failure === null) this.#ports.onRunFailed(record)
       this.#fail(thrown)
     }
     return step

@@ -1,9 +1,11 @@
 /**
- * Converts one partition of a ShareFetch response into leases. The response contains whole batches, but only the
- * offsets in `acquiredRecords` are locked for this worker. Data plane.
+ * Converts one partition of a ShareFetch response into leases: one for each record that is locked for this worker, and
+ * one for each range of locked offsets without a record. The response contains whole batches, but only the offsets in
+ * `acquiredRecords` are locked for this worker.
  *
- * Invariant: every acquired offset is in exactly one lease. An offset without a record is acknowledged as a gap, which
- * the broker never delivers again, only if all batches were readable. Otherwise it is released.
+ * Invariant: every acquired offset is in exactly one lease. An acquired offset may have no record, for example after
+ * compaction. If all batches were readable, such an offset is acknowledged as a gap, which the broker never delivers
+ * again. If a batch was unreadable, the offset may hold a record after all, so it is released for redelivery.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
@@ -17,7 +19,10 @@ import type { SharePartition, Verdict } from './lease.ts'
 export type FetchedPartition = ResponseOf<'ShareFetch'>['responses'][number]['partitions'][number]
 
 export interface Acquired {
-  /** The leases, in offset order. A lease without a record already has its verdict: gap or release. */
+  /**
+   * The leases, in offset order. A lease without a record already has its acknowledgement type (`verdict`): gap or
+   * release.
+   */
   readonly leases: readonly Lease[]
   /** The error that made some records unreadable (`CLIENT_CORRUPT_BATCH` or `CLIENT_CODEC_UNAVAILABLE`), or null. */
   readonly error: ClientError | null

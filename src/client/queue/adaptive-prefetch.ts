@@ -1,16 +1,17 @@
 /**
  * Decides how many records a worker acquires beyond its `concurrency`, in a queue with `adaptivePrefetch`. Prefetching
  * helps short handlers, because each fetch costs the broker a synced write, which takes far longer than a handler of a
- * millisecond. Data plane.
+ * millisecond.
  *
- * Invariant: unless the event loop is blocked, a prefetched record that has not started is withheld from other workers
- * for at most `HOLD_MS`.
+ * Invariant: unless the event loop is blocked, a prefetched record waits at most `HOLD_MS` for its handler to start. It
+ * is then released, so that other workers can take it.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
 const RECORDS_MAX = 128
 /**
- * The prefetch count doubles if the handlers finish the records of a fetch within this many ms, and halves otherwise.
+ * If the handlers finish the records of a fetch within this many ms, the prefetch count grows from n to 2n + 1, up to
+ * `RECORDS_MAX`. Otherwise it halves.
  */
 const QUICK_MS = 10
 const HOLD_MS = 100
@@ -20,8 +21,8 @@ export class AdaptivePrefetch {
   readonly #returnWaiting: () => void
   #count = 0
   /**
-   * The running measurement, from acquiring records until the handlers are idle. Null while they are idle, and after
-   * `HOLD_MS` has expired.
+   * The current measurement of how long the handlers take: it starts when records are acquired, and ends when all
+   * handlers are idle. Null while they are idle, and once the measurement has lasted `HOLD_MS`.
    */
   #round: { readonly startMs: number; readonly cancel: Cancel } | null = null
   /** The queue's `adaptivePrefetch` setting, as the last ShareFetch response reported it. */

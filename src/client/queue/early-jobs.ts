@@ -1,6 +1,6 @@
 /**
- * Logs a warning when a job's not-before header failed to delay it: the header is malformed, or the job arrived early.
- * Data plane.
+ * A job (a record of a queue) can carry a not-before header, which asks the broker to delay its delivery until a given
+ * time. This class logs a warning when that did not work: the header is malformed, or the job arrived early.
  */
 import { NOT_BEFORE_HEADER, notBeforeOf, TIME_MS_MIN } from '../../records/not-before.ts'
 import type { ClientPorts } from '../client-options.ts'

@@ -1,22 +1,25 @@
 /**
- * Divides a worker's free capacity among its share sessions (one per broker). It does no I/O. Data plane.
+ * Divides a worker's free capacity among its share sessions (one per broker). It does no I/O.
  *
  * - A slot is capacity for one record.
  * - A grant allows one fetch to acquire a number of records.
- * - A suspect is a record that the broker has flagged because it may have crashed other workers.
+ * - A suspect is a record that the broker has flagged because it may have crashed other workers. It runs alone, so that
+ *   another crash can be blamed on it.
  *
  * Invariants:
  * - The records that the worker holds, plus those that its fetches may acquire, are at most `concurrency + prefetch`.
  * - A worker that may receive a suspect holds and acquires no other record.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
- * - After a suspect, other records get as much time as the suspect took, if there are any.
+ * - If a suspect took, say, 10 s to process, ordinary records take precedence over further suspects for the next 10 s,
+ *   as long as any are ready.
  *
- * The first two invariants are waived for a fetch that is overdue, because a broker that hangs must not stop the work
- * on other brokers.
+ * The first two invariants are waived for a fetch that is overdue (unanswered for `GRANT_MS`), because a broker that
+ * hangs must not stop the work on other brokers.
  *
- * A fetch costs a replicated write however few records it acquires, and so does an acknowledgement that is sent without
- * a fetch. So while the handlers finish quickly, a small number of slots is not divided. Instead, the first waiting
- * session takes a turn: a series of fetches in which it alone gets all slots. A session whose broker is much slower
+ * Turns save writes. Each fetch costs the broker a replicated write, however few records it acquires. So does an
+ * acknowledgement that is sent without a fetch. Dividing a few slots among several sessions would mean many small
+ * fetches. So if the handlers are idle and at most `TURN_RECORDS_MAX` slots are free, the first waiting session with a
+ * backlog takes a "turn": a series of fetches in which it alone gets all slots. A session whose broker is much slower
  * than another's takes no turn, because it would slow down the whole worker.
  */
 import { Alarm } from '../../base/alarm.ts'
@@ -25,19 +28,22 @@ import type { Clock } from '../../env/index.ts'
 /** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
 const GRANT_MS = 3_000
 /**
- * How long the worker stops acquiring records so that it becomes empty and can take a suspect (a record that may crash
- * workers), in ms. If that is not enough, it works for the same time again, and then pauses for twice as long.
+ * The length of the first pause for a suspect, in ms. A worker may take a suspect only while it holds no other record,
+ * so it stops acquiring records when a suspect is waiting. If its handlers have not all finished by the end of the
+ * pause, it acquires records again for the same time. Each further pause is twice as long, up to `PAUSE_MS_MAX`.
  */
 const FIRST_PAUSE_MS = 5_000
 const PAUSE_MS_MAX = 3_600_000
 /**
- * The maximum number of consecutive fetches in one session's turn. A record may wait for this many fetches at each
- * other broker with a backlog. Changing the turn costs two writes.
+ * The maximum number of consecutive fetches in one session's turn. A lower value would cost more writes, two for each
+ * change of turn. A higher one would delay records: a record may wait for this many fetches from each other broker that
+ * has a backlog.
  */
 const TURN_FETCHES = 16
 /**
- * With more free slots than this, the slots are always divided among the sessions. Each share is then worth the write
- * that a fetch costs, and fetches overlap with the handlers.
+ * With more free slots than this, no session takes a turn, and the slots are divided among the sessions. Each session's
+ * share is then large enough to justify the write that a fetch costs. Dividing also lets one session fetch while the
+ * handlers process another's records.
  */
 const TURN_RECORDS_MAX = 64
 /**
@@ -52,7 +58,7 @@ export interface SlotHost {
   demand(): number
   /** Whether no handler is running and no record is waiting for one. */
   isIdle(): boolean
-  /** The number of leases that are not settled yet. */
+  /** How many leases (record locks) the worker holds, including those whose acknowledgement is not confirmed yet. */
   leaseCount(): number
   /** Wakes the sessions, because a session that was denied a grant may get one now. */
   wake(): void
@@ -108,9 +114,10 @@ export class FetchSlots {
    *
    * @param want.hasRecords - Whether the session would fetch even if its broker had no suspect.
    * @param want.hasBacklog - Whether its last fetch acquired as many records as it requested.
-   * @param want.settlingCount - The number of leases that the fetch would acknowledge.
-   * @returns The grant; 'unneeded' if the session has no reason to acquire records; or null if it is queued until it is
-   *   woken. A queued session must call `withdraw` before it sends any other request.
+   * @param want.settlingCount - How many leases (record locks) the fetch would acknowledge.
+   * @returns The grant; 'unneeded' if the session has no reason to acquire records; or null if the session is queued
+   *   for slots, and should ask again after `SlotHost.wake`. A queued session must call `withdraw` before it sends any
+   *   other request.
    */
   request(
     session: Session,
@@ -180,8 +187,8 @@ export class FetchSlots {
   noteSuspects(session: Session, { isWaiting = false, wasAcquired = false, hasOthers = false } = {}): void {
     this.#holdsSuspect ||= wasAcquired
     if (wasAcquired) this.#suspectSinceMs = this.#clock.monotonicMs()
-    // After acquiring a suspect, assume that the broker has other records, because they may arrive while the suspect
-    // runs.
+    // After acquiring a suspect, assume that the broker also has ordinary records. Some may arrive while the suspect's
+    // handler runs, and they must get their share of time before the next suspect.
     if (hasOthers || wasAcquired) this.#withOthers.add(session)
     else this.#withOthers.delete(session)
     if (isWaiting) this.#withSuspect.add(session)

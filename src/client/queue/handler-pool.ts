@@ -1,6 +1,12 @@
 /**
- * Runs a queue's handler on acquired records, and turns its result into the lease's verdict: accept, release (the
- * broker delivers the record again) or reject. Data plane.
+ * Runs a queue's handler on acquired records, and turns the handler's result into the record's acknowledgement type
+ * ("verdict"): accept, release (the broker delivers the record again) or reject.
+ *
+ * - A lease is the worker's lock on one delivery of a record.
+ * - A slot is capacity for one running handler. There are `concurrency` slots.
+ * - When a handler times out, its record is released, but the handler keeps its slot until it ends. The broker may
+ *   deliver that record to this worker again. That "retry" is either "parked" (it waits without a slot), or it
+ *   "overlaps" (it runs beside the timed-out handler).
  *
  * Invariants:
  * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
@@ -31,15 +37,17 @@ import { AdaptivePrefetch } from './adaptive-prefetch.ts'
  */
 const PARK_MS = 5000
 /**
- * A handler that runs this many ms beyond its timeout counts as hung. Redeliveries that cannot start then count as
- * attempts. Otherwise the record would block its key and the retention of its log forever.
+ * A handler that runs this many ms beyond its timeout counts as hung. A retry that cannot start beside a hung handler
+ * is released with the reason `HUNG`. If the queue has a dead-letter topic, that release counts as a delivery, so the
+ * record is dead-lettered eventually. Without this rule, the record could forever block later records with its key, and
+ * the deletion of old log segments.
  */
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
 
 /**
- * The fraction of the handler slots for retries that overlap with a timed-out handler of the same record. It is three
- * of the default eight: two for a job that hangs twice, and one for another job.
+ * The fraction of the slots that overlapping retries may occupy. With the default `concurrency` of 8, that is 3 slots:
+ * 2 for the retries of a record that hangs twice, and 1 for the retry of another record.
  */
 const OVERLAP_SHARE = 3 / 8
 
@@ -76,8 +84,8 @@ export class HandlerPool<K, V> {
   readonly #onStuck: (error: Error) => void
   #cancelStuckCheck: (() => void) | null = null
   /**
-   * Whether timed-out handlers have occupied every slot for a further `handlerTimeoutMs`. The pool then accepts no
-   * records.
+   * Whether the pool is stuck: every slot is occupied by a timed-out handler, and has been for `handlerTimeoutMs`. A
+   * stuck pool accepts no records.
    */
   #isStuck = false
   #isPaused = false
@@ -119,7 +127,10 @@ export class HandlerPool<K, V> {
     )
   }
 
-  /** Whether no handler is running and no record is waiting. Handlers that `abandon` has dropped do not count. */
+  /**
+   * Whether no handler is running and no record is waiting. After `abandon`, handlers that are still running do not
+   * count.
+   */
   get isIdle(): boolean {
     return this.#running.size === 0 && this.#waiting.count === 0
   }
@@ -252,8 +263,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Waits for the schema that a deserializer needs, and then starts the handler. The lease keeps its slot instead of
-   * being released, so that the wait does not use up the record's deliveries.
+   * Waits until a deserializer has loaded the schema that it needs, and then starts the handler. The record keeps its
+   * slot and its lock meanwhile. Releasing it instead would count towards its delivery limit.
    */
   async #startWhenReady(lease: Lease, { ready }: DeserializerPending): Promise<void> {
     this.#running.set(lease, null)
@@ -297,8 +308,8 @@ export class HandlerPool<K, V> {
       })
       lease.finish('accept')
     } catch (thrown) {
-      // Report the error only while the lock is held. Otherwise the handler has most likely thrown its signal's abort
-      // reason, which was already reported.
+      // Report the error only while the record's lock is held. After a timeout or a lost lock, the handler has most
+      // likely just thrown its signal's abort reason, and that reason was already reported.
       if (lease.isHeld) this.#report(thrown, record)
       lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown))
     }
@@ -338,10 +349,10 @@ export class HandlerPool<K, V> {
    * Whether a retry may start while a timed-out handler of the same record is still running. Such a retry may hang too
    * and occupy its slot forever, so these limits apply:
    *
-   * - All overlapping retries together get `OVERLAP_SHARE` of the slots.
-   * - A record that already has an overlapping retry leaves the last of those slots to other records.
-   * - An overlapping retry never takes the pool's last free slot, except with a `concurrency` of 2, which would
-   *   otherwise never retry.
+   * - At most `OVERLAP_SHARE` of `concurrency` (rounded down, at least 1) overlapping retries run at a time.
+   * - For a record that already has an overlapping retry, that limit is one lower.
+   * - Timed-out handlers and their retries together must leave one slot for other records. A `concurrency` of 2 is
+   *   exempt, because no retry could overlap otherwise.
    */
   #mayOverlap({ handlers }: OverdueJob): boolean {
     const { concurrency } = this.#config
@@ -368,8 +379,9 @@ export class HandlerPool<K, V> {
       overdue.retry = { lease, cancel }
       return
     }
-    // A release for a hung handler counts as an attempt. So do not count the handler as hung while a finite grace
-    // period is running: the record must not use up its attempts before its retry.
+    // Decide whether the release after `PARK_MS` carries the reason `HUNG`, which can make it count towards the
+    // record's delivery limit. It must not while a finite `handlerGraceMs` is still running. Otherwise the record could
+    // reach that limit before its retry is allowed to start.
     const isHung = clock.monotonicMs() >= overdue.hungAtMs && (graceMs <= 0 || graceMs === Infinity)
     overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
     if (!isHung || overdue.isReported) return
@@ -388,7 +400,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Removes an ended handler from its record's overdue entry, if there is one, and lets the parked retry try to start.
+   * Called when a handler has ended. If `#overdue` lists the handler, removes it there, and lets the record's parked
+   * retry try to start.
    */
   #leaveOverdue(lease: Lease): void {
     const overdue = this.#findOverdue(lease)
@@ -466,8 +479,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Calls an application callback in a microtask, so that it cannot interrupt a state transition. Its errors are
-   * logged.
+   * Calls an application callback in a microtask, so that the callback does not run while the pool's state is half
+   * updated. The callback's errors are logged.
    */
   #call(callback: () => unknown): void {
     Promise.resolve()

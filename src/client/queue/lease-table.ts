@@ -1,9 +1,11 @@
 /**
- * Tracks a worker's leases (record locks): which to acknowledge or renew next, and how a response settles them. It does
- * no I/O. Data plane.
+ * Tracks a worker's leases (record locks): which to acknowledge or renew next, and what a response means for them. A
+ * lease is "settled", and leaves the table, when its acknowledgement is confirmed or its lock is lost. This class does
+ * no I/O.
  *
- * A lease outlives its share session, because Millrace replicates locks and the next leader honours them. Only the
- * broker's response or the lock's expiry ends a lease.
+ * A lease is kept when its connection is lost or its partition's leader changes. Millrace keeps the locks of a lost
+ * connection for `reconnectGraceMs`, and replicates locks so that the next leader honours them. A lease ends with the
+ * broker's response, the lock's expiry, a fatal error or a shutdown.
  *
  * Invariant: an offset has at most one lease. If the worker acquires a record again, the earlier lease has lost its
  * lock. Its acknowledgement must not be sent, because the broker would apply it to the new delivery.
@@ -18,8 +20,8 @@ import type { QueueOutcome } from './queue-options.ts'
 export interface Acknowledgements {
   readonly partition: SharePartition
   /**
-   * The leases in offset order, each with the acknowledgement type that is sent. The type is stored here because a
-   * handler may finish while its renewal is in flight.
+   * The leases in offset order, each with the acknowledgement type that is sent. The type is copied here because the
+   * lease may change before the response arrives: its handler may finish while a renewal is in flight.
    */
   readonly entries: readonly { readonly lease: Lease; readonly type: Verdict | 'renew' }[]
 }
@@ -86,8 +88,8 @@ export class LeaseTable {
       if (!keys.has(key)) continue
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
-      // Send the leases that can share a request first. Those that must be sent alone take one request each, and must
-      // not delay the renewal of the others.
+      // Leases with `mustSendAlone` need one request each, so send them only when no other lease is due. Otherwise they
+      // would delay the renewal of the other leases.
       const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
       leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))
@@ -118,9 +120,9 @@ export class LeaseTable {
   }
 
   /**
-   * Applies a successful response: extends renewed locks and settles acknowledged leases. A lease whose lock has
-   * expired counts as lost instead. The broker may already have finished that record, and it then confirms the
-   * acknowledgement without applying it.
+   * Applies a successful response: extends renewed locks and settles acknowledged leases. An acknowledged lease whose
+   * lock has expired by now counts as lost instead, because success proves nothing then. Another delivery may have
+   * completed the record, and the broker then reports success without applying this acknowledgement.
    */
   confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
     const overdue: Lease[] = []
@@ -138,14 +140,14 @@ export class LeaseTable {
    */
   fail({ entries }: Acknowledgements, error: ClientError): void {
     const leases = entries.map(({ lease }) => lease)
-    // The group has `share.renew.acknowledge.enable=false`, which only the error message reveals. The locks are still
-    // valid, so just stop renewing them.
+    // The broker has rejected a renewal because the group has `share.renew.acknowledge.enable=false`. No error code
+    // identifies that case, only the message. The locks are still valid, so just stop renewing them.
     if (error.message.includes('not enabled') && entries.some(({ type }) => type === 'renew')) {
       for (const lease of leases) lease.renewAtMs = Infinity
       return
     }
-    // One expired lock fails all acknowledgements of its partition. Resend them one by one, so that the other records
-    // are not delivered again.
+    // If one lock has expired, the broker rejects all acknowledgements that the request has for that partition. Resend
+    // them one by one, so that those with valid locks succeed and their records are not delivered again.
     if (error.code === 'INVALID_RECORD_STATE' && leases.length > 1) {
       for (const lease of leases) lease.mustSendAlone = true
     } else if (!error.retriable) this.#lose(leases, error)

@@ -1,6 +1,7 @@
 /**
  * A lease: the acquisition lock that a worker holds on one record. It lasts from the fetch that acquired the record
- * until the response that confirms its acknowledgement. Data plane.
+ * until the response that confirms its acknowledgement. A lease is "finished" when its acknowledgement type (the
+ * "verdict") is decided. It is "settled" when the broker has confirmed that acknowledgement, or the lock is lost.
  *
  *   held ──finish──► finished ──response──► settled
  *     └────────────── lock lost ──────────────┘
@@ -30,11 +31,14 @@ export class Lease {
   readonly record: QueueRecord | null
   /** The acknowledgement type to send; null while the record is waiting or its handler is running. */
   verdict: Verdict | null = null
-  /** Why the record is released or rejected; empty if the record itself is not the cause. */
+  /**
+   * The text that tells the broker why the record is released or rejected, such as the handler's error. Empty if the
+   * record is not at fault, as when the worker is paused.
+   */
   reason = ''
   /**
-   * Whether the record is released because this worker cannot start its handler. Such a release does not count as a
-   * delivery.
+   * Whether the record is released because this worker cannot start its handler. Such a release counts towards the
+   * record's delivery limit only if it has a `reason` and the queue has a dead-letter topic.
    */
   isUnstarted = false
   isSettled = false
@@ -85,8 +89,8 @@ export class Lease {
   }
 
   /**
-   * Releases a record whose handler has not started. That does not count as a delivery, unless a reason is given and
-   * the queue has a dead-letter topic. It has no effect unless the lease is held.
+   * Releases a record whose handler has not started. The release counts towards the record's delivery limit only if a
+   * reason is given and the queue has a dead-letter topic. Does nothing unless the lease is held.
    */
   releaseUnstarted(reason = ''): void {
     if (this.isHeld) this.isUnstarted = true

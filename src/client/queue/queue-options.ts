@@ -14,8 +14,9 @@ export interface QueueRecord<K = RecordBytes | null, V = RecordBytes | null> ext
 }
 
 /**
- * Processes one record. Returning accepts it, throwing releases it for a retry, and throwing a `RejectError` rejects it.
- * The signal is aborted when the worker no longer holds the record's lock; it is not aborted when a drain begins.
+ * Processes one record. If the handler returns, the record is accepted. If it throws, the record is released for a
+ * retry, or rejected without one if the error is a `RejectError`. The signal is aborted when the worker no longer holds
+ * the record's lock; it is not aborted when a graceful stop (drain) begins.
  */
 export type QueueHandler<K, V> = (
   record: QueueRecord<K, V>,
@@ -46,24 +47,38 @@ export interface QueueOptions<K = RecordBytes | null, V = RecordBytes | null> {
 
 /** Options of `Queue.run`. */
 export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null> {
-  /** Handlers that run at the same time. Default 8. */
+  /** How many handlers run at the same time. Default 8. */
   readonly concurrency?: number | undefined
-  /** Records to acquire beyond `concurrency`. It speeds up short handlers, but other workers cannot take them. Default 0, unless the queue has `adaptivePrefetch`. */
+  /**
+   * How many records to acquire beyond `concurrency`. Prefetching raises the throughput of short handlers, but other
+   * workers cannot take a prefetched record. Default 0; if the queue's `adaptivePrefetch` setting is on at the broker,
+   * the worker chooses 0 to 128.
+   */
   readonly prefetch?: number | undefined
   /** Aborting it drains the worker: `run` resolves when the acquired records are handled and acknowledged. */
   readonly signal?: AbortSignal | undefined
-  /** How long a drain waits for handlers, in ms. Their records are then released. Default 30,000. */
+  /**
+   * How long a stopping worker waits for its handlers, in ms. The records of unfinished handlers are then released.
+   * Default 30,000.
+   */
   readonly drainTimeoutMs?: number | undefined
   /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
   readonly handlerTimeoutMs?: number | undefined
   /**
-   * How long after a timeout a retry on this worker waits for the timed-out handler to end, in ms. It then starts beside that handler,
-   * within `concurrency`. With `Infinity`, it never does. Default 5,000.
+   * How long a retry waits for the record's timed-out handler to end, in ms from the timeout, if the same worker
+   * receives the record again. After that, the retry may start while the old handler is still running; both count
+   * towards `concurrency`. With `Infinity`, the two never overlap. Default 5,000.
    */
   readonly handlerGraceMs?: number | undefined
-  /** Whether `run` rejects with `CLIENT_TIMED_OUT` when handlers that ignore their timeout fill the worker. Default false: it warns. */
+  /**
+   * Whether `run` rejects with `CLIENT_TIMED_OUT` when all `concurrency` handlers have timed out and keep running.
+   * Default false: the worker only logs a warning.
+   */
   readonly rejectWhenStuck?: boolean | undefined
-  /** How long the broker keeps the locks after the connection ends, in ms. A crashed worker's records wait as long. Default 5,000. */
+  /**
+   * How long the broker keeps this worker's record locks after its connection is lost, in ms, so that the worker can
+   * reconnect. After a crash, the records are redelivered only after this time. Default 5,000.
+   */
   readonly reconnectGraceMs?: number | undefined
   /** Called when a handler throws or times out. Default: log a warning. */
   readonly onError?: ((error: Error, record: QueueRecord<K, V>) => void) | undefined

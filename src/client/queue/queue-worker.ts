@@ -2,10 +2,13 @@
  * The worker behind one call of `Queue.run`. It consists of a share group membership, a share session with each leader
  * of the assigned partitions, and a pool of handlers.
  *
- * A drain (graceful stop) still runs the handler for records that were acquired but not started. Releasing them would
- * count as a delivery, and so could dead-letter a record that no handler has seen. If the drain times out, those
- * records get no acknowledgement, and their locks end with the session. The broker then treats them as suspects before
- * their last delivery: it delivers each one alone, so that it waits behind no other record.
+ * A drain (graceful stop) still runs the handler for records that were acquired but not started. It does not release
+ * them, because a release can count as a delivery (Kafka brokers ignore Millrace's `isUnstarted` flag), and so could
+ * dead-letter a record that no handler has seen.
+ *
+ * If the drain times out, the records that have not started get no acknowledgement, and their locks end when the share
+ * session closes. To the broker, that looks like a crash of the worker. Before such a record's last allowed delivery,
+ * the broker treats it as a "suspect": it delivers the record alone, so that the record waits behind no other.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -46,7 +49,8 @@ export class QueueWorker<K, V> {
   readonly #stopping = new AbortController()
   readonly #metadataAlarm: Alarm
   /**
-   * The keys of the partitions that have been fetched at least once; null once all have been and the worker is ready.
+   * The keys of the partitions that have been fetched at least once. Set to null when every assigned partition has been
+   * fetched, which makes the worker ready.
    */
   #fetched: Set<string> | null = new Set()
   #assignment: readonly TopicIdPartitions[] = []
@@ -57,8 +61,8 @@ export class QueueWorker<K, V> {
   #onPoolChange: (() => void) | null = null
   #failure: Error | null = null
   /**
-   * Whether the drain has stopped waiting for brokers and closed the connections. Later errors result from that, and
-   * are not reported.
+   * Whether the drain has stopped waiting for brokers and closed the connections. Later errors are caused by the closed
+   * connections, and are not reported.
    */
   #hasStoppedWaiting = false
 
@@ -194,7 +198,8 @@ export class QueueWorker<K, V> {
       this.#leases.drop(this.#pool.abandon(new ClientError('CLIENT_CLOSED', message)))
       cancelLast = closeTimer.start(() => this.#stopWaitingForBrokers(), LAST_ACKNOWLEDGEMENT_MS)
     })
-    // The loop also visits the sessions that a leader change adds while it waits.
+    // Wait for every session to close. A leader change may add a session meanwhile; the Map iterator visits that one
+    // too.
     for (const { closed } of this.#sessions.values()) await closed
     // Wait for handlers that are still running after they have lost their locks.
     if (!this.#pool.isIdle) await new Promise<void>((resolve) => (onIdle = resolve))
@@ -217,8 +222,8 @@ export class QueueWorker<K, V> {
     this.#expiryAlarm.set(times.expiresAtMs)
     for (const { record } of leases) if (record !== null) this.#earlyJobs.check(record)
     this.#pool.add(leases)
-    // If the assignment changed while the fetch was in flight, no session is responsible for the partition. Route
-    // again, so that its leases get acknowledged.
+    // If the partition was unassigned while the fetch was in flight, no session is responsible for it any more.
+    // `#route` gives it to a session again, so that the new leases get acknowledged.
     if (![...this.#sessions.values()].some((session) => session.leads(partition))) this.#route()
   }
 
@@ -227,8 +232,8 @@ export class QueueWorker<K, V> {
   }
 
   /**
-   * Gives each share session the assigned and leased partitions that its broker leads, and creates missing sessions. If
-   * a leader is unknown, it schedules a metadata update.
+   * Gives each share session the partitions that its broker leads, out of those that are assigned or in which the
+   * worker still holds record locks. Creates missing sessions. If a leader is unknown, schedules a metadata update.
    */
   #route(): void {
     const cluster = this.#cluster

@@ -44,11 +44,13 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Joins the group and calls the handler for each record, renewing its lock meanwhile. When the signal is aborted or the queue
-   * is closed, it drains, leaves the group and resolves. Errors of the handler and broker failures do not end it.
+   * Joins the group and calls the handler for each record, renewing the record's lock while the handler runs. When the
+   * signal is aborted or the queue is closed, the worker drains: it finishes the records that it has acquired. `run`
+   * then leaves the group and resolves. Errors of the handler and broker failures do not end `run`.
    *
-   * @throws {ClientError} After draining: `GROUP_AUTHORIZATION_FAILED`, `TOPIC_AUTHORIZATION_FAILED`, `GROUP_ID_NOT_FOUND` if the
-   *   group has another type, `CLIENT_CANNOT_CONNECT` if no broker was ever reached, and others that a retry cannot fix.
+   * @throws {ClientError} After draining: `GROUP_AUTHORIZATION_FAILED`, `TOPIC_AUTHORIZATION_FAILED`,
+   *   `GROUP_ID_NOT_FOUND` if the group has another type, `CLIENT_CANNOT_CONNECT` if no broker was ever reached, and
+   *   others that a retry cannot fix.
    */
   async run(handler: QueueHandler<K, V>, options: QueueRunOptions<K, V> = {}): Promise<void> {
     const config = runConfig(handler, options)
@@ -79,8 +81,8 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Resolves when `run` has joined the group and fetched from each assigned partition. A new group that starts at the end
-   * receives the records that are sent to them afterwards.
+   * Resolves when `run` has joined the group and fetched from each assigned partition. That fixes the start offsets of
+   * a new group with `from: 'end'`, so the group receives every record that is sent to these partitions afterwards.
    *
    * @throws {ClientError} The error of `run`; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
@@ -91,7 +93,10 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     await abortable(ready, 'Cannot wait for the queue', options.signal)
   }
 
-  /** Starts no handler until `resume`, also in a later `run`. Running handlers finish, and other workers take the jobs. */
+  /**
+   * Starts no handler until `resume`, also in a later `run`. Running handlers finish. Acquired records that have not
+   * started are released to other workers.
+   */
   pause(): void {
     this.#isPaused = true
     this.#worker?.setPaused(true)
@@ -103,7 +108,10 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     this.#worker?.setPaused(false)
   }
 
-  /** Drains a running worker. Do not await it in a handler: the drain would wait for that handler. Never rejects. */
+  /**
+   * Closes the queue, after a running worker has finished its acquired records. Do not await `close` in a handler,
+   * because it would wait for that handler. Never rejects.
+   */
   async close(): Promise<void> {
     this.#closing.abort()
     this.#failWaiters(closedError())

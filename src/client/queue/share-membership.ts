@@ -1,6 +1,5 @@
 /**
- * A worker's membership in a share group (KIP-932): joins, sends heartbeats, reports assignments and leaves. Control
- * plane.
+ * A worker's membership in a share group (KIP-932): joins, sends heartbeats, reports assignments and leaves.
  *
  * A share group has no revocation: an assignment only specifies which partitions to fetch. Records that were acquired
  * before an assignment change, or before the member was fenced, can still be acknowledged.
@@ -14,7 +13,7 @@ import type { TopicIdPartitions } from '../group/membership.ts'
 
 const JOINING = 0
 const LEAVING = -1
-/** The timeout of one heartbeat, in ms. Several attempts fit into any session timeout. */
+/** The timeout of one heartbeat, in ms. It is short so that several attempts fit into a session timeout. */
 const HEARTBEAT_TIMEOUT_MS = 5_000
 /**
  * How long the member tries to leave the group, in ms. If that fails, the coordinator removes the member when its

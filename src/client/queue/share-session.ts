@@ -1,13 +1,16 @@
 /**
  * A worker's share session with one broker (KIP-932): fetches records, renews their locks (KIP-1222) and acknowledges
- * them. Data plane.
+ * them. A "lease" is the worker's lock on one record. It is "settled" when its acknowledgement is confirmed or the lock
+ * is lost.
  *
  * Invariants:
  * - One request is in flight at a time, because each request carries the next session epoch.
  * - A session belongs to one connection. After any failure of a whole request, the next request opens a new session.
- * - A fetch acquires records only with a grant of free capacity from `FetchSlots`. With several brokers, a session does
- *   not hold a grant while it waits for records. At a Millrace broker it sends a probe instead: a fetch for zero
- *   records, which returns when records are ready. Other brokers are polled.
+ * - A fetch acquires records only with a "grant" from `FetchSlots`: a reservation of some of the worker's free
+ *   capacity, which is counted in "slots" of one record each.
+ * - With several brokers, a session does not hold a grant while it waits for records, because the other sessions may
+ *   need that capacity. At a Millrace broker it sends a "probe" instead: a fetch for zero records, which returns when
+ *   records are ready. Other brokers are polled.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -70,21 +73,25 @@ const CLOSING = -1
 /** The first version of ShareFetch and ShareAcknowledge with lock renewal and an exact record limit. */
 const RENEWAL_SINCE_VERSION = 2
 /**
- * How long a fetch waits for records while the worker holds none from this broker, in ms. A drain must wait for the
- * fetch, because its response may contain acquired records.
+ * The `maxWaitMs` of a fetch while the worker holds no record from this broker. It is kept short because a stopping
+ * worker must wait for the fetch, whose response may contain acquired records.
  */
 const IDLE_WAIT_MS = 500
 /**
- * How long a fetch waits for records while the worker holds some from this broker, in ms. It is short because their
- * acknowledgements must wait for the fetch to return.
+ * The `maxWaitMs` of a fetch while the worker holds records from this broker. Only one request is in flight at a time,
+ * so those records' acknowledgements may have to wait this long.
  */
 const BUSY_WAIT_MS = 50
 /**
- * The polling interval, in ms, while the broker withholds a record until this worker acknowledges an earlier one with
- * the same key. A fetch does not wait at the broker then, because it would delay that acknowledgement.
+ * The interval between fetches, in ms, while the broker withholds a record for key order (`orderByKey`): this worker
+ * must first acknowledge an earlier record with the same key. These fetches have a `maxWaitMs` of 0, because a waiting
+ * fetch would delay that acknowledgement.
  */
 const KEY_POLL_MS = 20
-/** How long a fetch waits for records while it holds slots that the sessions with other brokers may need, in ms. */
+/**
+ * The highest `maxWaitMs` of a fetch with a grant, if the worker uses several brokers. It is short because the sessions
+ * with the other brokers cannot use the granted slots meanwhile.
+ */
 const SHARED_WAIT_MS = 10
 /**
  * The interval between fetches, in ms, at an idle broker that does not support probes (fetches that wait without
@@ -129,16 +136,17 @@ export class ShareSession {
   #epoch = OPENING
   #failureCount = 0
   /**
-   * The assigned partitions with their topics' current metadata. `#sentLeadership` is the same list from when the
-   * in-flight request was sent, and is used to detect a leader change since then.
+   * The assigned partitions, each with its topic's current metadata. `#sentLeadership`, below, is this list as it was
+   * when the in-flight request was sent. `assign` uses that to close an unresponsive connection once a partition has a
+   * new leader.
    */
   #leadership: readonly Leadership[] = []
   #sentLeadership: readonly Leadership[] = []
   #fetchNotBeforeMs = 0
   #acknowledgeNotBeforeMs = 0
   /**
-   * Whether the last fetch acquired records. If so, the fetch backoff is skipped, so that one failing partition does
-   * not slow down the others.
+   * Whether the last fetch acquired records. If so, the next fetch ignores the backoff that another partition's error
+   * has started, so that one failing partition does not slow down the others.
    */
   #isProductive = false
   /** Whether the last fetch acquired as many records as it requested. */
@@ -149,8 +157,9 @@ export class ShareSession {
    */
   #hasProbes = false
   /**
-   * The time from which the broker may have records to fetch, on the monotonic clock. Infinity until a probe reports
-   * that records are ready.
+   * When it is next worth fetching records from this broker, on the monotonic clock. It is 0 if records are probably
+   * ready. Otherwise it is the time of the next poll, or Infinity at a broker with probes, until a probe reports
+   * records.
    */
   #expectedAtMs = 0
   /**
@@ -174,7 +183,8 @@ export class ShareSession {
    * Sets the partitions that this session is responsible for.
    *
    * @param assigned - The partitions to fetch from this broker.
-   * @param leased - The partitions with leases that this broker leads, whether they are assigned or not.
+   * @param leased - The partitions that this broker leads and in which the worker has leases, whether they are assigned
+   *   or not.
    */
   assign(assigned: readonly SharePartition[], leased: readonly SharePartition[]): void {
     const { cluster, purpose } = this.#host
@@ -230,8 +240,8 @@ export class ShareSession {
 
   /** Sends the next request. If none is due, it sets the wake-up timer and returns null. */
   #send(nowMs: number): Promise<void> | null {
-    // If the connection has closed, renew the locks in a new session at once. While all handlers are busy, no other
-    // request would detect the loss before the locks end.
+    // If the connection has closed, renew the locks in a new session at once. The broker keeps the locks only for
+    // `reconnectGraceMs`, and a worker whose handlers are all busy might send no other request in that time.
     if (this.#connection?.channel.isClosed === true) {
       this.#connection = null
       this.#leases.renewNow(this.#ledKeys)
@@ -286,8 +296,8 @@ export class ShareSession {
     })
     if (grant !== null && grant !== 'unneeded')
       return { ...grant, waitMs: isOnlySession ? waitMs : Math.min(waitMs, SHARED_WAIT_MS) }
-    // Register new partitions even without a free slot. The first fetch of a partition fixes a new group's start
-    // offset, so it must not wait for a free handler.
+    // Add newly assigned partitions to the share session even without a free slot. A new group's start offset is fixed
+    // by the first fetch of a partition, so records sent while that fetch waited for a slot could be skipped.
     const isUnregistered =
       this.#registered !== this.#assigned &&
       [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
@@ -299,8 +309,9 @@ export class ShareSession {
   }
 
   /**
-   * Whether the due acknowledgements can be sent within a ShareFetch. A fetch cannot carry renewals. It also fetches
-   * every partition that it acknowledges, so all of them must be assigned.
+   * Whether the due acknowledgements can be sent within a ShareFetch. A fetch cannot carry renewals. A ShareFetch also
+   * acquires records from every partition that it names, so all partitions with acknowledgements must still be
+   * assigned.
    */
   #fitsFetch(due: Due): boolean {
     return !hasRenewal(due) && [...due.keys()].every((key) => this.#assigned.has(key))
@@ -508,8 +519,9 @@ export class ShareSession {
   }
 
   /**
-   * Computes when to renew a lock and when it expires. The lock began at some time between the request and the
-   * response, so the renewal counts from the request and the expiry from the response.
+   * Computes when to renew a lock and when it expires. The broker started the lock at an unknown time between the
+   * request and the response. The renewal time counts from the request, so that the renewal is never late. The expiry
+   * counts from the response, so that a valid lock is never treated as expired.
    */
   #lockTimes(connection: ReadyLink, sentMs: number, lockMs: number): LockTimes {
     const canRenew = connection.version('ShareAcknowledge') >= RENEWAL_SINCE_VERSION
