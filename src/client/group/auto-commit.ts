@@ -37,9 +37,9 @@ export class AutoCommit {
   /** Returns the processed offsets of these partitions that are not committed yet. */
   offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
-      // Count the offset at which reading started as processed, so that it is committed even before the first record.
-      // Otherwise the partition's next owner would resolve the `from` option again: 'end' would then be a later offset.
-      // The consumer's current position is no substitute, because it may be past a record that the application has not
+      // Count the start offset as processed, so that it is committed even before the first record. Without a committed
+      // offset, the partition's next owner would apply `from: 'end'` again, and skip the records written in between. Do
+      // not use the consumer's current position instead: the position may be past a record that the application has not
       // received yet.
       if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
     }

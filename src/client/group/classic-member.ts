@@ -65,8 +65,8 @@ export class ClassicMember {
   readonly #host: ClassicHost
   readonly #topics: ClassicTopics
   /**
-   * A unique key in the connection pool, which gives the member its own connection, because JoinGroup blocks a
-   * connection until the rebalance ends. Despite the key's `fetches` prefix, that connection never fetches.
+   * The connection pool's key for this member's own connection. The member needs its own because JoinGroup blocks a
+   * connection until the rebalance ends. The key starts with `fetches`, but the connection carries only group requests.
    */
   readonly #purpose: Purpose
   readonly #closing = new AbortController()
@@ -189,8 +189,10 @@ export class ClassicMember {
   }
 
   /**
-   * Sends JoinGroup and SyncGroup, and passes the new assignment to the host. Returns false if the next step must
-   * follow at once, usually to join again.
+   * Sends JoinGroup and SyncGroup, and passes the new assignment to the host.
+   *
+   * @returns False if `step` must run again without a delay: either the join must be repeated, or the ID of an assigned
+   *   topic must still be looked up.
    */
   async #join(subscription: SubscriptionFields, assignors: readonly string[]): Promise<boolean> {
     const { sessionTimeoutMs, handlerTimeoutMs, rack, group, instanceId } = this.#config

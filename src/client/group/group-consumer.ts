@@ -104,8 +104,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   #isUnreachable = false
   /**
-   * The partitions that were assigned after a `pause()` without arguments, and were therefore paused at once. Null
-   * unless such a pause of all partitions is in effect. Any call of `resume` sets it to null.
+   * The partitions that were paused automatically. A `pause()` without arguments also pauses every partition that is
+   * assigned later, and this set collects those partitions. Null before such a `pause()`, and again after any `resume`.
    */
   #pausedOnArrival: WeakSet<TopicPartitionState> | null = null
   #isSubscribed = false
@@ -155,10 +155,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFenced: () => this.#rebalance.lose(),
       onSessionTimeout: () => {
         this.#rebalance.suspendDelivery()
-        // `suspendDelivery` has paused all partitions and aborted the running handlers' signals. Resume at once, with
-        // new signals, because consumption must continue if only the coordinator is down. A `run` with retry options
-        // (which sets `retriesCopies`) stays paused until `onConfirmed`. Otherwise it would retry and dead-letter
-        // records that other members may own by now.
+        // `suspendDelivery` has paused all partitions and aborted the running handlers' signals. Normally, resume at
+        // once with new signals: the coordinator may be the only broker that is down, and consumption must then
+        // continue.
+        // The exception is a `run` with retry options, which `retriesCopies` indicates. Such a run stays paused until
+        // the coordinator responds (`onConfirmed`), so that it does not retry or dead-letter records that other members
+        // may own by now.
         if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
       onConfirmed: () => this.#rebalance.resumeDelivery(),
@@ -611,8 +613,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Advances the processed offset past a record that was skipped because it failed to deserialize. It does so only if
-   * all earlier records are processed.
+   * Called when the engine has skipped the offsets `[from, to)` because a record failed to deserialize. Advances the
+   * processed offset to `to`, but only if all records before `from` are processed.
    */
   #skipped(partition: TopicPartition, from: number, to: number): void {
     const owned = this.#progress.get(partition)
@@ -635,8 +637,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /**
    * Called when joining fails and the client has never reached a broker. Rejects the waiting loop and `ready` calls.
-   * The member then sends nothing until the application calls it again (`#reconnect`), so that no timer keeps the
-   * process alive.
+   * Heartbeats and automatic commits stop, so that no timer keeps the process alive. `#reconnect` restarts them when
+   * the application next starts a loop, or calls `ready` or `subscribe`.
    */
   #unreachable(error: ClientError): void {
     this.#isUnreachable = true
@@ -717,8 +719,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Called when a record's processing or a listener has ended. Rejoins the group if the member left because this work
-   * exceeded `handlerTimeoutMs`, and no other such work is still running.
+   * Called when a record's processing or a listener has ended. A member leaves its group when such work exceeds
+   * `handlerTimeoutMs`. If `workId` was the last overdue work still running, the member now rejoins.
    */
   #workEnded(workId: number): void {
     if (this.#overdue.size > 0 && this.#overdue.delete(workId) && this.#overdue.size === 0)

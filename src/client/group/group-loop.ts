@@ -13,8 +13,8 @@ import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
   /**
-   * Tracks how long the consumer has run without yielding to the event loop. The consumer's iterator checks it just
-   * before each item, and the time of that check is reused as the item's delivery time.
+   * Tracks how long the consumer has run without yielding to the event loop. The inner iterator makes the slice read
+   * the clock just before each item. This loop reuses that reading as the item's delivery time.
    */
   readonly slice: TimeSlice
   /** Called when the first item is requested. Returns the function to call when the loop has ended. */
@@ -34,9 +34,9 @@ export interface GroupLoopPorts {
    */
   ended(): void
   /**
-   * Seeks back to the offset `to`, so that its record is delivered again. The partition is also deferred for a while,
-   * so that a record that keeps failing does not block other partitions. Does nothing if the member no longer reads the
-   * partition.
+   * Seeks back to the offset `to`, so that the record there is delivered again. Other partitions are then served first
+   * for a while, so that a record that keeps failing does not block them. Does nothing if the member no longer reads
+   * the partition.
    */
   seek(owned: TopicPartitionState, to: number): void
 }
@@ -69,9 +69,11 @@ export function groupLoop<T extends TopicPartition>(
   let stopped: (() => void) | null = null
 
   /**
-   * Seeks back to the last delivered item, so that it is delivered again. If the application has committed part of the
-   * item since its delivery, only the rest is repeated. If the application has called `seek` since then, its position
-   * is kept.
+   * Seeks back to the last delivered item, so that the item is delivered again. There are two exceptions:
+   *
+   * - The application has committed part of the item since its delivery. Only the rest is repeated: for a batch of
+   *   offsets 10 to 19 and a commit of 15, delivery resumes at 15.
+   * - The application has called `seek` since the delivery. The position that the application chose is kept.
    */
   const rewindUnprocessed = (): void => {
     if (delivered === null) return

@@ -30,8 +30,8 @@ export class HandlerSignals {
   }
 
   /**
-   * Returns the signal for a partition's handlers. It is aborted when the loop stops or the partition is lost, but not
-   * when an orderly rebalance revokes the partition.
+   * Returns the signal for a partition's handlers. The signal is aborted when `run` or `transform` stops, or when the
+   * partition is lost or may be lost. An orderly revocation does not abort the signal.
    */
   of(owned: TopicPartitionState): AbortSignal {
     const known = this.#entries.get(owned)

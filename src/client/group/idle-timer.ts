@@ -9,8 +9,8 @@ interface IdleHost {
   /** Commits the processed offsets before the member leaves. Never rejects. */
   prepare(): Promise<void>
   /**
-   * Leaves the group. Returns false if the host declines to leave now. The idle timeout then restarts when the member
-   * receives its next assignment.
+   * Leaves the group. Returns false if the member must not leave now, for example while a `ready` call is waiting. The
+   * idle timeout then restarts when the member receives its next assignment.
    */
   leave(): boolean
   rejoin(): void

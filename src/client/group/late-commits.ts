@@ -11,9 +11,11 @@
  * below the processed offset is dropped only if it comes from a handler that has lost the partition. There are two ways
  * to tell:
  *
- * - With manual commits and a finite `handlerGraceMs`, an async call context (`AsyncLocalStorage`) identifies the
- *   calling handler exactly. It is not used otherwise, because it slows every promise of the process before Node 24.
- * - Without the context, a commit counts as that handler's if its offset is the offset of the handler's record plus 1.
+ * - With manual commits and a finite `handlerGraceMs`, each handler runs in an async call context
+ *   (`AsyncLocalStorage`), which shows exactly which handler called `commit`. Other configurations avoid the context,
+ *   because it slows every promise of the process before Node 24.
+ * - Without the context, the offset decides. If a handler that has lost the partition is still processing offset n, a
+ *   commit of n + 1 is assumed to come from that handler.
  */
 import type { Logger } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
@@ -52,8 +54,9 @@ export class LateCommits {
   }
 
   /**
-   * Returns the offsets without the late ones, for which it logs a warning. Call it before the first `await` of a
-   * commit, while the handler that requested the commit is still known to be running.
+   * Returns the offsets that are not late, and logs a warning for each late one. `GroupConsumer.commit` must call this
+   * method before its first `await`. After an `await`, the handler that called `commit` may have ended, and its offset
+   * would no longer be recognized as late.
    */
   withoutLate(offsets: readonly OwnedOffset[]): OwnedOffset[] {
     return offsets.filter((one) => {

@@ -41,7 +41,8 @@ export interface MembershipHost {
    * Called with a new target assignment. The host revokes and assigns partitions to reach it, and reports its progress
    * with `setOwned`.
    *
-   * @param isInterim - Whether another target will follow once this one is reached.
+   * @param isInterim - Whether this target is only a step towards the final assignment. For example, an eager classic
+   *   member gets an empty target before it rejoins.
    */
   onTarget(target: readonly TopicIdPartitions[], isInterim: boolean): void
   /**
@@ -132,8 +133,7 @@ export class Membership {
   /** When the last heartbeat succeeded, on the monotonic clock. */
   #confirmedAtMs = -Infinity
   /**
-   * Cancels the timer that calls `onSessionTimeout`. It is set while the member owns partitions and its heartbeats
-   * fail.
+   * Cancels the timer that calls `onSessionTimeout`. Non-null while the member owns partitions and its heartbeats fail.
    */
   #cancelSessionTimer: Cancel | null = null
   #unreleasedSinceMs: number | null = null
@@ -179,8 +179,8 @@ export class Membership {
    * Whether the last heartbeat succeeded and is recent. While this is false, the member must not start to read new
    * partitions, for two reasons:
    *
-   * - A heartbeat without a response may still reach the coordinator late. Its list of owned partitions lacks the new
-   *   ones, so the coordinator could treat those as revoked and give them to another member.
+   * - A heartbeat that timed out may still reach the coordinator. That heartbeat does not list the new partitions as
+   *   owned, so the coordinator could treat them as revoked and give them to another member.
    * - After a stall of the process, the session may have expired, and other members may own the partitions.
    */
   get hasLiveSession(): boolean {
@@ -282,8 +282,8 @@ export class Membership {
   }
 
   /**
-   * Waits for `pauseMs`. Closing ends the wait early. So does a change that the coordinator must learn of
-   * (`#heartbeatSoon`), but not during the backoff after a failed heartbeat.
+   * Waits for `pauseMs`. The wait ends early if the member closes. It also ends early if `#heartbeatSoon` requests a
+   * heartbeat, unless the wait is the backoff after a failed heartbeat.
    */
   #waitForNextHeartbeat(pauseMs: number): Promise<void> {
     const isOver = (): boolean => (this.#isUrgent && this.#failureCount === 0) || this.#closing.signal.aborted
@@ -500,8 +500,9 @@ export class Membership {
   }
 
   /**
-   * Sends the leave request, if the coordinator may know the member. It reads the member's identity before its first
-   * `await`, so the caller may reset the membership right after the call.
+   * Sends the leave request, if the coordinator may know the member. The member ID is read before the first `await`, so
+   * `suspend` can replace the ID without waiting for the request. A static member of a classic group sends no leave
+   * request when it closes.
    */
   async #leave(): Promise<void> {
     const { group, instanceId } = this.#config

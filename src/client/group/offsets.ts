@@ -88,9 +88,10 @@ export class GroupOffsets {
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
   /**
-   * Until this time (monotonic clock), a shutdown waits for commits only for the short `closeTimer.graceMs` instead of
-   * `closeTimeoutMs`. It is set when a shutdown's wait has timed out, so that the next shutdown step does not wait in
-   * full for the same unresponsive coordinator. A successful commit resets it.
+   * The end of the period in which a shutdown waits for commits only briefly (`closeTimer.graceMs` instead of
+   * `closeTimeoutMs`), on the monotonic clock. The period begins when a shutdown step times out, and lasts for
+   * `requestTimeoutMs` or until a commit succeeds. For example, if the final commit of `run` has timed out, the `close`
+   * that follows does not wait in full for the same unresponsive coordinator.
    */
   #shortCloseUntilMs = -Infinity
 
@@ -287,8 +288,8 @@ export class GroupOffsets {
             ({ topic, partition, owned }) =>
               partition === partitionIndex && (name === '' ? owned.topicId === topicId : topic === name),
           )
-          // UNKNOWN_TOPIC_ID is not retried. The coordinator knew the topic when it assigned it, so the topic has been
-          // deleted, and its ID will never return.
+          // Do not retry UNKNOWN_TOPIC_ID. The coordinator knew this topic ID when it assigned the partition, so the
+          // error means that the topic was deleted. A topic ID is never reused.
           if (errorCode === UNKNOWN_TOPIC_ID) hasDeletedTopic = true
           else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }

@@ -4,8 +4,9 @@
  * of a rebalance listener. This class also detects work that exceeds `handlerTimeoutMs`.
  *
  * Invariants:
- * - `processedOffset` never passes a record that is in flight. Every committed record has therefore been processed (at
- *   least once).
+ * - Processing never moves `processedOffset` past a record that is in flight, so automatic commits cover only records
+ *   that were processed (at least once). Only an explicit commit, a seek or an offset reset can move `processedOffset`
+ *   past such a record.
  * - After a seek, work that was in flight before the seek does not change `processedOffset`.
  * - In-flight work counts against `handlerTimeoutMs` until it ends, even if its partition was lost or moved by a seek.
  *   Otherwise a member with a hung handler could be assigned the partition again, and keep it without making progress.
@@ -34,13 +35,16 @@ export interface TopicPartitionState extends OwnedPartition {
    * after a seek or an offset reset.
    */
   manualCommitOffset: number
-  /** The start position, seek target or offset reset that `noteOrigin` applied last; null before the first. */
+  /**
+   * The offset from which the partition is being read: its start position, or the target of a seek or an offset reset.
+   * `noteOrigin` stores it here so as to apply each origin only once. Null until the first origin is known.
+   */
   origin: Origin | null
   /** The ID of the work that the application is processing in this partition; 0 if there is none. */
   inFlightId: number
   /**
-   * The ID of the work that was in flight at the last offset reset. Finishing it does not advance `processedOffset`,
-   * because its offsets predate the reset.
+   * The ID of the work that was in flight at the last offset reset (the automatic move after a position was out of
+   * range). Finishing that work does not advance `processedOffset`, because the work's offsets predate the reset.
    */
   staleInFlightId: number
   /** When the in-flight work was delivered, on the monotonic clock. */
@@ -85,7 +89,10 @@ export interface RecordFailure {
   readonly count: number
   /** The last error, as text for the dead letter. */
   readonly reason: string
-  /** Whether the record has used up its attempts. */
+  /**
+   * Whether the record gets no further attempt: it has reached `deliveryLimit`, or its handler threw a `RejectError`,
+   * which can happen on the first attempt.
+   */
   readonly isFinal: boolean
   /**
    * The state of the write that copies the record to the dead-letter topic, or its error. Null before the first write
@@ -196,8 +203,8 @@ export class Progress {
    * Records that the record or batch at `offset` is being delivered to the application. Returns null if it must not be
    * delivered, because the partition is being revoked or the consumer is closing.
    *
-   * @param slice - The caller's `TimeSlice`, if that has just read the clock. Its reading is reused as the delivery
-   *   time.
+   * @param slice - Saves a clock reading: if given, `slice.checkedAtMs` is used as the delivery time. Pass a slice only
+   *   if it has just read the clock.
    */
   begin(owned: TopicPartitionState, offset: number, slice?: TimeSlice): InFlightWork | null {
     if (owned.isRevoking || this.#isEnded) return null
@@ -280,8 +287,8 @@ export class Progress {
   }
 
   /**
-   * Raises the processed offset to `origin`, the offset at which reading started or to which a seek moved it. No record
-   * below that offset remains to be processed.
+   * Raises the processed offset to `origin`: the offset at which reading started, or the target of the last seek. No
+   * record below that offset remains to be processed.
    *
    * After an automatic offset reset, the processed offset is set to the new offset even if that is lower, because the
    * old offset is no longer valid. Records may then be processed again.

@@ -16,8 +16,8 @@
  * - Heartbeats never omit an owned partition, because the coordinator treats an omitted partition as revoked.
  * - No partition is assigned while the last heartbeat has failed. That heartbeat did not list the partition as owned,
  *   so the coordinator may have given the partition to another member (`Membership.hasLiveSession`).
- * - Listeners are called one at a time. A partition that is lost during its revocation goes to `onLost` instead of
- *   `onRevoked`.
+ * - Listeners are called one at a time. A partition that is lost during its revocation goes to `onLost`. If `onRevoked`
+ *   has not been called by then, it is skipped. If `onRevoked` is already running, both listeners get the partition.
  * - After every wait, a step checks that the member has not been removed from the group (`Membership.incarnation`).
  */
 import { groupBy } from '../../base/group-by.ts'
@@ -98,9 +98,9 @@ export class Rebalance {
     const granted = this.#target ?? []
     this.#target = target
     this.#isInterim = isInterim
-    // The new target may withdraw a partition of the old target that the member has not started to read. There is
-    // nothing to revoke then. But the coordinator waits for a heartbeat whose owned partitions lack that partition, so
-    // send one now.
+    // Suppose the old target included partition P, the member has not started to read P, and the new target omits P.
+    // The member has nothing to revoke. But the coordinator considers P assigned until a heartbeat lists the owned
+    // partitions without P, so send that heartbeat now.
     const owned = byTopicId(progress.all())
     if (hasPartitionOutside(granted, [...target, ...owned])) membership.setOwned(owned)
     this.#start()
@@ -209,8 +209,9 @@ export class Rebalance {
     const { engine, progress, callListener, membership, commitProcessed } = this.#ports
     const { incarnation } = membership
     for (const owned of revoking) {
-      // Count the offset at which reading started as processed, so that it is committed even if no record was.
-      // Otherwise the partition's next owner would resolve the `from` option again: 'end' would then be a later offset.
+      // Count the start offset as processed, so that it is committed even if no record was processed. Without a
+      // committed offset, the partition's next owner would apply `from: 'end'` again, and skip the records written in
+      // between.
       progress.noteOrigin(owned, engine.originOf(owned))
       owned.isRevoking = true
     }

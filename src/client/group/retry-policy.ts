@@ -4,8 +4,8 @@
  * - `wait`: seek back to the record, and deliver it again after a backoff. Other partitions continue meanwhile.
  * - `copy`: write the record to the dead-letter topic.
  * - `pass`: advance past the record.
- * - `reject`: end the run, so that its promise rejects with the handler's error. This is not the step for a
- *   `RejectError`, which normally leads to `copy`.
+ * - `reject`: end the run, so that the promise of `run` rejects with the handler's error. Despite the similar name, a
+ *   handler that throws a `RejectError` gets `copy` if there is a dead-letter topic.
  *
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
@@ -51,7 +51,7 @@ export class RetryPolicy<K, V> {
   }
 
   /**
-   * Whether the record has used up its attempts, and must be copied to the dead-letter topic instead of being handled.
+   * Whether the record gets no further attempt, and must be copied to the dead-letter topic instead of being handled.
    */
   needsCopy(owned: TopicPartitionState, record: ConsumerRecord<K, V>): boolean {
     return failureOf(owned, record)?.isFinal === true && this.#topicFor(record) !== null

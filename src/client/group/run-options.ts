@@ -1,6 +1,6 @@
 /**
- * The options of a group's `run`, and their defaults. Names and defaults match those of a work queue
- * (`client.queue()`).
+ * The options of a group's `run`, and their defaults. The names match those of a work queue (`client.queue()`), but
+ * some defaults differ, such as `drainTimeoutMs` and `handlerGraceMs`.
  */
 import type { BackoffOptions } from '../../base/backoff.ts'
 import type { Logger } from '../../env/index.ts'

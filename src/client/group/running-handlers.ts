@@ -14,8 +14,8 @@ import { runtime } from '../runtime.ts'
  */
 const DRAIN_TIMEOUT_MS = 5_000
 /**
- * The shorter default wait for handlers, in ms, in a runtime without async call contexts. Such a runtime cannot detect
- * that a handler is itself awaiting `close()`, and that handler would block the shutdown for the whole wait.
+ * The default wait for handlers, in ms, in a runtime that cannot inspect async callers. There, a handler that awaits
+ * `close()` goes undetected: the handler and the shutdown wait for each other until this timeout, so it is short.
  */
 const UNKNOWN_CALLER_TIMEOUT_MS = 1_000
 
@@ -87,9 +87,9 @@ export class RunningHandlers {
   }
 
   /**
-   * If a handler is the caller of `close()`, excludes that handler from the shutdown's wait. The caller is found in the
-   * async stack trace, so await this method directly. `runtime.heldLocks` is used only for its stack inspection
-   * (`CallContext.isAwaited`); no locks are involved.
+   * If a handler has called `close()`, excludes that handler from the shutdown's wait. The handler is recognized by its
+   * runner's name in the async stack trace. That trace follows only chains of `await`, so await this method directly.
+   * `runtime.heldLocks` is used only to inspect the trace (`isAwaited`); no locks are involved.
    */
   async excludeCaller(): Promise<void> {
     for (const runner of [...this.#busy])

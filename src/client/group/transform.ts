@@ -84,8 +84,8 @@ interface TransformPorts<K, V> {
 interface InputRange {
   readonly inFlight: InFlightWork
   /**
-   * Aborted if the member has lost, or may have lost, the partition since the range began. The transaction must then
-   * not commit.
+   * A signal that fires if the member has lost, or may have lost, the partition since this range began. The transaction
+   * must then not commit.
    */
   readonly lost: AbortSignal
   readonly firstOffset: number
@@ -116,8 +116,9 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #stopping = new AbortController()
   readonly #signals = new HandlerSignals(this.#stopping.signal)
   /**
-   * The record whose handler made the previous `transform` or `run` fail; it may fail again. When it is reached, the
-   * current round commits first, so that a second failure does not also abort the output of the earlier records.
+   * The record whose handler made the previous `transform` or `run` fail. The handler may fail on that record again,
+   * which would abort the whole transaction. So when a round reaches the record, the round commits the earlier records,
+   * and the next round handles the record.
    */
   #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
@@ -401,8 +402,8 @@ function isRetriable(error: unknown, kind: TransactionError['kind']): error is T
 }
 
 /**
- * Whether this signal caused the error. The error code is not enough to tell: a handler may throw an unrelated
- * `CLIENT_ABORTED`, which must not be mistaken for the signal that ends a round.
+ * Whether the error is this signal's abort reason, or has that reason as its `cause`. Checking for the code
+ * `CLIENT_ABORTED` would not be enough, because a handler may throw that code for a signal of its own.
  */
 function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   return (

@@ -274,10 +274,11 @@ export class Workers<K, V> {
   }
 
   /**
-   * Returns the next step after a handler was aborted: deliver the record again. An abort does not count as an attempt,
-   * unless the record exceeded `handlerTimeoutMs`. If that timeout used up the record's last attempt, the dead letter
-   * is not written now, because the timeout has cost the member the partition. It is written when the member is
-   * assigned the partition again.
+   * Returns the next step after a handler was aborted: deliver the record again. An abort counts as a failed attempt
+   * only if the handler exceeded `handlerTimeoutMs`.
+   *
+   * Even if that was the record's last attempt, no dead letter is written now, because the timeout made the member
+   * leave its group. The member writes the dead letter when it is assigned the partition again.
    */
   #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
     if (owned.isOverdue && this.#ports.retries !== null) {

@@ -21,8 +21,8 @@ export class AdaptivePrefetch {
   readonly #returnWaiting: () => void
   #count = 0
   /**
-   * The current measurement of how long the handlers take: it starts when records are acquired, and ends when all
-   * handlers are idle. Null while they are idle, and once the measurement has lasted `HOLD_MS`.
+   * The running measurement of how long the handlers take. A measurement starts when records are acquired. It ends when
+   * all handlers are idle, or after `HOLD_MS` at the latest. Null between measurements.
    */
   #round: { readonly startMs: number; readonly cancel: Cancel } | null = null
   /** The queue's `adaptivePrefetch` setting, as the last ShareFetch response reported it. */

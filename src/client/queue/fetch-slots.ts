@@ -16,11 +16,14 @@
  * The first two invariants are waived for a fetch that is overdue (unanswered for `GRANT_MS`), because a broker that
  * hangs must not stop the work on other brokers.
  *
- * Turns save writes. Each fetch costs the broker a replicated write, however few records it acquires. So does an
- * acknowledgement that is sent without a fetch. Dividing a few slots among several sessions would mean many small
- * fetches. So if the handlers are idle and at most `TURN_RECORDS_MAX` slots are free, the first waiting session with a
- * backlog takes a "turn": a series of fetches in which it alone gets all slots. A session whose broker is much slower
- * than another's takes no turn, because it would slow down the whole worker.
+ * A "turn" is a series of fetches in which one session gets all slots. Turns exist to save writes at the brokers. Each
+ * fetch costs a replicated write, however few records it acquires, and so does an acknowledgement that is sent without
+ * a fetch. Dividing a few slots among several sessions would mean many small fetches.
+ *
+ * The first waiting session takes a turn if all of these hold:
+ * - The handlers are idle, and at most `TURN_RECORDS_MAX` slots are free.
+ * - The session has a backlog: its last fetch acquired as many records as it requested.
+ * - The session's broker is not much slower than another session's. A slow broker would slow down the whole worker.
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
@@ -28,16 +31,18 @@ import type { Clock } from '../../env/index.ts'
 /** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
 const GRANT_MS = 3_000
 /**
- * The length of the first pause for a suspect, in ms. A worker may take a suspect only while it holds no other record,
- * so it stops acquiring records when a suspect is waiting. If its handlers have not all finished by the end of the
- * pause, it acquires records again for the same time. Each further pause is twice as long, up to `PAUSE_MS_MAX`.
+ * The length of the first pause for a suspect, in ms. A worker may take a suspect only while it holds no other record.
+ * So when a suspect is waiting, the worker pauses: it acquires no records, to let its handlers finish.
+ *
+ * If the handlers outlast the pause, the worker alternates: it pauses for 5 s, acquires records for 5 s, pauses for 10
+ * s, acquires for 10 s, and so on. The length doubles up to `PAUSE_MS_MAX`.
  */
 const FIRST_PAUSE_MS = 5_000
 const PAUSE_MS_MAX = 3_600_000
 /**
- * The maximum number of consecutive fetches in one session's turn. A lower value would cost more writes, two for each
- * change of turn. A higher one would delay records: a record may wait for this many fetches from each other broker that
- * has a backlog.
+ * The maximum number of consecutive fetches in one session's turn. A lower value would cost more writes, because each
+ * handover to another session costs two. A higher value would delay records: a record at one broker may wait while
+ * every other broker with a backlog serves this many fetches.
  */
 const TURN_FETCHES = 16
 /**
@@ -112,8 +117,10 @@ export class FetchSlots {
   /**
    * Requests a grant of slots for a session's next fetch.
    *
-   * @param want.hasRecords - Whether the session would fetch even if its broker had no suspect.
-   * @param want.hasBacklog - Whether its last fetch acquired as many records as it requested.
+   * @param want.hasRecords - Whether the session wants ordinary records: some are probably ready, a poll is due, or its
+   *   broker is the worker's only one. If false, the session gets a grant only to take a suspect.
+   * @param want.hasBacklog - Whether the session's last fetch acquired as many records as it requested.
+   * @param want.isOnlySession - Whether the worker fetches from just this session's broker.
    * @param want.settlingCount - How many leases (record locks) the fetch would acknowledge.
    * @returns The grant; 'unneeded' if the session has no reason to acquire records; or null if the session is queued
    *   for slots, and should ask again after `SlotHost.wake`. A queued session must call `withdraw` before it sends any
@@ -187,8 +194,9 @@ export class FetchSlots {
   noteSuspects(session: Session, { isWaiting = false, wasAcquired = false, hasOthers = false } = {}): void {
     this.#holdsSuspect ||= wasAcquired
     if (wasAcquired) this.#suspectSinceMs = this.#clock.monotonicMs()
-    // After acquiring a suspect, assume that the broker also has ordinary records. Some may arrive while the suspect's
-    // handler runs, and they must get their share of time before the next suspect.
+    // After acquiring a suspect, assume that the broker also has ordinary records, because some may arrive while the
+    // suspect's handler runs. Without this assumption, the worker could take suspect after suspect, and starve the
+    // ordinary records.
     if (hasOthers || wasAcquired) this.#withOthers.add(session)
     else this.#withOthers.delete(session)
     if (isWaiting) this.#withSuspect.add(session)

@@ -37,10 +37,12 @@ import { AdaptivePrefetch } from './adaptive-prefetch.ts'
  */
 const PARK_MS = 5000
 /**
- * A handler that runs this many ms beyond its timeout counts as hung. A retry that cannot start beside a hung handler
- * is released with the reason `HUNG`. If the queue has a dead-letter topic, that release counts as a delivery, so the
- * record is dead-lettered eventually. Without this rule, the record could forever block later records with its key, and
- * the deletion of old log segments.
+ * A handler that runs this many ms beyond its timeout counts as hung.
+ *
+ * If the hung handler's record is delivered to this worker again and the retry cannot start, the record is released
+ * with the reason `HUNG`. In a queue with a dead-letter topic, a release with a reason counts towards the delivery
+ * limit, so the record is dead-lettered eventually. Otherwise the record could stay in the queue forever. It would
+ * block later records with the same key, and keep old log segments from being deleted.
  */
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
@@ -350,7 +352,8 @@ export class HandlerPool<K, V> {
    * and occupy its slot forever, so these limits apply:
    *
    * - At most `OVERLAP_SHARE` of `concurrency` (rounded down, at least 1) overlapping retries run at a time.
-   * - For a record that already has an overlapping retry, that limit is one lower.
+   * - A record that already has an overlapping retry may not take the last of those places, which is kept for another
+   *   record.
    * - Timed-out handlers and their retries together must leave one slot for other records. A `concurrency` of 2 is
    *   exempt, because no retry could overlap otherwise.
    */
@@ -379,9 +382,9 @@ export class HandlerPool<K, V> {
       overdue.retry = { lease, cancel }
       return
     }
-    // Decide whether the release after `PARK_MS` carries the reason `HUNG`, which can make it count towards the
-    // record's delivery limit. It must not while a finite `handlerGraceMs` is still running. Otherwise the record could
-    // reach that limit before its retry is allowed to start.
+    // If the retry is still parked after `PARK_MS`, its record is released. With the reason `HUNG`, that release can
+    // count towards the record's delivery limit. Omit the reason while a finite `handlerGraceMs` is still running, so
+    // that the record cannot reach the limit before its retry is allowed to start.
     const isHung = clock.monotonicMs() >= overdue.hungAtMs && (graceMs <= 0 || graceMs === Infinity)
     overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
     if (!isHung || overdue.isReported) return
@@ -400,8 +403,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Called when a handler has ended. If `#overdue` lists the handler, removes it there, and lets the record's parked
-   * retry try to start.
+   * Called when a handler has ended. If the handler had timed out or was an overlapping retry, removes it from
+   * `#overdue`. The record's parked retry, if any, then tries to start.
    */
   #leaveOverdue(lease: Lease): void {
     const overdue = this.#findOverdue(lease)

@@ -112,17 +112,19 @@ export class LeaseTable {
   }
 
   /**
-   * Makes the renewals of these partitions due at once, to find out whether the locks have survived the loss of a
-   * session or a leader.
+   * Makes the lock renewals of these partitions due at once. A share session calls this method after a request has
+   * failed or its connection has closed. The renewals keep the locks that have survived, and reveal those that are
+   * lost.
    */
   renewNow(keys: ReadonlySet<string>): void {
     for (const lease of this.#leases(keys)) if (lease.renewAtMs !== Infinity) lease.renewAtMs = 0
   }
 
   /**
-   * Applies a successful response: extends renewed locks and settles acknowledged leases. An acknowledged lease whose
-   * lock has expired by now counts as lost instead, because success proves nothing then. Another delivery may have
-   * completed the record, and the broker then reports success without applying this acknowledgement.
+   * Applies a successful response: extends renewed locks and settles acknowledged leases.
+   *
+   * An acknowledged lease counts as lost if its lock has expired by now. After the expiry, another worker may have
+   * acquired and completed the record. The broker then reports success without applying this worker's acknowledgement.
    */
   confirm({ entries }: Acknowledgements, times: LockTimes, nowMs: number): void {
     const overdue: Lease[] = []

@@ -7,8 +7,9 @@
  * dead-letter a record that no handler has seen.
  *
  * If the drain times out, the records that have not started get no acknowledgement, and their locks end when the share
- * session closes. To the broker, that looks like a crash of the worker. Before such a record's last allowed delivery,
- * the broker treats it as a "suspect": it delivers the record alone, so that the record waits behind no other.
+ * session closes. To the broker, that looks like a crash of the worker. Repeated timeouts still do not use up a
+ * record's deliveries unseen: before the last allowed delivery, the broker marks such a record as a "suspect" (a
+ * possible cause of crashes). A suspect is delivered alone, so its handler starts at once.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -232,8 +233,9 @@ export class QueueWorker<K, V> {
   }
 
   /**
-   * Gives each share session the partitions that its broker leads, out of those that are assigned or in which the
-   * worker still holds record locks. Creates missing sessions. If a leader is unknown, schedules a metadata update.
+   * Distributes partitions to the share sessions by leader, and creates missing sessions. This covers the assigned
+   * partitions, and any others in which the worker still holds record locks. If a leader is unknown, schedules a
+   * metadata update.
    */
   #route(): void {
     const cluster = this.#cluster

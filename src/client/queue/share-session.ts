@@ -137,8 +137,8 @@ export class ShareSession {
   #failureCount = 0
   /**
    * The assigned partitions, each with its topic's current metadata. `#sentLeadership`, below, is this list as it was
-   * when the in-flight request was sent. `assign` uses that to close an unresponsive connection once a partition has a
-   * new leader.
+   * when the in-flight request was sent. If the broker is unresponsive and a partition in `#sentLeadership` has a new
+   * leader, `assign` closes the connection instead of waiting for the request to time out.
    */
   #leadership: readonly Leadership[] = []
   #sentLeadership: readonly Leadership[] = []
@@ -157,9 +157,11 @@ export class ShareSession {
    */
   #hasProbes = false
   /**
-   * When it is next worth fetching records from this broker, on the monotonic clock. It is 0 if records are probably
-   * ready. Otherwise it is the time of the next poll, or Infinity at a broker with probes, until a probe reports
-   * records.
+   * When this broker may next have records to fetch, on the monotonic clock:
+   *
+   * - 0: records are probably ready now.
+   * - Infinity: the broker supports probes, and its last response reported no ready records.
+   * - Any other value: the time of the next poll, at a broker without probes.
    */
   #expectedAtMs = 0
   /**
