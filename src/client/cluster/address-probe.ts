@@ -3,9 +3,9 @@
  * session with the controller). It probes the unlisted addresses: those of the bootstrap list and of former brokers
  * that the current metadata does not list.
  *
- * A normal metadata update would not find a healthy broker at such an address. The cut-off broker does not list the
- * brokers that were stopped when it lost contact. And an update falls back to the unlisted addresses only if no listed
- * broker responds, which the cut-off broker still does.
+ * A normal metadata update would not find a healthy broker at such an address. Suppose that broker 2 was stopped when
+ * broker 1 was cut off, and has restarted since. Broker 1 does not list broker 2. An update tries unlisted addresses
+ * only if no listed broker responds, but broker 1 still responds.
  *
  * Each probe has its own connection. A probe therefore delays no other request, and a load balancer can route it to
  * another broker.

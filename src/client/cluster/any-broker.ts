@@ -36,7 +36,8 @@ export async function askAnyBroker<A extends ApiName>(
       return response
     })
   } catch (error) {
-    // Update the metadata: every listed address may be stale, and only an update falls back to the bootstrap list.
+    // Update the metadata, because all brokers may have moved to new addresses. This function tries only the brokers in
+    // the cached metadata, whereas a metadata update also tries the bootstrap addresses.
     if (error instanceof ClientError && error.retriable) cluster.metadata.updateSoon('request failed')
     throw error
   }

@@ -8,7 +8,7 @@
  *    after it restarts.
  *
  * A suspect is a broker whose metadata may be stale; all other brokers are trusted. A broker becomes a suspect when:
- * - a request to it fails, or its response contradicts the metadata;
+ * - code that requests a metadata update passes the broker as `suspect`, for example after NOT_LEADER_OR_FOLLOWER;
  * - it reports that it is cut off, which means that it has lost its session with the controller;
  * - it has supplied all metadata for `metadataMaxAgeMs`.
  *
@@ -73,9 +73,9 @@ export class BrokerDirectory {
    */
   readonly #former = new Map<number, { readonly address: Address; readonly untilMs: number }>()
   /**
-   * The URLs that several brokers share. Such a broker's `connectionKey` includes its ID. A URL stays in the set even
-   * if only one listed broker still has it, because that broker's key would otherwise change while its connections are
-   * in use.
+   * The URLs that several brokers share, as they do behind a gateway. The `connectionKey` of a broker at such a URL
+   * includes the broker ID. A URL stays in the set while at least one listed broker has that URL. Otherwise the key of
+   * the last such broker would lose its ID while its connections are in use.
    */
   #sharedUrls: ReadonlySet<string> = new Set()
   /**
@@ -194,8 +194,8 @@ export class BrokerDirectory {
   }
 
   /**
-   * Closes the links to brokers that are no longer listed. A bootstrap address keeps its links unless it is
-   * unresponsive.
+   * Closes the links to brokers that the metadata no longer lists. Links to a bootstrap address stay open, unless that
+   * address is unresponsive.
    */
   closeUnlistedLinks(): void {
     const listed = this.#listedKeys()

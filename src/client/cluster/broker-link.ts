@@ -48,9 +48,9 @@ const HANDSHAKE_ATTEMPTS_MAX = 3
  */
 const FALLBACK_VERSIONS = [3, 0] as const
 /**
- * How often `FALLBACK_VERSIONS` are tried at a server that accepted the latest version of ApiVersions before, but now
- * resets connections: on every 8th consecutive connection attempt. Such a server is probably just restarting, so the
- * other attempts try only the latest version.
+ * Applies to a server that accepted the latest version of ApiVersions before, but now resets connections. Such a server
+ * is probably just restarting, so most connection attempts try only the latest version. Every 8th consecutive attempt
+ * also tries `FALLBACK_VERSIONS`.
  */
 const FALLBACK_EVERY = 8
 
@@ -78,7 +78,7 @@ export interface RequestOptions {
   /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
   /**
-   * Decides what happens to a response with an authorization error. If it returns true, the caller gets that response.
+   * Called with a response that has an authorization error. True means that `request` returns this response as it is.
    * Otherwise the link may renew the OAuth token and repeat the request once.
    *
    * @internal
@@ -91,8 +91,8 @@ export interface LinkOwner {
   /** The ID of the client's cluster. While it is null, the link accepts a broker of any cluster. */
   clusterId(): string | null
   /**
-   * Called when the link's address leads to another cluster. Resolves when the owner has decided whether to switch to
-   * that cluster. Never rejects.
+   * Called when the broker at the link's address reports another cluster ID than `clusterId()`. Resolves when the
+   * `Cluster` has decided whether the client switches to that other cluster. Never rejects.
    */
   onOtherCluster(): Promise<void>
   onResponse(): void
@@ -191,9 +191,9 @@ export class BrokerLink {
   }
 
   /**
-   * Like `connect`, but fails at once if the broker belongs to another cluster. In that case `connect` first waits for
-   * a metadata update, which may switch the client to that cluster. A metadata update must therefore use this method,
-   * or it would wait for itself.
+   * Like `connect`, but fails at once if the broker belongs to another cluster. `connect` would instead wait for a
+   * metadata update, which may switch the client to that cluster. The code that performs metadata updates must use
+   * `connectOnce`, because with `connect` the update would wait for itself.
    *
    * @internal
    */
@@ -357,10 +357,10 @@ export class BrokerLink {
     let login: SaslLogin | undefined
     let negotiatedAtMs: number | undefined
     const afterIdle = (timeoutMs: number): void => {
-      // If the client has no SASL credentials, send no ping ahead of the connection's first request. A listener that
-      // requires SASL responds only to ApiVersions, and disconnects at any other request. `#mayRequireSasl` detects
-      // that by the absence of any response after the handshake. The ping is an ApiVersions request, so its response
-      // would defeat the detection.
+      // Skip the idle ping (an ApiVersions request, see idle-check.ts) if the client has no SASL credentials and has
+      // had no response since the handshake. A listener that requires SASL responds to ApiVersions, but disconnects at
+      // any other request. The link recognizes such a listener by a connection that closes with no response after the
+      // handshake (`#mayRequireSasl`). A response to the ping would hide that sign.
       if (sasl === null && channel.lastResponseMs === negotiatedAtMs) return
       // Send no ping while the connection is throttled, because the broker reads nothing from it.
       if (this.#ready?.channel === channel && this.#ready.throttleMs() === 0)
@@ -399,9 +399,9 @@ export class BrokerLink {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
         await abortable(login.start(), this.#attempted(), signal)
-        // Enable the retry with a new token after authorization errors, but only at a Millrace broker, which is
-        // recognized by its DrainBroker API. Only Millrace takes permissions from the token, so elsewhere a new token
-        // would not help.
+        // Let requests retry with a new OAuth token after an authorization error, but only at a Millrace broker. Other
+        // brokers do not take permissions from the token, so a new token would not help. A broker that serves the
+        // DrainBroker API is a Millrace broker.
         if (
           sasl.mechanism === 'OAUTHBEARER' &&
           typeof sasl.token === 'function' &&
@@ -414,8 +414,9 @@ export class BrokerLink {
       negotiatedAtMs = channel.lastResponseMs
       await this.#checkCluster(ready)
       if (this.#closing.signal.aborted) throw this.#closedError()
-      // Check that the connection is still open. It may have closed while SCRAM was verifying the last response, which
-      // is asynchronous. `onClose` does not report that, because the connection is not in `#ready` yet.
+      // Check that the connection is still open. SCRAM verifies the broker's last response asynchronously, and the
+      // connection may have closed meanwhile. `onClose` would not have reported the loss, because the connection is not
+      // in `#ready` yet.
       if (channel.isClosed) throw new ChannelError('CHANNEL_CLOSED', 'the connection closed', false)
       return ready
     } catch (error) {
@@ -489,9 +490,10 @@ export class BrokerLink {
   }
 
   /**
-   * Whether the broker probably rejects the client certificate. A rejection looks like a dropped connection, so the
-   * result is true only if this client has never connected to any broker. A client that has connected before assumes a
-   * network fault, and keeps retrying.
+   * Whether the broker probably rejects the client's TLS certificate. A rejection looks like a dropped connection, so
+   * two conditions must hold: `EARLY_CLOSES_MAX` connections in a row closed before their first response, and this
+   * client has never connected to any broker. A client that has connected before assumes a network fault, and keeps
+   * retrying.
    */
   #isCertificateRejected(): boolean {
     return this.#earlyCloseCount >= EARLY_CLOSES_MAX && this.#monitor.counters.connections.opened === 0
@@ -613,8 +615,8 @@ export class ReadyLink {
   }
 
   /**
-   * Checks that the broker is alive, before the caller sends a request that cannot be retried. If the connection has
-   * had no response for `SILENCE_MS`, it sends ApiVersions as a ping.
+   * Checks that the broker is alive. Call this method before sending a request that cannot be retried. If the
+   * connection has had no response for `SILENCE_MS`, the method sends ApiVersions as a ping and awaits the response.
    *
    * @throws {ClientError} As `request`.
    */
@@ -658,9 +660,10 @@ async function handshake(
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     const own = ranges.get(key)
-    // If the handshake had to start with an older version of ApiVersions, limit later ApiVersions requests (such as
-    // pings) to version 3. The server has reset a connection that used the latest version, and may do so again even if
-    // it lists that version. Version 3 is enough, because its response includes the broker's features.
+    // `firstVersion` is below the latest version only if the server reset a connection that began with the latest
+    // version. The server may do so again, even if its response lists that version as supported. So limit later
+    // ApiVersions requests, such as pings, to version 3. Version 3 is enough, because its response includes the
+    // broker's features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
     if (response.errorCode === 0) return ranges

@@ -172,8 +172,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the authentication or authorization error that kept the last update from finding the topic's leaders, or
-   * null. After such an error, waiting for a leader is futile.
+   * Returns the authentication or authorization error that prevented the last metadata update from finding the topic's
+   * leaders, or null. After such an error, waiting for a leader is futile.
    */
   findDenial(topic: string): ClientError | null {
     if (this.#topics.find(topic)?.errorCode !== TOPIC_DENIED) return this.#source.denial
@@ -274,8 +274,9 @@ export class Cluster {
       this.outageLog.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
     }
     return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async () => {
-      // Add the topic to the cache on every attempt, because updates request only cached topics. Since the last
-      // attempt, the entry may have been evicted, or another caller's failed lookup may have cleared its `mayCreate`.
+      // Add the topic to the cache and set its `mayCreate` on every attempt, because metadata updates request only
+      // cached topics. Since the last attempt, the entry may have been evicted. A concurrent `topic()` call for the
+      // same name may also have failed and cleared `mayCreate`.
       const topic = this.#topics.use(name, clock.monotonicMs())
       const known = presentInfo(topic)
       if (known !== null) return known
@@ -283,7 +284,8 @@ export class Cluster {
       // Clear an earlier authorization error, because a new token may grant access.
       if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0
       throwIfAborted(signal, attempted)
-      // If a cached topic was reported as deleted, try another broker first: the reporting broker may be lagging.
+      // A topic that still has `info` here counts as deleted. The broker that supplied the last metadata may just be
+      // lagging, so make the update try other brokers first.
       const suspect = topic.info === null ? null : this.metadataLink
       await abortable(this.metadata.update('topic lookup', suspect), attempted, signal)
       const found = presentInfo(topic)
@@ -356,7 +358,10 @@ export class Cluster {
     this.#pool.closePurpose(purpose)
   }
 
-  /** Closes one connection, and fails its pending requests with a retriable error. The next use reconnects. */
+  /**
+   * Closes one link permanently, and fails its pending requests with a retriable error. The next `findLink` for that
+   * broker and purpose creates a new link.
+   */
   closeLink(link: BrokerLink): void {
     this.#pool.retire((candidate) => candidate === link)
   }

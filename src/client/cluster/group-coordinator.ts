@@ -1,6 +1,7 @@
 /**
- * Finds the coordinator of a group, a transactional ID or the key store, and sends requests to it. The coordinator is
- * looked up on first use and cached. A failed request, NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE clears the cache.
+ * Finds the coordinator of a group, a transactional ID or Millrace's key store, and sends requests to that broker. The
+ * coordinator is looked up on first use and cached. A failed request, NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE
+ * clears the cache.
  *
  * `request` never retries by itself, because only the caller knows whether its request is safe to repeat.
  */

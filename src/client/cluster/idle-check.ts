@@ -18,8 +18,9 @@ import { pause } from '../backoff.ts'
 export const IDLE_MS = 100
 
 /**
- * After the probe on a new connection has succeeded, the ping on the old connection gets at least this many ms more
- * before that connection is closed. A broker that resumes after a stall may serve the new connection first.
+ * The minimum wait for the ping's response on the old connection, in ms, counted from when the broker has responded on
+ * a new connection. The old connection is closed after the wait. The wait is needed because a broker that resumes after
+ * a stall may serve the new connection first.
  */
 const GRACE_MS_MIN = 1_000
 
@@ -54,8 +55,8 @@ export class IdleCheck {
   }
 
   /**
-   * Called when a response is overdue. If a ping is pending, it probes the broker on a new connection. It closes the
-   * old connection if only the new one responds.
+   * Called when a response is overdue. If a ping is pending, this method probes the broker on a new connection. If the
+   * probe gets a response and the ping still gets none, the old connection is closed.
    */
   async onSilent(): Promise<void> {
     const ping = this.#ping

@@ -66,8 +66,8 @@ export async function callLeaders<Item extends TopicPartition, Result>(
     throwIfAborted(signal, attempted)
     if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
     call.onRetry?.(attempt, results.get(failed) as ClientError)
-    // Make the next metadata update try other brokers before the leader that failed. A leader that has lost its session
-    // with the controller still names itself as the leader.
+    // Make the next metadata update try other brokers before the leader at which the request failed. That broker may
+    // have lost its session with the controller, and would then still name itself as the leader.
     suspect = requests.find((request) => request.items.get(nameOf(failed)) === failed)?.link
     return RETRY
   })

@@ -10,8 +10,8 @@ import type { BrokerLink } from './broker-link.ts'
 
 /**
  * What a connection is used for; each purpose has its own connection to a broker. Responses arrive in request order, so
- * a long poll must not share a connection with other requests. Any dedicated connection is named `fetches <name>`, even
- * one that carries no Fetch.
+ * a long poll must not share a connection with other requests. The form `fetches <name>` stands for any dedicated
+ * connection, even one that carries no Fetch: `fetches metadata`, for example, carries Metadata requests.
  */
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 

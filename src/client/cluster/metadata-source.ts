@@ -54,8 +54,8 @@ export interface SourceParts {
   /** Creates a link that is not part of the pool, for a probe. */
   createLink(address: Address): BrokerLink
   /**
-   * Requests another update, because another broker may have newer metadata than the cut-off broker that supplied the
-   * last one.
+   * Requests another metadata update. Called when the last update came from a cut-off broker, and another broker may
+   * have newer metadata.
    */
   onBetterSource(): void
 }
@@ -77,11 +77,15 @@ export class MetadataSource {
   readonly #parts: SourceParts
   readonly #probe: AddressProbe
   /**
-   * The response of a healthy broker that a probe has found, or null. The next update starts from its list of brokers.
+   * The response of a healthy broker that `AddressProbe` has found, or null. The next update first replaces the known
+   * brokers with the brokers that this response lists.
    */
   #probeResult: ProbeResult | null = null
   #isCutOff = false
-  /** Since when all updates have come from the broker of `link`, on the monotonic clock. */
+  /**
+   * When the broker of `link` became the metadata source, on the monotonic clock. Once `metadataMaxAgeMs` has passed,
+   * the next update tries other brokers first, and resets this time even if the source stays the same.
+   */
   #sameLinkSinceMs = 0
 
   constructor(parts: SourceParts) {
@@ -104,9 +108,9 @@ export class MetadataSource {
     try {
       return await retry(this.#parts, policy, (attempt) =>
         this.#update().catch((error: unknown) => {
-          // If the broker closes the very first connection, connect once more, even if `bootstrapTimeoutMs` is 0. A
-          // listener that requires SASL closes the connection without an error code. `BrokerLink` checks for that cause
-          // on the second connection, and can then report it.
+          // If the broker closes the very first connection, connect once more, even if `bootstrapTimeoutMs` is 0. The
+          // cause may be a listener that requires SASL, which disconnects without an error code. On the second
+          // connection, `BrokerLink` checks whether SASL is required, so that the error can name the cause.
           if (attempt === 1 && wasDisconnected(error)) return this.#update()
           throw error
         }),
@@ -123,9 +127,9 @@ export class MetadataSource {
   async #update(): Promise<boolean> {
     const { directory, ports, config } = this.#parts
     if (this.#probeResult !== null) this.#setBrokers(this.#probeResult)
-    // If one broker has supplied all metadata for `metadataMaxAgeMs`, try the other brokers first. Kafka and earlier
-    // Millrace releases do not report that they are cut off from the controller, so such a broker would return the same
-    // stale leaders forever.
+    // If one broker has supplied all metadata for `metadataMaxAgeMs`, try the other brokers first. A broker of Kafka or
+    // of an earlier Millrace release does not report when it is cut off from the controller. A client that stayed with
+    // such a broker would get the same stale leaders forever.
     if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
       directory.suspect(this.link)
       this.#sameLinkSinceMs = ports.clock.monotonicMs()
@@ -197,9 +201,10 @@ export class MetadataSource {
     })
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
-    // Fails an attempt after `connectTimeoutMs` instead of the request timeout, but only once a bootstrap address has
-    // responded with another cluster's ID. The client can switch to that cluster only after all attempts have failed,
-    // so an unresponsive broker of the known cluster would delay the switch.
+    // `timeOut` shortens the wait for unresponsive brokers when the cluster may have been replaced. It has no effect
+    // until a bootstrap address has responded with another cluster's ID. From then on, each attempt fails
+    // `connectTimeoutMs` after its start, instead of after the request timeout. The reason is that the client can
+    // switch to the other cluster only after all attempts have failed.
     const timeOut = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
       await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
@@ -214,9 +219,9 @@ export class MetadataSource {
         ])
       } catch (error) {
         const isOtherCluster = findOtherCluster(error) !== null
-        // The address of a former (no longer listed) broker has led to another cluster, or has rejected the login. It
-        // probably belongs to another server now, so forget it. The error is retriable, because the credentials may
-        // still be valid for this cluster.
+        // If the candidate is a former (no longer listed) broker, and it reports another cluster ID or rejects the
+        // login, forget its address. The address probably belongs to another server now. Throw a retriable error,
+        // because the client's credentials may still be valid in its own cluster.
         if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
           throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
         const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
@@ -281,9 +286,9 @@ export class MetadataSource {
     allowAutoTopicCreation: boolean,
   ): Promise<MetadataResponse> {
     const topics = names.map((name) => ({ name }))
-    // The link renews its OAuth token after an authorization error, unless this function returns true. Allow the
-    // renewal only if a topic is denied that was not denied before. Otherwise a topic that stays denied would cause a
-    // renewal at every update.
+    // After an authorization error, the link renews its OAuth token unless `isDenialFinal` returns true. Allow the
+    // renewal only if the response denies a topic that the previous update did not deny. Otherwise a topic that stays
+    // denied would cause a renewal at every update.
     const isDenialFinal = (response: MetadataResponse): boolean =>
       response.topics.every(
         (each) =>
@@ -336,9 +341,10 @@ export class MetadataSource {
   }
 
   /**
-   * Looks for a better metadata source than a cut-off broker. It ranks the cut-off broker lower, so that the next
-   * update tries the other listed brokers first. It also probes the bootstrap addresses and former brokers that the
-   * metadata does not list. Resolves when the probes have ended.
+   * Looks for a better metadata source after an update came from a cut-off broker. Resolves when the search has ended.
+   * There are two steps:
+   * - Mark the cut-off broker as a suspect, so that the next update tries the other listed brokers first.
+   * - Probe the addresses that the metadata does not list: bootstrap addresses and those of former brokers.
    */
   async #leaveCutOffBroker(link: BrokerLink): Promise<void> {
     const { directory } = this.#parts

@@ -22,21 +22,21 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
- * The maximum metadata age, in ms, while the client sends requests that succeed even at a cut-off broker, such as
- * heartbeats. No error reveals that the broker is cut off; only a metadata update does. A cluster needs 9 s to replace
- * such a broker. With these 20 s added, the client moves to the replacement within 30 s.
+ * The maximum metadata age, in ms, while the client sends requests such as heartbeats. Those requests succeed even at a
+ * cut-off broker, so only a metadata update reveals that the broker is cut off. A cluster needs 9 s to replace a
+ * cut-off broker, and the client updates at most 20 s later. The client thus reaches the replacement within 30 s.
  */
 export const CUT_OFF_CHECK_MS = 20_000
 /**
- * While the metadata comes from cut-off brokers, it is updated when it is 1 s old, the next time when it is 2 s old,
- * and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps of this many ms). The interval grows because no better source may
- * exist: after the controllers have lost their quorum, every broker is cut off.
+ * The step, in ms, by which the update interval grows while the metadata comes from cut-off brokers. The interval is 1
+ * s after the first such update, 2 s after the second, and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps). The interval
+ * grows because no better source may exist: after the controllers have lost their quorum, every broker is cut off.
  */
 const CUT_OFF_STEP_MS = 1000
 const CUT_OFF_STEPS_MAX = 5
 /**
- * The minimum pause between updates that only the metadata's age triggers, in ms. It applies after a failed update, and
- * between the periodic updates of an idle client, even if `metadataMaxAgeMs` is shorter.
+ * The minimum pause, in ms, before an update whose only reason is that the metadata is old. The pause applies after a
+ * failed update, and between the periodic updates of an idle client, even if `metadataMaxAgeMs` is shorter.
  */
 const AGE_PAUSE_MS = 1000
 /**
@@ -87,7 +87,8 @@ interface PendingUpdate {
   /** When the update must begin, on the monotonic clock. */
   deadlineMs: number
   /**
-   * Whether `updateSoon` has requested this update. Its caller does not await the result, so a failure must be logged.
+   * Whether `updateSoon` has requested this update. `updateSoon` returns no promise that could reject, so a failure
+   * must be logged.
    */
   isInBackground: boolean
   readonly waiters: { resolve(): void; reject(error: Error): void }[]
@@ -163,9 +164,9 @@ export class MetadataUpdater {
 
   /**
    * Updates the metadata at short intervals after a broker has become unreachable, until that broker is replaced. A
-   * cluster elects new leaders within a fraction of a second after a broker has exited. Without these updates, the
-   * client would learn of them only at the next retry of a failed request. The backoff between retries grows, so the
-   * outage would last twice as long.
+   * cluster elects new leaders within a fraction of a second after a broker has exited. Without polling, the client
+   * would learn of the new leaders only at the next retry of a failed request. The backoff between retries grows, so
+   * the outage would last twice as long for the application.
    */
   pollForFailover(): void {
     this.#pollCount = 0

@@ -48,9 +48,9 @@ export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartit
 }
 
 /**
- * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. A fetch that was sent
- * before such a change, on a connection that is now unresponsive, can be abandoned without waiting for its timeout. The
- * broker has probably restarted without closing the connection.
+ * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. The result helps with a
+ * fetch whose connection is unresponsive. If the leader has changed since that fetch was sent, the broker has probably
+ * restarted without closing the connection. The fetch can then be abandoned without waiting for its timeout.
  */
 export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: number): boolean {
   const now = cluster.findTopic(before.name) ?? before

@@ -1,9 +1,9 @@
 /**
  * The metadata cache of the topics that the client uses. Metadata updates request exactly these topics.
  *
- * Looking a topic up marks it as used. A component that holds a topic for long, such as a paused consumer or a waiting
- * record, looks it up again after every update. A topic that has not been looked up since the previous update is
- * therefore unused. It is evicted at once if it was deleted, and otherwise after `IDLE_MS`.
+ * Looking a topic up marks it as used. Code that needs a topic for a long time, such as a paused consumer or a producer
+ * with unsent records, repeats the lookup after every metadata update. A topic without a lookup since the previous
+ * update is therefore unused. An unused topic is evicted at once if it was deleted, and otherwise after `IDLE_MS`.
  *
  * Invariant: a deleted topic is auto-created again only for a call that began after the client learned of the deletion.
  */

@@ -74,9 +74,9 @@ export class AssignedPartition {
   /** The `generation` for which a fetch is in flight, or `NOT_IN_FLIGHT`. */
   inFlightGeneration = NOT_IN_FLIGHT
   /**
-   * Whether the partition's next fetch must not wait behind another partition's long poll. It is set when the
-   * application is likely to wait for records: after an assignment, a seek or a resume, and when a worker of a group's
-   * `run` has processed all records that it was given.
+   * Whether the partition's next fetch must not wait behind another partition's long poll. The flag is set when the
+   * application is likely to be waiting for records: after an assignment, a seek or a resume, and when
+   * `GroupConsumer.run` has passed all decoded records of the partition to the application's handler.
    */
   needsPromptFetch = true
   isPaused = false
@@ -99,13 +99,14 @@ export class AssignedPartition {
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /**
-   * The ID of the topic that the position refers to, which is used to detect a recreated topic. A group's assignment
-   * specifies the ID. Otherwise it is null at first and after a seek, and is set when the next fetch response arrives.
+   * The ID of the topic that the position refers to, which is used to detect a recreated topic. With a group, the ID
+   * comes from the group's assignment. Without a group, the field is null at first and after a seek, and is set when
+   * the next fetch response arrives.
    */
   topicId: string | null
   /**
-   * Whether the assignment specified the topic ID, as a group's does. The partition then never switches to a recreated
-   * topic: the group revokes it when its topic is deleted.
+   * Whether `topicId` came with the assignment, as it does in a group. If so, the consumer never reads a recreated
+   * topic through this object. The group instead revokes the partition when the original topic is deleted.
    */
   readonly hasAssignedTopicId: boolean
   /**
@@ -175,8 +176,9 @@ export class AssignedPartition {
   }
 
   /**
-   * @internal The bytes that the partition keeps in memory. A chunk leaves `chunks` and `bufferedBytes` once it is
-   * fully decoded. But its undelivered records in `leftover` are views of its memory, so its size is added here.
+   * @internal The bytes that the partition keeps in memory: `bufferedBytes`, plus the chunk behind `leftover` if that
+   * chunk is fully decoded. (A chunk is the partition's raw data from one Fetch response.) A fully decoded chunk no
+   * longer counts in `bufferedBytes`, but the undelivered records in `leftover` still reference its memory.
    */
   get heldBytes(): number {
     const chunk = this.leftover?.chunk

@@ -1,8 +1,8 @@
 /**
  * Supports deserializers that return promises. A record is delivered only after its promises have resolved, so a
- * rejection is handled like an exception of the deserializer. The promise is not unwrapped: the record's key or value
- * is the promise itself, already resolved. The exception is a promise from the client's own `json(schema)`
- * deserializer, which is replaced by its value.
+ * rejection is handled like an exception of the deserializer. The delivered record holds the resolved promise: with an
+ * async value deserializer, the application reads `await record.value`. Only a promise from the client's own
+ * `json(schema)` deserializer is replaced by its value.
  */
 import { isPromise } from '../../base/object-contents.ts'
 import { deferred, isDeferred } from '../async-serde.ts'
@@ -50,9 +50,9 @@ export function deserialize<K, V>(
 }
 
 /**
- * Waits for the promises in `first`, the result of the first call of the deserializers. If a promise rejects with
- * `DeserializerPending` (an asynchronous wrapper is waiting for a schema), it waits for the schema and calls the
- * deserializers again.
+ * Waits for a record's key and value. `first` holds what the deserializers returned at their first call. A promise in
+ * `first` may reject with `DeserializerPending`, which means that a deserializer needs a schema that is still loading.
+ * This function then waits for the schema, and calls the deserializers again.
  *
  * @throws The error that a deserializer threw or rejected with.
  */

@@ -29,8 +29,8 @@ export class BatchLimit {
   #longestGapMs = 0
   #cancelTick: Cancel | null = null
   /**
-   * The size and blocking time of the batch that caused the last reduction. The next batch is compared with it, to see
-   * whether the reduction helped.
+   * The record count and blocking time of the batch that made `recordsMax` shrink; null if the last batch did not. The
+   * next, smaller batch is compared with these values, to see whether fewer records block for less time.
    */
   #before: { readonly count: number; readonly gapMs: number } | null = null
   #isFixedCost = false

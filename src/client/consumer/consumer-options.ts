@@ -10,8 +10,8 @@ import type { Topics } from './topic-selection.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
 /**
- * Where to read from: either end of the log, an offset, or the first record at or after a time (a `Date`, or ms since
- * the Unix epoch).
+ * Where to read from: either end of the log, an offset, or the first record at or after a time. A bare number is always
+ * an offset. A time is a `Date`, or `{ timestamp }` with a `Date` or ms since the Unix epoch.
  */
 export type StartPosition = 'beginning' | 'end' | number | Date | { readonly timestamp: number | Date }
 
@@ -88,11 +88,14 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   readonly onOutOfRange?: 'beginning' | 'end' | 'error' | undefined
   /** Default 'read_uncommitted'. */
   readonly isolation?: 'read_uncommitted' | 'read_committed' | undefined
-  /** Bytes fetched ahead of the application. It may be exceeded by one batch per partition. Default 33,554,432. */
+  /**
+   * Bytes fetched ahead of the application. This is a soft limit: a fetch may exceed it by up to `partitionBytesMax`,
+   * and a partition with nothing buffered may still fetch one batch. Default 33,554,432.
+   */
   readonly prefetchBytesMax?: number | undefined
   /**
    * Bytes per partition and fetch; a larger batch is still returned. Up to twice this is buffered. Default 2,097,152 (2
-   * MiB). When reading one partition, 1 MiB costs a third more CPU per byte.
+   * MiB). For a consumer of a single partition, lowering it to 1 MiB costs a third more CPU per byte.
    */
   readonly partitionBytesMax?: number | undefined
   /**

@@ -104,8 +104,8 @@ interface Member {
  */
 export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next'> {
   /**
-   * Called when a worker stops processing the partition of `current`. It clears `isHeldByWorker`, so that the partition
-   * is delivered and fetched again. The unprocessed records of `current` are delivered first.
+   * Called when a worker stops processing the partition of `current`. Clears the partition's `isHeldByWorker`, so that
+   * fetching and delivery resume. The unprocessed records of `current` are delivered first.
    */
   endTurn(current: DecodedRecords<K, V>): void
   /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
@@ -131,9 +131,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** @internal Overrides the `onDeserializeError` policy until the current loop ends. */
   loopPolicy: DeserializePolicy | null = null
   /**
-   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown.
-   * `GroupConsumer.run` sets it if it has retry options, and the group also reads it to see whether such a `run` is
-   * active. It is reset when the loop ends.
+   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown. True only
+   * during a `GroupConsumer.run` that has retry options, so `GroupConsumer` also uses the flag to detect such a `run`.
+   * The flag is cleared when the loop ends.
    */
   retriesCopies = false
   readonly #cluster: Cluster
@@ -189,8 +189,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
-    // A consumer without a group saves time by reading the clock only for some records. A group member reads it for
-    // every record, because up to 15 slow records between two readings could delay a heartbeat.
+    // Check whether the loop has run too long without yielding to the event loop. Without a group, the check saves time
+    // by reading the clock only for every 16th record while records are processed quickly. A group member reads the
+    // clock for every record, because 15 unexpectedly slow records could delay a heartbeat.
     mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
@@ -389,8 +390,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * @internal Lets other partitions go first in the next loop, because the failure of the record at `offset` has ended
-   * the current loop. Seek back to that record before this call, because a seek cancels the effect.
+   * @internal Makes the next loop deliver other partitions before this one (see deferral.ts). Call this method when a
+   * failure of the record at `offset` has ended the current loop. Seek back to that record first, because a later seek
+   * would cancel the deferral.
    */
   defer({ topic, partition }: TopicPartition, offset: number): void {
     this.#get(topic, partition).deferral.begin(offset)
@@ -461,8 +463,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Returns the next records of the partition whose turn it is, or null if no partition has any. If it returns a
-   * promise, the caller must await it and call again.
+   * Returns the next records of the partition whose turn it is, or null if no partition has any. A returned promise
+   * means that a codec is loading or that the loop must yield: await the promise, and call `#find` again.
    */
   #find(): DecodedRecords<K, V> | Promise<unknown> | null {
     const nowMs = this.#slice.checkedAtMs
@@ -501,16 +503,16 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Decodes the next records of one partition, or returns null if it has none. If it returns a promise, the caller must
-   * await it and call again.
+   * Decodes the next records of one partition, or returns null if the partition has none. A returned promise means that
+   * a codec is loading or that the loop must yield: await the promise, and call `#read` again.
    */
   #read(partition: AssignedPartition): DecodedRecords<K, V> | Promise<unknown> | null {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
-      // These records were decoded earlier, but not delivered. If their chunk is fully decoded, only
-      // `partition.leftover` made it count towards `prefetchBytesMax` (see `heldBytes`). Clearing that field has freed
-      // buffer space, so fetch more.
+      // `leftover` holds records that were decoded earlier, but not delivered. A fully decoded chunk counts towards
+      // `prefetchBytesMax` only while `partition.leftover` refers to it (see `heldBytes`). That field was cleared
+      // above, so buffer space is free and more can be fetched.
       if (leftover.chunk.isRead) this.#fetcher.schedule()
       return leftover as DecodedRecords<K, V>
     }
@@ -566,8 +568,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #backOff(partition: AssignedPartition, delayMs: number): void {
     partition.cancelBackoff = this.#cluster.ports.clock.after(delayMs, () => {
       partition.endBackoff()
-      // The seek back to the failed record has set `needsPromptFetch`. Clear it, so that the fetch waits for a running
-      // long poll. Interrupting the poll closes its connection, so each retry would cost a new connection.
+      // Before the backoff, the seek back to the failed record set `needsPromptFetch`. With that flag, the fetcher may
+      // abandon a running long poll and close its connection, so each retry would cost a new connection. Clear the
+      // flag, so that the partition's fetch waits for the long poll to end.
       partition.needsPromptFetch = false
       this.#progressed()
     })
@@ -580,8 +583,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #dropIfDeleted(topic: string, error: unknown): boolean {
     if (this.#topics.dropIfDeleted(topic, error))
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
-    // Return whether the consumer continues without the topic. That includes a topic that an earlier call dropped while
-    // the caller's lookup was in progress.
+    // Return true if the consumer has a `topics` option and this topic is no longer among its topics. An earlier call
+    // may have dropped the topic: `#find` can do so while `PositionResolver` is awaiting the topic's metadata.
     return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
   }
 
@@ -693,7 +696,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #wakeUp(): void {
     const wake = this.#wake
-    // Clear the callback before calling it, because another loop may set its own once the woken loop continues.
+    // Clear `#wake` before waking the loop. Once that loop continues, another loop may store its own callback in
+    // `#wake`, and that callback must not be erased.
     this.#wake = null
     wake?.()
   }

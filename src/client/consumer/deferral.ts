@@ -15,8 +15,9 @@ export class Deferral {
   #offset: number | null = null
   #durationMs = 0
   /**
-   * When the deferral ends, on the monotonic clock. The countdown starts only when the next loop first checks the
-   * partition; until then this is null. Between two loops, the other partitions are not read and would gain nothing.
+   * When the deferral ends, on the monotonic clock. Null until the application's next loop first checks the partition,
+   * which starts the countdown. An earlier start would waste the time between the two loops, in which the other
+   * partitions are not read either.
    */
   #endMs: number | null = null
 

@@ -2,9 +2,9 @@
  * Applies Fetch responses to the assigned partitions: buffers records, follows leader and replica redirects, and
  * decides whether an error is retried or reported.
  *
- * To retry a partition, it sets a backoff and usually triggers a metadata update; the `Fetcher` fetches again when the
- * backoff ends or a new leader is known. To report an error, it stores it in the partition, and the application's loop
- * throws it.
+ * A retriable error starts a backoff for the partition, and usually triggers a metadata update. The `Fetcher` fetches
+ * again when the backoff ends or a new leader is known. Any other error is stored in `AssignedPartition.error`, and the
+ * application's loop over the consumer throws it.
  *
  * Invariant: a response to a request from before a seek is dropped.
  */
@@ -32,9 +32,9 @@ import type { TopicInfo } from '../cluster/topic-info.ts'
  */
 const UNKNOWN_PARTITION_WAIT_MS = 10_000
 /**
- * The largest batch size that the consumer accepts from a response that holds only the start of a batch, in bytes. Up
- * to this size, the partition is fetched again with a limit that fits the batch. A larger size counts as corruption,
- * since brokers accept only 1 MiB by default.
+ * The size limit, in bytes, for a batch that did not fit into a fetch. The response then holds only the start of the
+ * batch, whose header gives the full size. Up to this limit, the partition is fetched again with enough bytes for the
+ * batch. A larger size counts as corruption, since brokers accept only 1 MiB by default.
  */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
@@ -89,9 +89,10 @@ export class FetchResponses {
         if (fetch.guessedOffset !== null) {
           // This fetch was pipelined from a guessed offset. Use its records only if they continue the log without a
           // gap. Also discard the response in two cases:
-          // - It has an error, which the guess may have caused. A real error recurs in the ordinary fetch that follows.
-          // - It exceeds `partitionBytesMax`. The memory limit allows only one such batch for each partition, and the
-          //   preceding fetch may already have returned one.
+          // - The response has an error. A wrong guess may be the cause, and a real error recurs in the next ordinary
+          //   fetch.
+          // - The records exceed `partitionBytesMax`. The memory limit allows only one oversized batch for each
+          //   partition, and the preceding fetch may already have returned one.
           const isUsable = one.errorCode === 0 && partition.error === null && !this.#isOversized(one)
           if (!partition.guess.continues(isUsable ? one.records : null, partition)) continue
         }

@@ -39,15 +39,15 @@ import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
 /**
- * The maximum number of records that one `read` decodes. It is large enough to amortize the cost of the call. It is
- * small enough that the records are usually garbage before the next collection, which would have to copy live ones.
- * With Node 20, a limit of 10,000 costs a fifth more CPU than this one.
+ * The maximum number of records that one `read` decodes. The limit is high enough to amortize the cost of the call. It
+ * is low enough that the application has usually released the records before the next garbage collection, which must
+ * copy all records that are still referenced. With Node 20, a limit of 10,000 costs a fifth more CPU than 2,000.
  */
 const RECORDS_PER_PART = 2_000
 
 /**
- * One `read` opens no further batch after it has decoded batches of this many bytes, as fetched. It bounds the work
- * when records are large or compressed.
+ * One `read` stops after it has decoded this many bytes of batches, counted before decompression. The limit bounds the
+ * work of one call when records are large or compressed.
  */
 const BYTES_PER_PART = 1024 * 1024
 

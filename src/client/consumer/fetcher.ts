@@ -13,7 +13,9 @@
  * whole request, so partitions that must not send it go in a separate one.
  *
  * Invariants:
- * - Buffered plus requested bytes stay within `prefetchBytesMax`, which may be exceeded by one batch per partition.
+ * - Fetches are sent only while the buffered plus requested bytes are below `prefetchBytesMax`. The last fetch may
+ *   exceed that limit by `partitionBytesMax`, or by one larger batch. So that no partition starves, there are two
+ *   exceptions: see `#isStarved` and `#mayOverdraw`.
  * - A partition has at most one valid fetch in flight, plus one guess behind it.
  * - The response to a fetch from before a seek is dropped.
  */
@@ -36,9 +38,9 @@ import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
 
 /**
- * The `maxWaitMs` of a fetch while another partition at the same broker is left out because its buffer is full. The
- * application may drain that buffer at any moment. A long poll could then still occupy the lane that the drained
- * partition needs for its next fetch.
+ * A short `maxWaitMs`, for a fetch that omits one of the broker's partitions because that partition's buffer is full.
+ * The application may drain the buffer at any moment, and the partition then needs a fetch. With the normal
+ * `maxWaitMs`, a long poll could still be occupying the connection.
  */
 const FULL_BUFFER_WAIT_MS = 10
 
@@ -68,9 +70,9 @@ const FETCH_BYTES_MAX = 4 * 1024 * 1024
  */
 const FULL_MS_MAX = 250
 /**
- * A partition with more unfetched records than this counts as having a backlog. While the prefetch buffer is full, such
- * a partition may use only the first half of the extra bytes that `#mayOverdraw` allows. The second half stays free for
- * partitions that are nearly caught up.
+ * A partition with more unfetched records than this counts as having a backlog. While the prefetch buffer is full,
+ * `#mayOverdraw` allows some extra bytes beyond `prefetchBytesMax`. A partition with a backlog may fetch only while
+ * less than half of those extra bytes are in use. The other half stays free for partitions that are nearly caught up.
  */
 const BACKLOG_RECORDS = 100
 
@@ -250,8 +252,8 @@ export class Fetcher {
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
     // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A leader that has lost its session with the
-    // controller may have been replaced, and yet respond without an error. It does so if the fetch has no wait time, or
-    // finds records in any of its partitions.
+    // controller may have been replaced. Such a former leader still responds without an error if the fetch has no wait
+    // time, or if any requested partition has records. Only a metadata update then reveals the new leader.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
@@ -315,8 +317,9 @@ export class Fetcher {
   }
 
   /**
-   * Whether no fetch is in flight and all buffered data belongs to paused or otherwise stopped partitions. Consuming
-   * records then cannot free buffer space for the other partitions.
+   * Whether no fetch is in flight and all buffered data belongs to paused or otherwise stopped partitions. The
+   * application then has no records to consume, so no buffer space will become free. In that case `#fetchAll` fetches
+   * another `partitionBytesMax` for the other partitions, even if `prefetchBytesMax` is used up.
    */
   #isStarved(): boolean {
     return (
@@ -326,11 +329,11 @@ export class Fetcher {
   }
 
   /**
-   * Whether a partition may fetch one batch although the prefetch buffer is full. It must have no buffered data, and
-   * the bytes beyond `prefetchBytesMax` must be below a limit. That limit is `prefetchBytesMax` again, but at least
-   * twice `partitionBytesMax`. It is halved for a partition with a backlog (`BACKLOG_RECORDS`).
+   * Whether a partition may fetch one batch although the prefetch buffer is full. The partition must hold no data, and
+   * `overdraftBytes` must be below an allowance of max(`prefetchBytesMax`, 2 x `partitionBytesMax`). A partition with
+   * more than `BACKLOG_RECORDS` unfetched records gets half that allowance.
    *
-   * @param overdraftBytes - The bytes already held beyond `prefetchBytesMax`.
+   * @param overdraftBytes - The bytes buffered or requested beyond `prefetchBytesMax`.
    */
   #mayOverdraw(
     { heldBytes, highWatermark, fetchOffset }: AssignedPartition,
@@ -364,9 +367,10 @@ export class Fetcher {
   /**
    * Pauses pipelining after a throttled response, because a throttled consumer gains nothing from it.
    *
-   * If the throttle time is long, this also abandons a guess that was already sent, and closes its connection. The
-   * broker reads nothing from a throttled connection, not even a ping, so the client would take it for unresponsive.
-   * Reconnecting does not evade the quota, which applies to the new connection too.
+   * If the throttle time is long and a pipelined fetch is already in flight, the method also abandons that fetch and
+   * closes its connection. The broker reads nothing from a throttled connection, not even a ping, so the client would
+   * otherwise report the broker as unresponsive. Reconnecting does not evade the quota, which applies to the new
+   * connection too.
    */
   #stopGuessing(link: BrokerLink, fetch: InFlightFetch, throttleMs: number): void {
     for (const { partition } of fetch.requested) partition.guess.pause()
@@ -515,8 +519,8 @@ export class Fetcher {
       sendsRack,
       guessedOffset,
     })
-    // A guess does not wait for records itself. But its response comes after that of the preceding fetch, which the
-    // broker may hold for the configured `maxWaitMs`, so allow that much time.
+    // A pipelined fetch (one with a `guessedOffset`) is sent with a `maxWaitMs` of 0. But its response comes after the
+    // response to the preceding fetch, which the broker may hold for the configured `maxWaitMs`. Allow that much time.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs
     const timeoutMs = this.#cluster.config.requestTimeoutMs + expectedMs
     return ready.request('Fetch', body, { versionMax, timeoutMs, expectedMs })

@@ -60,9 +60,11 @@ export class OffsetGuess {
   }
 
   /**
-   * Guesses the offset of the fetch that follows the fetch from `startOffset`. It assumes that the response from
-   * `startOffset` covers as many offsets as the last one, less `SHORTFALL`. It then adds half a batch: a broker returns
-   * the whole batch that contains the offset, so the middle of a batch tolerates an error in either direction.
+   * Guesses where the next fetch should start, while the fetch from `startOffset` is still in flight. The guess assumes
+   * that the pending response covers as many offsets as the previous response, less `SHORTFALL`. Half a batch is added:
+   * a broker returns the whole batch that contains the offset, so aiming at the middle of a batch tolerates an error in
+   * either direction. For example, after a response with 3,200 offsets in batches of 50, the guess is `startOffset` +
+   * 3,100 + 25.
    *
    * @returns Null while guessing is paused, or if fewer than two responses' worth of offsets remain before `endOffset`,
    *   the partition's high watermark.
@@ -73,13 +75,13 @@ export class OffsetGuess {
   }
 
   /**
-   * Whether the response to a guess continues the log at `fetchOffset` without a gap. Guessing pauses if it does not,
-   * or if it repeats too many records.
+   * Whether the response to a guessed fetch continues the log at `fetchOffset` without a gap. Guessing pauses if the
+   * response leaves a gap, or repeats too many records.
    *
    * The method also checks for log truncation. The broker cannot do that for a guessed fetch, because the request has
-   * no `lastFetchedEpoch`. So the response's first batch, and every batch that was already fetched, must have the
-   * leader epoch of the last fetched batch. That suffices, because two logs with the same epoch at the same offset are
-   * identical up to that offset.
+   * no `lastFetchedEpoch`. So the response's first batch, and each of its batches that begins below `fetchOffset`, must
+   * have the leader epoch `lastFetchedEpoch`. That suffices, because two logs with the same epoch at the same offset
+   * are identical up to that offset.
    */
   continues(
     records: Uint8Array | null,

@@ -150,15 +150,16 @@ export class PositionResolver {
       const lookUp: LookUp = (queries) => this.lookUp(queries, signal)
       if (!(await lookUpStarts(this.#cluster, this.#host.partitions(), untilEnd, lookUp, signal))) {
         if (!isCached) return
-        // The list of partitions came from cached metadata, which may lack new partitions. Refresh it, and repeat the
-        // lookup. The refresh comes after the first offset lookup, because `from: 'end'` misses the records that are
-        // written before its offsets are looked up.
+        // All offsets are known, but the list of partitions came from cached metadata, which may lack new partitions.
+        // Refresh the metadata, and repeat the lookup. Refreshing first would delay the offset lookup, and with
+        // `from: 'end'` the consumer would miss the records that are written during that delay.
         await tryRefresh(this.#cluster, { deadlineMs, signal })
         isCached = false
         return attempt()
       }
-      // The offset lookup has failed and is retried. It has refreshed the metadata, so the list of partitions is
-      // current.
+      // Some offsets are still unknown, so retry. Clearing `isCached` makes later attempts skip the `tryRefresh` above.
+      // That refresh is no longer needed, because `lookUpStarts` itself requests new metadata when a partition is
+      // missing or an offset request fails.
       isCached = false
       return RETRY
     }

@@ -2,15 +2,16 @@
  * Chooses the broker from which a consumer with a rack ID reads a partition (KIP-392): the preferred read replica, the
  * leader with the rack ID in the request, or the leader without it.
  *
- * A partition starts at the leader, with the rack ID, and the leader may redirect it to a replica. It leaves that
- * replica in one of two ways:
- * - It returns to the leader with the rack ID, and the leader chooses a replica again. This happens after
+ * A partition's first fetch goes to the leader, with the rack ID, and the leader may redirect the consumer to a
+ * replica. The consumer stops reading from that replica in one of two ways:
+ * - The next fetch goes to the leader with the rack ID, so the leader chooses a replica again. This happens after
  *   `metadataMaxAgeMs`, after 10 s without records, or after one error from the replica.
- * - It is read from the leader without the rack ID for 30 s. This happens after a second error in a row, or if the
- *   replica is unreachable.
+ * - For 30 s, fetches go to the leader without the rack ID, so the leader serves them itself. This happens after a
+ *   second error in a row, or if the replica is unreachable.
  *
  * A fetch with a rack ID may be served by a lagging replica, which can wrongly report an out-of-range offset or a
- * truncated log. Either report therefore also starts those 30 s, so that the leader confirms it.
+ * truncated log. After either report, fetches therefore also omit the rack ID for 30 s, so that the leader confirms or
+ * refutes the report.
  *
  * Invariants:
  * - A partition never alternates between the leader and a failing replica without a pause: the second error in a row

@@ -39,8 +39,8 @@ export async function lookUpStarts(
       throw error
     }
   }
-  // Skip a group-assigned partition that the metadata lacks, instead of failing it. Either the metadata is stale, or
-  // the coordinator will revoke the partition.
+  // If a group has assigned a partition that the metadata lacks, skip the partition in this attempt and set no error.
+  // Either the metadata is stale, or the coordinator will revoke the partition.
   const valid = known.filter(
     (partition) =>
       partition.error === null && (!partition.hasAssignedTopicId || hasPartition(cluster, partition)),

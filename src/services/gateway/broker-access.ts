@@ -2,8 +2,9 @@
  * The gateway's requests to this broker and to other brokers: Produce, Fetch and ListOffsets.
  *
  * A Produce is forwarded with the principal of the HTTP client, so the leader authorizes it as that user's
- * request. A Fetch serves the streams of many users, so it is sent with the broker's own rights. The gateway
- * authorizes each stream, and charges its quota, separately.
+ * request. One Fetch serves the event streams (HTTP responses of server-sent events) of many users, so a
+ * Fetch is sent with the broker's own rights. The gateway authorizes each stream separately, and charges the
+ * quota of that stream's user.
  */
 import { within } from '../../base/wait.ts'
 import type { Requester } from '../../broker/authorization/authorizer.ts'
@@ -52,9 +53,10 @@ export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
 }
 
 /**
- * Forwards a Produce to a partition's leader, with the HTTP client's principal. Unlike the calls above, it
- * does not wait for all brokers to be upgraded (a finalized feature level). A broker that is too old to apply
- * the principal lacks this version of Forward, so it never writes the records as another user.
+ * Forwards a Produce to a partition's leader, with the HTTP client's principal. `READ_RECORDS` and
+ * `FIND_OFFSETS` require a feature level that shows that all brokers are upgraded, but this call needs none.
+ * A broker that is too old to apply the principal does not support the version of the Forward API that is
+ * used here. Such a broker therefore never writes the records as another user.
  */
 export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',

@@ -25,8 +25,9 @@ export class CatchUp {
   }
 
   /**
-   * Sends the stream the records that it lacks in the feed's partition, and then marks the stream as live
-   * there. The stream and the feed can change during a wait, so each iteration reads their state again.
+   * Sends the client the records between the stream's position and the feed's position, and then marks the
+   * stream as live in the feed's partition. The stream and the feed can change during a wait, so each
+   * iteration reads their state again.
    *
    * @param isFresh - True if the stream's position was just looked up in the log, and so needs no check for
    *   truncation.
@@ -40,8 +41,9 @@ export class CatchUp {
     // The position at which this stream last waited for another stream's read. The stream waits only once at
     // each position, because the other read may not return the records that this stream needs.
     let waitedAt: Position | null = null
-    // Start in a later microtask. The caller may be the feed, which is publishing a chunk and advances its
-    // position only afterwards. Until then, the stream would wrongly seem to be live.
+    // Start in a later microtask. A stream can fall behind while the feed is publishing a chunk, and the feed
+    // advances its position past that chunk only afterwards. Until then the two positions are equal, so the
+    // stream would wrongly seem to be live and would miss the chunk.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()
@@ -77,8 +79,8 @@ export class CatchUp {
   }
 
   /**
-   * Moves a stream that filters by key forward, if it has read too many bytes of records with other keys (see
-   * scan-limit.ts). It then sends the client a `reset` event for the skipped offsets.
+   * Skips offsets for a stream that subscribes to certain record keys, if the stream has read too many bytes
+   * of records with other keys (see scan-limit.ts). The client gets a `reset` event for the skipped offsets.
    *
    * @returns Whether the stream was moved.
    */

@@ -1,7 +1,7 @@
 /**
- * A short-lived cache of the record chunks that lagging streams have read from the logs. A stream that is
- * slightly behind another one takes its chunks from the cache, and so catches up with it. The two streams
- * then share their reads. Hot path.
+ * Caches, for about 5 s, the chunks of records that lagging event streams have read from the logs. An event
+ * stream is one client's HTTP response of server-sent events. If stream B is slightly behind stream A, B
+ * finds A's chunks here and reaches A's position. From then on, the two streams share their reads. Hot path.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'

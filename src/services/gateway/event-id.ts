@@ -20,8 +20,8 @@ export interface Position {
    */
   readonly epoch: number
   /**
-   * Whether `epoch` was read from the record before `offset`. If false, it came from elsewhere, such as the
-   * current leader epoch in a ListOffsets response, and the record's own epoch may be lower.
+   * Whether `epoch` was read from the record before `offset`. If false, `epoch` is only an estimate, such as
+   * the current leader epoch in a ListOffsets response. The record's real epoch may then be lower.
    */
   readonly isExact: boolean
 }

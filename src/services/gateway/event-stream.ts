@@ -6,8 +6,9 @@
  * position, which a `CatchUp` loop advances.
  *
  * Invariants:
- * - An event's ID holds the stream's position in every partition, just after the records that were queued up
- *   to that event. A client that resumes from any ID therefore misses no record and gets none twice.
+ * - An event's ID holds the stream's position in every partition. Each position is just after the records
+ *   that this event and all earlier events cover. A client that resumes from any ID therefore misses no
+ *   record and gets none twice.
  * - A stream that cannot accept more data (`isFull`) gets no records. It falls behind instead, and catches up
  *   later.
  */
@@ -80,17 +81,18 @@ export class EventStream implements HttpSource {
   isEnded = false
   /**
    * The bytes of records that were read from the log for this stream, but did not match its `keys`.
-   * `ScanLimit` limits this count. Streams that share a read each count an equal part of it. The count
-   * returns to 0 when the stream is live in all partitions.
+   * `ScanLimit` limits this count. If n streams share a read, each stream counts 1/n of its unmatched bytes.
+   * The count returns to 0 when the stream is live in all partitions.
    */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
   /**
-   * Equal for live streams that send identical bytes for a chunk, and so can share one `Delivery`. It lists
-   * the stream's topics and keys. For a single topic without keys it is empty, which suffices because only
-   * the streams of one topic are compared.
+   * Identifies the stream's subscription: its topics and record keys, as JSON. Live streams with the same
+   * subscription send identical bytes for a chunk of records, so they share one `Delivery`. For a single
+   * topic without keys, the value is ''. The topic name is not needed then, because only streams that follow
+   * the same topic are compared.
    */
   readonly #sharingKey: string
   /** When the client's credentials expire. Like all times in this class, it is on the monotonic clock. */
@@ -351,8 +353,9 @@ export class EventStream implements HttpSource {
   }
 
   #deliver(delivery: Delivery, events: readonly RecordEvent[]): void {
-    // A record that is too large to send is replaced by a `reset` event, and counts as one. Only the last
-    // record needs checking: such a record exceeds the size of a chunk by itself, so the chunk ends with it.
+    // A record that is too large to send is replaced by a `reset` event, so the metrics count it as a reset.
+    // Only the last record needs checking: an oversized record alone exceeds the target size of a chunk, so
+    // it is always the last record of its chunk.
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount

@@ -1,7 +1,8 @@
 /**
  * Manages all event streams of a broker. A stream is one client's HTTP response, which carries records as
- * server-sent events. It finds the start position of a new stream, and attaches the stream to the readers of
- * its topics. It ends a stream whose client is no longer authorized.
+ * server-sent events. `EventStreams` finds the start position of each new stream, and attaches the stream to
+ * the shared readers of its topics (`TopicFeed`). When a client is no longer authorized, `EventStreams` ends
+ * its stream.
  */
 import { singleFamily } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
@@ -225,9 +226,9 @@ export class EventStreams {
       const isContinued = this.#isSameTopicOrCopy(topic.name, id)
       if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
-      // The event ID can list more partitions than this topic has, if the topic is a mirrored copy and its
-      // source gained partitions later. If the client has read from such a missing partition, it gets a
-      // `reset` event, which tells it that its position there is lost.
+      // The client's event ID can list more partitions than this topic has. That happens if the client read
+      // the source of a mirrored topic, and the source has partitions that this copy lacks. For each missing
+      // partition in which the client had advanced, send a `reset` event to report that the position is lost.
       for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
         const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
         if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)

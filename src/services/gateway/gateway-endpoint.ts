@@ -1,10 +1,10 @@
 /**
  * The gateway's HTTP routes, and its cross-origin rules for browsers.
  *
- * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. The origin
- * check alone does not ensure that, because DNS rebinding can give an attacker's page the broker's own
- * origin. So on a listener without SASL, the request's host name must also be one of the broker's names. On a
- * listener with SASL, the page is stopped because it has no token.
+ * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. Checking the
+ * Origin header does not ensure that, because DNS rebinding can give an attacker's page the broker's own
+ * origin. So on a listener without SASL, a browser's request must also use one of the broker's host names. On
+ * a listener with SASL, the attacker's page fails to log in, because it has no token.
  */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
@@ -154,8 +154,8 @@ function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpRespon
  * The delay should differ between clients, so it is a hash of the client's address and port. Unlike the
  * gateway's random generator, the hash is available while the broker is still starting.
  *
- * The client's `Last-Event-ID` is sent back because, by the HTML standard, a first event without an ID would
- * make the client forget its ID.
+ * The `id:` line repeats the client's `Last-Event-ID` header. Without that line, a first event that has no ID
+ * would make the client forget the ID from which it resumes, as the HTML standard specifies.
  */
 function streamPreamble({ remote = '', headers }: HttpRequest): string {
   const id = headers.get('last-event-id')

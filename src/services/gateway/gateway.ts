@@ -2,8 +2,9 @@
  * The gateway of a running broker. It authenticates each HTTP request, and passes it to `HttpProducer` or
  * `EventStreams`.
  *
- * A visitor is any client of an event stream, or a client that POSTs from a browser or with a scoped token.
- * Visitors count against the listener's connection limits, which keep some headroom for other clients.
+ * A visitor is a client that may be an end user: any client of an event stream, or a client that POSTs from a
+ * browser or with a scoped token (a token that limits its holder's permissions). Visitors count against the
+ * listener's connection limits, but cannot use them up: some connections stay reserved for other clients.
  */
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
@@ -134,8 +135,8 @@ export class Gateway {
   /**
    * Authenticates the client of a request.
    *
-   * @param enforcesKeys - Whether the caller filters records by the keys that a token lists. If false, a
-   *   token that is limited to keys is rejected.
+   * @param enforcesKeys - A token can limit its holder to records with certain keys. Pass true for an event
+   *   stream, which applies that limit. Pass false for a POST, so that such a token is rejected.
    */
   async #logIn(
     request: HttpRequest,

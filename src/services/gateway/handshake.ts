@@ -4,9 +4,9 @@
  *
  * Invariants:
  * - A handshake writes no record.
- * - A request from a browser is never mistaken for one from a CloudEvents sender. Such a sender puts a bare
- *   host name in `Origin`. A page cannot set that header, and a browser puts a URL with a scheme, or `null`,
- *   in it.
+ * - A request from a browser is never mistaken for one from a CloudEvents sender. A CloudEvents sender puts a
+ *   bare host name, such as `example.com`, in the `Origin` header. A browser sends a URL with a scheme, such
+ *   as `https://example.com`, or `null`. A page cannot override that header.
  *
  * @see Slack's Events API, `url_verification`, and CloudEvents 1.0, HTTP Web Hooks for Event Delivery, section 4.
  */

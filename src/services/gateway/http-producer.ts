@@ -285,8 +285,8 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
 /**
  * Sets the outcome of each record of a batch from the leader's response. The leader rejects the whole batch
  * if any record has the deduplication ID of an earlier record. Such a duplicate gets the offset of the
- * earlier record. The records that are not duplicates keep their initial outcome, status 503, so `#write`
- * sends them again.
+ * earlier record. The other records of the rejected batch were not written. They keep their initial outcome,
+ * status 503, so `#write` sends them again.
  */
 function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response

@@ -5,9 +5,10 @@
  *
  * Invariants:
  * - The index consists of blocks, each of which covers a range of offsets. Blocks are grouped by
- *   `LogGeneration`, which identifies one partition's log until a gap or truncation is detected. The blocks
- *   of one generation are sorted and do not overlap. A block has the hash of every key in its range, so a
- *   hash collision only causes a needless read.
+ *   `LogGeneration`: a token for one partition's log, which is replaced when records are found to be deleted
+ *   or truncated. The blocks of one generation are sorted and do not overlap.
+ * - A block has the hash of every key in its range, so no matching record is skipped. A hash collision only
+ *   causes a needless read.
  * - When the index exceeds its memory limit, the oldest blocks are dropped. Their records must then be read
  *   from the log again.
  */

@@ -4,8 +4,8 @@
  *
  * Invariant: deleted or truncated records (a `Gap`) are reported only if the leader's response shows them. A
  * truncation is reported only after this broker has synced its metadata and fetched from the leader a second
- * time. A follower or a replaced leader may simply lack records that the client has received from another
- * broker, which looks like a truncation.
+ * time. The reason is that a client may resume at an offset that it got from a more up-to-date broker. A
+ * follower or a replaced leader that lacks that offset would wrongly report a truncation.
  */
 import { AssertionError } from '../../base/assert.ts'
 import { LATEST, listOffsets } from '../../broker/calls/leader-offsets.ts'
@@ -161,9 +161,10 @@ export class LogSource {
   }
 
   /**
-   * Whether the position may come from a newer leader that this broker's metadata does not show yet. That is
-   * possible if the position's leader epoch is higher than the partition's epoch in the metadata. The result
-   * is true only for the first `STALE_CONTROLLER_MS`, after which the metadata should have caught up.
+   * Whether the position `from` may come from a newer leader that this broker's metadata does not show yet.
+   * That is possible if `from.epoch` is higher than the partition's leader epoch in the metadata. For each
+   * position, the result is true for at most `STALE_CONTROLLER_MS`, after which the metadata should have
+   * caught up.
    */
   #mayBeFromNewerLeader({ topicId, partition }: TopicIdPartition, from: Position): boolean {
     const { clock, image } = this.#broker.services
@@ -225,10 +226,11 @@ export class LogSource {
     // Copy the records, so that they do not keep the response's larger buffer in memory.
     if (endOffset < 0)
       return { bytes: new Uint8Array(found.records ?? []), aborted: found.abortedTransactions ?? [] }
-    // The leader reports a diverging epoch. That is no truncation if the log still reaches the position, and
-    // the position's epoch was not read from a record (`isExact` is false). Such an epoch may be one in which
-    // nothing was written, and later leaders do not know it. Fetch again with the epoch that the response
-    // names.
+    // The response has a diverging epoch, which normally means that the log was truncated. The exception is a
+    // position whose epoch was not read from a record (`isExact` is false), and whose offset is at most
+    // `endOffset`. For example, ListOffsets returned the current epoch 5, but nothing was ever written in
+    // epoch 5. A later leader does not know epoch 5, and responds with epoch 4. No record is lost, so fetch
+    // again with the epoch from the response.
     if (!from.isExact && endOffset >= from.offset)
       return this.#fetch(topicPartition, { ...from, epoch }, maxWaitMs, isLocal)
     return gap('log-truncated', Math.min(endOffset, from.offset), epoch)

@@ -1,6 +1,7 @@
 /**
- * Writes the queued events of all streams to their sockets. Everything that one stream has queued goes out in
- * one write. Writing takes at most a few milliseconds in each turn of the event loop. Hot path.
+ * Writes the queued events of all event streams (the clients' HTTP responses) to their sockets. Everything
+ * that one stream has queued goes out in one write. Writing takes at most a few milliseconds in each turn of
+ * the event loop. Hot path.
  *
  * Invariant: the outbox never waits for a socket, so a slow client does not delay other clients.
  */
@@ -21,9 +22,10 @@ const WRITES_PER_CHECK = 16
 const BLOCKED_BYTES_MAX = 256 * 1024 * 1024
 /**
  * When `BLOCKED_BYTES_MAX` is exceeded, the streams that have been blocked for at least this long are
- * aborted. If that is not enough, the stream that has just become blocked is aborted too. Other recently
- * blocked streams are spared. Otherwise each newly blocked stream could evict an older one before any client
- * has finished reading a large record.
+ * aborted. If the limit is still exceeded, the stream that has just become blocked is aborted too. Streams
+ * that became blocked in between are spared, so that their clients have time to read. Without this minimum
+ * age, each newly blocked stream could evict an older one, and no client would ever finish reading a large
+ * record.
  */
 const EVICTION_AGE_MS = 2000
 
@@ -36,9 +38,9 @@ interface BlockedStream {
 }
 
 /**
- * Bytes that a blocked socket has not sent yet. If several sockets share one buffer, this object is that
- * buffer, so that its bytes count only once. If a socket has its own copy, this object holds only the copy's
- * length.
+ * Stands for bytes that a blocked socket has not sent yet, in the accounting for `BLOCKED_BYTES_MAX`. Each
+ * distinct object counts once. Sockets that share one buffer all pass that buffer to `block`. A socket that
+ * has copied the bytes passes a new `{ length }` object.
  */
 interface UnsentBuffer {
   readonly length: number

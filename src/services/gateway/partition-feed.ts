@@ -7,9 +7,10 @@
  * - The feed passes a chunk of records to the streams and advances `position` in one synchronous step. A live
  *   stream (one that has caught up) therefore needs no position of its own, and uses the feed's.
  * - The recent chunks are contiguous, and end at `position`.
- * - Only chunks below `position` go into the key index and the chunk cache. If the log is truncated below
- *   `position`, the feed's next fetch detects that. The feed then replaces its `LogGeneration`, the token
- *   under which its chunks are indexed and cached, so the stale chunks are no longer found.
+ * - Only chunks below `position` go into the key index and the chunk cache, because the feed's next fetch
+ *   detects any truncation below `position`. Chunks are indexed and cached under a token, the feed's
+ *   `LogGeneration`. After a truncation the feed replaces that token, so lookups no longer find the stale
+ *   chunks.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'

@@ -30,8 +30,9 @@ const BINARY_OUTLINE = '{[{{'
  */
 const COPIED_BYTES_MAX = 2 * 1024 * 1024
 /**
- * A valid Idempotency-Key. Each record's deduplication ID is this key, followed by the record's index for all
- * but the first. The limit of 250 characters leaves space for that index.
+ * Matches a valid Idempotency-Key header. The key is the deduplication ID of the request's first record. Each
+ * later record gets the key, a line feed and the record's index. The limit of 250 characters leaves space for
+ * that suffix.
  */
 const IDEMPOTENCY_KEY = /^[ -~]{1,250}$/
 const FIELDS = ['key', 'value', 'partition', 'headers', 'notBefore']
@@ -43,9 +44,9 @@ export interface PostedRecord {
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
   /**
-   * The bytes that are hashed to choose the partition if the record has no key. They are the deduplication ID
-   * of the whole request if it has one, which puts all its records in one partition and keeps them in order.
-   * Otherwise they are the record's own deduplication ID, if any.
+   * The bytes that are hashed to choose the partition if the record has no key. If the whole request has a
+   * deduplication ID, that ID is used, so that the request's keyless records stay in order in one partition.
+   * Otherwise the record's own deduplication ID is used, or null if it has none.
    */
   readonly partitioningKey: Uint8Array | null
   /**

@@ -25,8 +25,9 @@ const UNCERTAIN: readonly ErrorName[] = [
   'UNKNOWN_SERVER_ERROR',
 ]
 /**
- * Errors that a leader can return both before and after it has appended the batch. The response has a log
- * start offset only if the batch was appended, and the outcome is then unknown.
+ * Errors that a leader can return both before and after it has appended the batch. The Produce response tells
+ * the two cases apart: `logStartOffset` is at least 0 only if the batch was appended. An appended batch may
+ * or may not become committed, so its outcome is unknown.
  */
 const UNCERTAIN_AFTER_APPEND: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'UNKNOWN_TOPIC_OR_PARTITION']
 const CODES: Partial<Record<ErrorName, number>> = {

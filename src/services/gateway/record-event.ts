@@ -27,10 +27,10 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 
 /**
- * The record header that marks a key as a JSON string. The REST Proxy's JSON format stores a string key with
- * its quotes, and streams remove the quotes if the record has this header. Without the header the quotes must
- * stay. A token can limit a stream to certain keys, and the keys `"bob"` and `bob` could belong to different
- * users.
+ * The record header that marks a key as a JSON string. The JSON format of the Confluent REST Proxy stores the
+ * key `bob` as `"bob"`, with the quotes. An event stream removes the quotes only if the record has this
+ * header. In other records, `"bob"` and `bob` must stay different keys: they could belong to different users,
+ * and a token can limit a stream to one user's keys.
  */
 export const JSON_KEY_HEADER = { key: 'millrace-key-format', value: new TextEncoder().encode('json') }
 

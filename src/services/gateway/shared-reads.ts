@@ -63,9 +63,10 @@ export class SharedReads {
   }
 
   /**
-   * Finds a pending read that is worth waiting for, because it will probably put the records at the stream's
-   * position into the cache. Such a read starts at or shortly before that position. The stream cannot join
-   * it, because joining needs the same position and a read that has delivered nothing yet.
+   * Finds another stream's pending read that will probably put the records at this stream's position into the
+   * chunk cache. Such a read starts at or shortly before that position. Waiting for the read is the fallback
+   * for a stream that cannot join it (`canJoin`): joining needs the same start position, and a read that has
+   * delivered nothing yet.
    *
    * @returns A promise for the end of that read. Null if there is no such read, or if the stream can join
    *   one.
