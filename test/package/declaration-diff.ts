@@ -191,6 +191,7 @@ class DeclarationDiff {
     const [before, after] = [old, now].map(publicProperties)
     const breaks: string[] = []
     for (const [name, property] of before) {
+      if (isInternal(property)) continue
       const place = `${path}.${name}`
       const successor = after.get(name)
       if (successor === undefined) {

@@ -77,6 +77,12 @@ describe('the comparison', () => {
       ['A.f(options)(a): may now be 2'],
     ],
     ['a widened type of its own', 'export type T = 1 | 2', 'export type T = 1 | 2 | 3', ['T: may now be 3']],
+    [
+      'removed members, of which one was never published',
+      'export declare class A {\n#a\n/** @internal */\nf(): void\ng(): void }',
+      'export declare class A { #a }',
+      ['A.g: removed'],
+    ],
     ['a removed export', 'export const a = 1, b = 2', 'export const a = 1', ['b: no longer exported']],
     [
       'a function that became async',
