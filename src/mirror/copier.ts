@@ -270,7 +270,7 @@ export class Copier {
       return { topic, partition, generation, startOffset, endOffset, logStartOffset, records }
     })
     await recordGaps(this.#sides, group.cursors)
-    const request = { timeoutMs: WRITE_TIMEOUT_MS, partitions }
+    const request = { timeoutMs: WRITE_TIMEOUT_MS, partitions, ignoresWindows: true }
     const response = await link.request('MirrorBatches', request, { signal, expectedMs: WRITE_TIMEOUT_MS })
     group.settle(inOrder(partitions, response.partitions, 'Cannot write'), (cursor, _, index) => {
       const write = writes[index]!

@@ -267,11 +267,14 @@ export class Cursor {
     if (tail === null) return isCompacted || baseOffset < this.fetchOffset
     // The target's cleaner may have removed it.
     if (isCompacted && baseOffset > tail.lastOffset) return true
-    const { lastOffset, checksum, isOriginal } = summarizeBatch(batch)
+    const { lastOffset, checksum, windowlessChecksum, isOriginal } = summarizeBatch(batch)
     this.#tail = null
     // Compaction keeps a batch's offsets and leader epoch.
     const isComparable = !isCompacted || (isOriginal && tail.isOriginal)
-    const isSame = isComparable ? checksum === tail.checksum : leaderEpochAt(batch, 0) === tail.sourceEpoch
+    const isSameZstd = windowlessChecksum !== 0 && windowlessChecksum === tail.windowlessChecksum
+    const isSame = isComparable
+      ? checksum === tail.checksum || isSameZstd
+      : leaderEpochAt(batch, 0) === tail.sourceEpoch
     return baseOffset === tail.tailOffset && lastOffset === tail.lastOffset && isSame
   }
 

@@ -11,6 +11,7 @@ import { crc32c } from '../bytes/crc32c.ts'
 import { sealCrc } from './batch-builder.ts'
 import {
   BATCH_HEADER_BYTES,
+  codecId,
   hasDeleteHorizon,
   isTransactional,
   NO_LEADER_EPOCH,
@@ -18,9 +19,12 @@ import {
   readBatchHeader,
   writeBatchHeader,
 } from './batch-header.ts'
+import { measureZstd } from './compression/zstd-frames.ts'
+import { RecordError } from './record-error.ts'
 import { detachedHeader, MIRRORED_PRODUCER_ID_MIN } from './restored-batches.ts'
 
 const SEQUENCE_MAX = 2 ** 31 - 1
+const ZSTD = 4
 
 /** @param batch - From the source. Changed in place. */
 export function stampBatch(batch: Uint8Array, keepsTransaction: boolean): void {
@@ -38,8 +42,10 @@ export function stampBatch(batch: Uint8Array, keepsTransaction: boolean): void {
 export interface BatchSummary {
   readonly recordCount: number
   readonly lastOffset: number
-  /** Of the records and their first timestamp, so it is equal for a batch and its copy. */
+  /** Of the records and their first timestamp, so it is equal for a batch and an unchanged copy. */
   readonly checksum: number
+  /** As `checksum`, but without the windows of zstd frames, which a leader may correct. 0 unless the batch has such frames. */
+  readonly windowlessChecksum: number
   /** Whether compaction has left its records as they were. */
   readonly isOriginal: boolean
   /** Whether a mirror wrote the batch. */
@@ -57,8 +63,21 @@ export function summarizeBatch(batch: Uint8Array): BatchSummary {
     recordCount,
     lastOffset: baseOffset + lastOffsetDelta,
     checksum: crc32c(batch.subarray(BATCH_HEADER_BYTES)) ^ baseTimestamp,
+    windowlessChecksum: codecId(attributes) === ZSTD ? windowlessChecksumOf(batch, baseTimestamp) : 0,
     isOriginal: recordCount === lastOffsetDelta + 1 && !hasDeleteHorizon(attributes),
     isMirrored,
     sourceEpoch: isMirrored ? baseSequence - 1 : -1,
   }
+}
+
+function windowlessChecksumOf(batch: Uint8Array, baseTimestamp: number): number {
+  const frames = new Uint8Array(batch.subarray(BATCH_HEADER_BYTES))
+  try {
+    measureZstd(frames, { onWindow: (position) => void (frames[position] = 0) })
+  } catch (error) {
+    // No leader corrects malformed frames, so `checksum` is enough for them.
+    if (error instanceof RecordError) return 0
+    throw error
+  }
+  return crc32c(frames) ^ baseTimestamp || 1
 }

@@ -10,7 +10,8 @@ export type Writer =
   | { readonly kind: 'client' }
   | { readonly kind: 'marker' }
   | { readonly kind: 'restore' }
-  | { readonly kind: 'mirror'; readonly generation: number }
+  /** `keepsWindows`: the mirror process would take a zstd frame with a corrected window for different records. */
+  | { readonly kind: 'mirror'; readonly generation: number; readonly keepsWindows?: boolean }
 
 export interface WriteRefusal {
   readonly error: 'POLICY_VIOLATION' | 'UNKNOWN_LEADER_EPOCH'

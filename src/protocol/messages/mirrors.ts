@@ -123,6 +123,8 @@ export const MirrorBatchesRequest = message('MirrorBatchesRequest', V0, {
       records: records(),
     }),
   ),
+  /** The mirror compares `windowlessChecksum`, so the leader may change the windows of zstd frames. False before 0.6.0. */
+  ignoresWindows: bool({ tag: OWN_TAG_FIRST, fallback: false }),
 })
 
 export const MirrorBatchesResponse = message('MirrorBatchesResponse', V0, {
@@ -149,6 +151,8 @@ export const MirrorBatchesResponse = message('MirrorBatchesResponse', V0, {
       /** The source's leader epoch of the last batch that has one, with or without data, and where that batch ends. */
       lastEpoch: int32({ fallback: -1 }),
       lastEpochEndOffset: int64({ fallback: 0 }),
+      /** Of the last batch with data: see `summarizeBatch`. 0 before 0.6.0. */
+      windowlessChecksum: int32({ tag: OWN_TAG_FIRST, fallback: 0 }),
     }),
   ),
 })

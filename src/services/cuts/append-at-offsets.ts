@@ -58,7 +58,7 @@ export async function appendAtOffsets(
   const batches = withFillers(request.records, startOffset, endOffset, partition.mirror)
   if (typeof batches === 'string') return outcomeOf('INVALID_RECORD', batches)
   const otherCrcs = new Map<Uint8Array, number>()
-  const invalid = await validate(services, topic, batches, writer.kind === 'mirror', otherCrcs)
+  const invalid = await validate(services, topic, batches, writer, otherCrcs)
   if (invalid !== null) return invalid
   const isContinuation =
     logEndOffset >= startOffset &&
@@ -123,9 +123,10 @@ async function validate(
   { partitions, validation, image }: BrokerServices,
   topic: string,
   batches: readonly Uint8Array[],
-  isMirror: boolean,
+  writer: Writer,
   otherCrcs: Map<Uint8Array, number>,
 ): Promise<Outcome | null> {
+  const isMirror = writer.kind === 'mirror'
   const { maxMessageBytes, cleanupPolicy } = partitions.topicConfig(topic)
   for (const batch of batches) {
     const header = readBatchHeader(batch)
@@ -154,17 +155,18 @@ async function validate(
     const withSameWindows = { ...result, zstdWindowBytes: undefined }
     finishBatch(batch, header, withSameWindows, usesAppendTime ? header.maxTimestamp : null)
     if (result.zstdWindowBytes === undefined) continue
-    const isAllowed = isVersionFinalized(image(), VersionLevel.COPIED_ZSTD_WINDOWS)
+    const keepsWindows = writer.kind === 'mirror' && writer.keepsWindows === true
+    const isAllowed = !keepsWindows && isVersionFinalized(image(), VersionLevel.COPIED_ZSTD_WINDOWS)
     otherCrcs.set(batch, correctWindows(batch, result.zstdWindowBytes, isAllowed))
   }
   return null
 }
 
 /**
- * Gives the batch's zstd frames a window that a streaming decoder can read, if the feature level allows it. The correction changes the
+ * Gives the batch's zstd frames a window that a streaming decoder can read, if that is allowed. The correction changes the
  * CRC, and a leader of an earlier release recognizes a repeated batch only by its original CRC.
  *
- * @returns The CRC that the batch would have at the other feature level, at which an earlier attempt may have stored it.
+ * @returns The CRC that the batch would have otherwise, with which an earlier attempt may have stored it.
  */
 function correctWindows(batch: Uint8Array, windowBytes: number, isAllowed: boolean): number {
   const originalCrc = crcAt(batch, 0)

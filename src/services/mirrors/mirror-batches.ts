@@ -78,7 +78,11 @@ async function handleMirrorBatches(
   const results = request.partitions.map((entry): Promise<Result> => {
     const failed = (error: unknown): Outcome => outcomeOf(storageErrorOf(services.logger, error), null)
     if (entry.startOffset !== DESCRIBE_END) {
-      const writer = { kind: 'mirror', generation: entry.generation } as const
+      const writer = {
+        kind: 'mirror',
+        generation: entry.generation,
+        keepsWindows: !request.ignoresWindows,
+      } as const
       return appendAtOffsets(services, context, entry, writer, deadlineMs).catch(failed)
     }
     const turn = descriptions.at(-DESCRIPTIONS_AT_ONCE) ?? Promise.resolve()

@@ -1,11 +1,14 @@
 /** A mirror or a restore copies a zstd frame whose window is smaller than its content. */
-import { beforeAll, expect, it } from 'vitest'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { BackupClient } from '../../../src/client/backup/backup-client.ts'
+import { BrokerLink } from '../../../src/client/cluster/broker-link.ts'
 import { FEATURES, MILLRACE_VERSION } from '../../../src/metadata/features.ts'
+import { readBatchHeader } from '../../../src/records/batch-header.ts'
 import { CodecSet } from '../../../src/records/compression/codec-set.ts'
 import { decodeRecords } from '../../../src/records/record-reader.ts'
 import { fetchRequest, START_MS } from '../../broker/support/batches.ts'
 import { rawBatch, rawZstdFrame } from '../../records/support/raw-batch.ts'
+import { start as startMirrorWorld } from '../support/mirror-steps.ts'
 import { SimCluster } from '../support/sim-cluster.ts'
 
 const WINDOW_POSITION = 61 + 5
@@ -71,4 +74,32 @@ it('recognizes a corrected batch before it has seen that the upgrade is finalize
   await restore({ window: FITTING_WINDOW })
   await restore()
   expect(await stored()).toEqual({ window: FITTING_WINDOW, values: [VALUE] })
+})
+
+it.each([
+  ['this release', true, FITTING_WINDOW],
+  ['an earlier release', false, SMALL_WINDOW],
+])('a mirror process of %s continues after such a batch when it restarts', async (_, isNew, window) => {
+  const world = await startMirrorWorld()
+  const { east, west } = world
+  const { request } = BrokerLink.prototype
+  const spy = vi.spyOn(BrokerLink.prototype, 'request').mockImplementation(function (api, body, ...rest) {
+    const isOld = api === 'MirrorBatches' && !isNew
+    return request.call(this, api, isOld ? { ...body, ignoresWindows: false } : body, ...rest)
+  })
+  onTestFinished(() => spy.mockRestore())
+  const codec = { id: 4, compress: (bytes) => rawZstdFrame(bytes, SMALL_WINDOW) }
+  const batch = rawBatch(START_MS, [{ value: VALUE }], { codec })
+  // The batch bypasses validation, as if the source were Kafka.
+  east.leader('t').broker.view.partitions.lookup('t', 0).appendAsLeader(batch, readBatchHeader(batch))
+  const first = world.follow()
+  await world.pass(5000)
+  await first.stop()
+  await world.send(east, 't', ['next'])
+  const second = world.follow()
+  await world.pass(5000)
+  expect(second.status.partitions).toMatchObject([{ lagRecords: 0, isStuck: false }])
+  const { responses } = await west.call(west.host(1), 'Fetch', 12, fetchRequest({ name: 't' }, { offset: 0 }))
+  const { records, highWatermark } = responses[0].partitions[0]
+  expect([records[WINDOW_POSITION], highWatermark]).toEqual([window, 2])
 })
