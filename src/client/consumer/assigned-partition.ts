@@ -27,7 +27,7 @@ export const NOT_IN_FLIGHT = -1
  * object, so comparing the objects detects even a seek to the same offset.
  */
 export interface Origin {
-  /** The offset at which reading started or continued. No record below it has been delivered since then. */
+  /** The position right after the move. No record below this offset has been delivered since the move. */
   readonly offset: number
   /** Whether the position was moved by an automatic offset reset instead of a seek. */
   readonly isReset: boolean
@@ -74,9 +74,10 @@ export class AssignedPartition {
   /** The `generation` for which a fetch is in flight, or `NOT_IN_FLIGHT`. */
   inFlightGeneration = NOT_IN_FLIGHT
   /**
-   * Whether the partition's next fetch must not wait behind another partition's long poll. The flag is set when the
-   * application is likely to be waiting for records: after an assignment, a seek or a resume, and when
-   * `GroupConsumer.run` has passed all decoded records of the partition to the application's handler.
+   * Whether the partition's next fetch is urgent, because the application is probably waiting for its records. An
+   * urgent fetch does not wait for another partition's long poll to end. The flag is set:
+   * - after an assignment, a seek or a resume;
+   * - when `GroupConsumer.run` has passed all decoded records of the partition to the application's handler.
    */
   needsPromptFetch = true
   isPaused = false
@@ -92,16 +93,18 @@ export class AssignedPartition {
   /** @internal Lets other partitions go first after one of this partition's records has failed. */
   readonly deferral = new Deferral()
   /**
-   * @internal Records that are already decoded, but were not delivered because the loop moved on to another partition,
-   * was paused or ended. They are delivered before the records in `chunks`.
+   * @internal Records that are decoded but not yet delivered, or null. Records are left over when the partition is
+   * paused, or when the application's loop ends or moves on to another partition. They are delivered before the records
+   * in `chunks`.
    */
   leftover: DecodedRecords<unknown, unknown> | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /**
-   * The ID of the topic that the position refers to, which is used to detect a recreated topic. With a group, the ID
-   * comes from the group's assignment. Without a group, the field is null at first and after a seek, and is set when
-   * the next fetch response arrives.
+   * The ID of the topic that `position` belongs to. A different ID under the same name reveals a recreated topic.
+   * - With a group, the ID comes from the group's assignment.
+   * - Without a group, the ID is stored when a fetch response arrives. The field is null before that, and a seek resets
+   *   it to null.
    */
   topicId: string | null
   /**
@@ -110,8 +113,8 @@ export class AssignedPartition {
    */
   readonly hasAssignedTopicId: boolean
   /**
-   * Since when the leader has reported that its log ends before the fetch offset, on the monotonic clock; Infinity if
-   * it does not.
+   * When the leader first reported that its log ends before `fetchOffset`, on the monotonic clock. Infinity if there
+   * has been no such report since the last successful fetch or seek.
    */
   beyondEndSinceMs = Infinity
   /** The highest high watermark that a broker has reported since the last detected truncation, or `UNKNOWN`. */
@@ -124,8 +127,8 @@ export class AssignedPartition {
   /** The leader epoch in which the last fetch failed. The fetch backoff ends as soon as the epoch changes. */
   failedLeaderEpoch = -1
   /**
-   * Since when fetches have failed because the topic or partition is unknown, on the monotonic clock; Infinity if they
-   * do not.
+   * When fetches began to fail with an unknown topic or partition, on the monotonic clock. A successful fetch resets
+   * the field to Infinity.
    */
   unknownSinceMs = Infinity
   /** The partition's byte limit in the next fetch. It is raised above `partitionBytesMax` after a batch did not fit. */
@@ -167,8 +170,8 @@ export class AssignedPartition {
   }
 
   /**
-   * @internal Whether the partition has work for the application: a running handler, buffered records, or records at
-   * the broker that are not fetched yet.
+   * @internal Whether the partition has work for the application. A running handler always counts as work. Buffered
+   * records, and records that are still at the broker, count unless the partition `isStopped`.
    */
   get isBusy(): boolean {
     if (this.isHeldByWorker) return true
@@ -176,9 +179,9 @@ export class AssignedPartition {
   }
 
   /**
-   * @internal The bytes that the partition keeps in memory: `bufferedBytes`, plus the chunk behind `leftover` if that
-   * chunk is fully decoded. (A chunk is the partition's raw data from one Fetch response.) A fully decoded chunk no
-   * longer counts in `bufferedBytes`, but the undelivered records in `leftover` still reference its memory.
+   * @internal The bytes of fetched data that the partition keeps in memory. The data is stored in chunks, one for each
+   * Fetch response. `bufferedBytes` counts only the chunks that are not fully decoded. A fully decoded chunk also stays
+   * in memory while undelivered records in `leftover` point into it, so this getter adds that chunk's size.
    */
   get heldBytes(): number {
     const chunk = this.leftover?.chunk

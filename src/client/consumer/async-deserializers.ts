@@ -1,8 +1,9 @@
 /**
- * Supports deserializers that return promises. A record is delivered only after its promises have resolved, so a
- * rejection is handled like an exception of the deserializer. The delivered record holds the resolved promise: with an
- * async value deserializer, the application reads `await record.value`. Only a promise from the client's own
- * `json(schema)` deserializer is replaced by its value.
+ * Supports deserializers that return promises. The consumer waits for a record's promises before it delivers the
+ * record. A rejected promise counts as an exception of the deserializer.
+ *
+ * The delivered record still holds the promise, so the application reads `await record.value`. The exception is the
+ * client's own `json(schema)` deserializer: the consumer replaces its promise with the resolved value.
  */
 import { isPromise } from '../../base/object-contents.ts'
 import { deferred, isDeferred } from '../async-serde.ts'
@@ -50,11 +51,11 @@ export function deserialize<K, V>(
 }
 
 /**
- * Waits for a record's key and value. `first` holds what the deserializers returned at their first call. A promise in
- * `first` may reject with `DeserializerPending`, which means that a deserializer needs a schema that is still loading.
- * This function then waits for the schema, and calls the deserializers again.
+ * Waits until a record's key and value are deserialized. A deserializer fails with `DeserializerPending` if it needs a
+ * schema that is still loading. This function then waits for the schema, and calls both deserializers again.
  *
- * @throws The error that a deserializer threw or rejected with.
+ * @param first - The key and value that the deserializers have already returned for `raw`. Either may be a promise.
+ * @throws Any other error that a deserializer threw or rejected with.
  */
 export async function whenDeserialized<K, V>(
   first: KeyAndValue<K, V>,
@@ -78,8 +79,9 @@ export async function whenDeserialized<K, V>(
 }
 
 /**
- * Applies `wrap` to a deserializer's result. If the result is a promise, `wrap` runs after it has resolved. The return
- * value is then a promise too, which the consumer awaits and replaces by the result of `wrap`.
+ * Returns `wrap(result)`, where `result` is what a deserializer returned. If `result` is a promise, this function
+ * returns a promise instead, and calls `wrap` once `result` has resolved. The consumer awaits the returned promise, so
+ * the delivered record holds the return value of `wrap` in both cases.
  */
 export function wrapAsync<R, T extends object>(result: R, wrap: (result: R) => T): T {
   if (isDeferred(result)) return deferred(result.then((value) => wrap(value as R)))

@@ -38,10 +38,11 @@ export class BadRecords {
   }
 
   /**
-   * Applies the policy, and returns whether the record may be skipped. It returns false until the dead-letter copy is
-   * acknowledged.
+   * Returns whether a record that failed to deserialize may be skipped under `policy`. With a dead-letter topic, the
+   * first call starts copying the record to that topic. The result is then false until the broker has acknowledged the
+   * copy.
    *
-   * @throws {ClientError} `CLIENT_BAD_FORMAT`.
+   * @throws {ClientError} `CLIENT_BAD_FORMAT` if the policy is 'throw', or the record is from the dead-letter topic.
    */
   maySkip(bad: BadRecord, policy: DeserializePolicy): boolean {
     const copy = this.#copies.get(bad)

@@ -1,10 +1,11 @@
 /**
- * Sizes the batches of `batches()` so that the application's work on one batch blocks the event loop for less than a
- * second. The client cannot yield within a batch, and 2,000 records at 5 ms each would delay heartbeats and signals by
- * 10 s.
+ * Limits the number of records in each batch of `Consumer.batches()`. The goal is that processing one batch blocks the
+ * event loop for less than a second. The client cannot interrupt that processing: 2,000 records at 5 ms each would
+ * delay heartbeats and process signals by 10 s.
  *
- * Only blocking time counts, measured as the longest gap between timer ticks. A bulk write that awaits I/O therefore
- * keeps its large batches.
+ * A timer is set to tick every `TICK_MS` while the application processes a batch. The longest gap between two ticks
+ * counts as the blocking time. Awaiting I/O does not delay the timer, so an application that awaits a slow bulk write
+ * still gets large batches.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
@@ -29,8 +30,8 @@ export class BatchLimit {
   #longestGapMs = 0
   #cancelTick: Cancel | null = null
   /**
-   * The record count and blocking time of the batch that made `recordsMax` shrink; null if the last batch did not. The
-   * next, smaller batch is compared with these values, to see whether fewer records block for less time.
+   * The record count and blocking time of the previous batch, if that batch made `recordsMax` shrink. Otherwise null.
+   * `end` compares the next batch with these values, to see whether fewer records block for less time.
    */
   #before: { readonly count: number; readonly gapMs: number } | null = null
   #isFixedCost = false

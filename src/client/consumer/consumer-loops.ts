@@ -27,10 +27,10 @@ export interface LoopSource<K, V> {
   /** Frees the consumer for another loop, and wakes a pending `next` call of this loop. */
   release(): void
   /**
-   * Waits for the next records, and passes them to `take` synchronously as soon as they are found. A loop that is left
-   * during the wait therefore takes no records, and the next loop gets them.
+   * Waits for the next records, and passes them to `take`. Finding the records and calling `take` are one synchronous
+   * step. So if the application leaves the loop during the wait, no records are taken, and the next loop gets them.
    *
-   * @param isLeft - Returns true once the application has left the loop. The wait then ends.
+   * @param isLeft - Returns true once the application has left the loop, for example with `break`. The wait then ends.
    * @returns The result of `take`; null at the end of the loop.
    */
   next<T>(
@@ -41,8 +41,8 @@ export interface LoopSource<K, V> {
   /** Whether the remaining records of `current` may be delivered now. False after a seek, a pause or a close. */
   isServable(current: DecodedRecords<K, V>): boolean
   /**
-   * Whether records have been delivered for so long that timers and I/O must get to run. The iterator must then call
-   * `next`, which yields to the event loop.
+   * Whether the loop has run too long without letting timers and I/O run. If so, the iterator must get its next record
+   * from `LoopSource.next`, which yields to the event loop.
    */
   mustYield(): boolean
   /** Returns the undelivered records of `current` to their partition, which delivers them later. */

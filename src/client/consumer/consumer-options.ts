@@ -27,8 +27,9 @@ export interface TopicIdAssignment extends Assignment {
 }
 
 /**
- * A consumed record. Raw keys, values and header values are views of the fetch response, and `Buffer`s on Node. They
- * stay valid but can retain several megabytes: copy them with `slice()` to keep them for long.
+ * A consumed record. Raw keys, values and header values share the memory of the fetch response. On Node they are
+ * `Buffer`s. They stay valid, but each one can keep a response of several megabytes in memory. To store one for long,
+ * copy it with `slice()`.
  */
 export interface ConsumerRecord<K = RecordBytes | null, V = RecordBytes | null> {
   readonly topic: string
@@ -52,7 +53,10 @@ export interface ConsumerBatch<K = RecordBytes | null, V = RecordBytes | null> {
   readonly topic: string
   readonly partition: number
   readonly records: readonly ConsumerRecord<K, V>[]
-  /** The offset to commit or resume from: after the last record and any markers or compacted records that follow it. */
+  /**
+   * The offset to commit or resume from. It can be more than one past the last record, if transaction markers or
+   * offsets removed by compaction follow that record.
+   */
   readonly nextOffset: number
   /**
    * The high watermark when the batch was fetched; subtract `nextOffset` for the lag. It decreases only if the log is
@@ -77,13 +81,17 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
    * Omit it to use `assign`.
    */
   readonly topics?: Topics | undefined
-  /** The start of partitions without their own position or a committed offset. Default 'end'. */
+  /**
+   * Where to start reading a partition. A committed offset, or a `from` passed to `assign`, takes precedence. Default
+   * 'end'.
+   */
   readonly from?: StartPosition | undefined
   /** Ends the loop once every partition has reached the end offset that it had when it was assigned. Default false. */
   readonly untilEnd?: boolean | undefined
   /**
-   * What to do when the position was deleted or truncated. Unless this is 'error', a recreated topic is read from its
-   * beginning. Default 'error', so that no record is skipped silently.
+   * What to do when the consumer's position is no longer in the log, because records were deleted or the log was
+   * truncated. Default 'error', so that no record is skipped silently. If the topic was deleted and recreated, both
+   * 'beginning' and 'end' read the new topic from its beginning.
    */
   readonly onOutOfRange?: 'beginning' | 'end' | 'error' | undefined
   /** Default 'read_uncommitted'. */
@@ -94,8 +102,9 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
    */
   readonly prefetchBytesMax?: number | undefined
   /**
-   * Bytes per partition and fetch; a larger batch is still returned. Up to twice this is buffered. Default 2,097,152 (2
-   * MiB). For a consumer of a single partition, lowering it to 1 MiB costs a third more CPU per byte.
+   * The maximum number of bytes that one fetch requests from one partition. A single batch above this size is still
+   * returned. The consumer buffers up to twice this many bytes per partition. Default 2,097,152 (2 MiB). For a consumer
+   * of a single partition, a limit of 1 MiB costs a third more CPU per byte.
    */
   readonly partitionBytesMax?: number | undefined
   /**
@@ -106,9 +115,9 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   /** Bytes that a broker waits for, up to `maxWaitMs`. Default 1. */
   readonly minBytes?: number | undefined
   /**
-   * The consumer's rack, as in `broker.rack`. It reads from an in-sync replica in that rack if there is one (KIP-392),
-   * which adds at most one round trip between brokers. A group member also reports it to the coordinator. Default: read
-   * from the leader.
+   * The consumer's rack, which is compared with each broker's `broker.rack`. The consumer reads from an in-sync replica
+   * in the same rack, if there is one (KIP-392). Records then arrive later by at most one round trip between brokers. A
+   * group member also reports its rack to the coordinator. Default: read from the leader.
    */
   readonly rack?: string | undefined
   /** Verify checksums of batches. Default true. */
@@ -118,8 +127,8 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
   /** The value deserializer, such as `text` or `json()`. Default `bytes`. */
   readonly value?: { readonly deserialize: Deserializer<V> } | undefined
   /**
-   * What to do when a deserializer throws or rejects. Default 'throw'; in a group's `run` with a `deadLetterTopic`, the
-   * record is copied to that topic.
+   * What to do when a deserializer throws or rejects. If this option is not set, a group's `run` with a
+   * `deadLetterTopic` copies the record to that topic, and every other loop uses 'throw'.
    */
   readonly onDeserializeError?: DeserializePolicy | undefined
 }

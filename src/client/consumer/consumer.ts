@@ -70,9 +70,11 @@ const YIELD_AFTER_BYTES = 2 * 1024 * 1024
 const BAD_RECORD_BYTES = 16 * 1024
 
 /**
- * How long a consumer without a group keeps its connections open while the application is not iterating over it, in ms.
- * `UNREAD_MS` applies before the first loop, and `BETWEEN_LOOPS_MS` after the application has left a loop. When an
- * `untilEnd` loop reaches its end, the connections close at once. The next loop reconnects.
+ * How long an idle consumer without a group keeps its connections open, in ms. A consumer is idle while the application
+ * is not iterating over it. After the connections have closed, the next loop reconnects.
+ * - Before the first loop: `UNREAD_MS`.
+ * - After the application has left a loop: `BETWEEN_LOOPS_MS`.
+ * - After an `untilEnd` loop has reached its end: the connections close at once.
  */
 const UNREAD_MS = 10_000
 const BETWEEN_LOOPS_MS = 1_000
@@ -131,9 +133,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** @internal Overrides the `onDeserializeError` policy until the current loop ends. */
   loopPolicy: DeserializePolicy | null = null
   /**
-   * @internal Whether a failed dead-letter copy of an undeserializable record is retried instead of thrown. True only
-   * during a `GroupConsumer.run` that has retry options, so `GroupConsumer` also uses the flag to detect such a `run`.
-   * The flag is cleared when the loop ends.
+   * @internal Whether the consumer retries when it cannot copy an undeserializable record to the dead-letter topic. If
+   * false, the loop throws the error of the copy.
+   *
+   * The flag is true only during a `GroupConsumer.run` that has retry options, and is cleared when that loop ends.
+   * `GroupConsumer` therefore also reads the flag to tell whether such a `run` is active.
    */
   retriesCopies = false
   readonly #cluster: Cluster
@@ -147,8 +151,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #badRecords: BadRecords
   readonly #deadLetters: DeadLetterWriter
   /**
-   * Wakes the loop when a partition's deferral ends: the time for which other partitions go first after one of its
-   * records has failed (see deferral.ts).
+   * Wakes the loop when a deferred partition may be read again. A partition is deferred for a while after one of its
+   * records has failed, so that the other partitions go first (see deferral.ts).
    */
   readonly #alarm: Alarm
   readonly #slice: TimeSlice
@@ -189,9 +193,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     next: (signal, isLeft, take) => this.#next(signal, isLeft, take),
     isServable: (current) => this.#isServable(current),
     keep: (current) => this.#keep(current),
-    // Check whether the loop has run too long without yielding to the event loop. Without a group, the check saves time
-    // by reading the clock only for every 16th record while records are processed quickly. A group member reads the
-    // clock for every record, because 15 unexpectedly slow records could delay a heartbeat.
+    // Check whether the loop has run too long without yielding to the event loop. A consumer without a group reads the
+    // clock only for every 16th record, as long as records are processed quickly. A group member reads the clock for
+    // every record, because 15 unexpectedly slow records could delay a heartbeat.
     mustYield: () => (this.#member === null ? this.#slice.isOverSampled() : this.#slice.isOver()),
   }
 
@@ -245,9 +249,10 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Resolves when every partition has its start position. From then on, `from: 'end'` misses no record.
+   * Resolves when the start offset of every partition has been looked up. With `from: 'end'`, the consumer receives
+   * every record that is written after that.
    *
-   * @throws {ClientError} If the lookup fails. The loop throws the same error.
+   * @throws {ClientError} If the lookup fails. A loop over the consumer throws the same error.
    */
   async ready(options: ReadOptions = {}): Promise<void> {
     this.#reactivate()
@@ -360,8 +365,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Iterates over batches, each from one partition; faster than `records`. The position passes a batch when it is
-   * delivered.
+   * Iterates over batches, which is faster than `records`. Each batch is from one partition. As soon as a batch is
+   * delivered, the partition's position moves to the batch's `nextOffset`.
    */
   batches(options: ReadOptions = {}): AsyncIterableIterator<ConsumerBatch<K, V>> {
     return batchLoop(this.#source, this.#batchLimit, options.signal)
@@ -390,9 +395,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * @internal Makes the next loop deliver other partitions before this one (see deferral.ts). Call this method when a
-   * failure of the record at `offset` has ended the current loop. Seek back to that record first, because a later seek
-   * would cancel the deferral.
+   * @internal Defers a partition: the next loop delivers the other partitions first (see deferral.ts). Call this method
+   * when the record at `offset` has failed, and the failure has ended the current loop. The caller must seek back to
+   * that record before this call, because a seek cancels a deferral.
    */
   defer({ topic, partition }: TopicPartition, offset: number): void {
     this.#get(topic, partition).deferral.begin(offset)
@@ -510,9 +515,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     const { leftover } = partition
     partition.leftover = null
     if (leftover !== null) {
-      // `leftover` holds records that were decoded earlier, but not delivered. A fully decoded chunk counts towards
-      // `prefetchBytesMax` only while `partition.leftover` refers to it (see `heldBytes`). That field was cleared
-      // above, so buffer space is free and more can be fetched.
+      // `leftover` holds records that were decoded earlier, but not delivered. If their chunk is fully decoded,
+      // clearing `partition.leftover` above has stopped the chunk from counting towards `prefetchBytesMax`. Let the
+      // fetcher use the freed space.
       if (leftover.chunk.isRead) this.#fetcher.schedule()
       return leftover as DecodedRecords<K, V>
     }
@@ -568,9 +573,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #backOff(partition: AssignedPartition, delayMs: number): void {
     partition.cancelBackoff = this.#cluster.ports.clock.after(delayMs, () => {
       partition.endBackoff()
-      // Before the backoff, the seek back to the failed record set `needsPromptFetch`. With that flag, the fetcher may
-      // abandon a running long poll and close its connection, so each retry would cost a new connection. Clear the
-      // flag, so that the partition's fetch waits for the long poll to end.
+      // Make the partition's next fetch wait for any running long poll. The seek back to the failed record has set
+      // `needsPromptFetch`, which lets the fetcher end a long poll by closing its connection. If the flag stayed set,
+      // each retry could cost a new connection.
       partition.needsPromptFetch = false
       this.#progressed()
     })
@@ -583,8 +588,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #dropIfDeleted(topic: string, error: unknown): boolean {
     if (this.#topics.dropIfDeleted(topic, error))
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
-    // Return true if the consumer has a `topics` option and this topic is no longer among its topics. An earlier call
-    // may have dropped the topic: `#find` can do so while `PositionResolver` is awaiting the topic's metadata.
+    // Return whether the topic is gone from the topics that the `topics` option selects. Without that option, return
+    // false. The result of `dropIfDeleted` above is not enough, because an earlier call may have dropped the topic. For
+    // example, `#find` can drop it while `PositionResolver` is awaiting its metadata.
     return !this.#topics.isEmpty && !this.#topics.names.includes(topic)
   }
 

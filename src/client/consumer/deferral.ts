@@ -15,9 +15,9 @@ export class Deferral {
   #offset: number | null = null
   #durationMs = 0
   /**
-   * When the deferral ends, on the monotonic clock. Null until the application's next loop first checks the partition,
-   * which starts the countdown. An earlier start would waste the time between the two loops, in which the other
-   * partitions are not read either.
+   * When the deferral ends, on the monotonic clock; null until the countdown starts. The countdown starts when the
+   * application's next loop first checks the partition. Time between two loops does not count, because the other
+   * partitions cannot advance during that time.
    */
   #endMs: number | null = null
 

@@ -34,8 +34,9 @@ export interface FetchParameters {
    */
   readonly sendsRack: boolean
   /**
-   * The offset to request instead of the partition's `fetchOffset`, or null. It is set for a fetch of one partition
-   * that is sent before the previous response has arrived, so that its offset must be guessed (see offset-guess.ts).
+   * The start offset of a pipelined fetch; null for an ordinary fetch, which starts at each partition's `fetchOffset`.
+   * A pipelined fetch covers one partition, and is sent before the previous response has arrived. Its start offset must
+   * therefore be guessed (see offset-guess.ts).
    */
   readonly guessedOffset: number | null
 }

@@ -32,9 +32,10 @@ import type { TopicInfo } from '../cluster/topic-info.ts'
  */
 const UNKNOWN_PARTITION_WAIT_MS = 10_000
 /**
- * The size limit, in bytes, for a batch that did not fit into a fetch. The response then holds only the start of the
- * batch, whose header gives the full size. Up to this limit, the partition is fetched again with enough bytes for the
- * batch. A larger size counts as corruption, since brokers accept only 1 MiB by default.
+ * The largest batch, in bytes, for which the consumer raises a partition's fetch size. If a batch does not fit into a
+ * fetch, the response holds only the start of the batch. The consumer reads the full size from the batch header, and
+ * fetches again with that size. A size above this limit counts as corruption, since brokers accept only 1 MiB by
+ * default.
  */
 const PARTIAL_BATCH_BYTES_MAX = 64 * 1024 * 1024
 
@@ -116,8 +117,9 @@ export class FetchResponses {
   }
 
   /**
-   * Detects that a response comes from a recreated topic (same name, new ID), in which the position is meaningless. If
-   * so, it applies `onOutOfRange` and returns true (docs/development/faults.md RP-21).
+   * Returns true if the response comes from a recreated topic (same name, new ID). The old position is meaningless in
+   * the new topic. Depending on `onOutOfRange`, the method then seeks to the beginning or stops the partition with an
+   * error (docs/development/faults.md RP-21).
    */
   #handleRecreatedTopic(partition: AssignedPartition, info: TopicInfo, one: PartitionResponse): boolean {
     const { name } = errorByCode(one.errorCode)
@@ -130,9 +132,12 @@ export class FetchResponses {
   }
 
   /**
-   * Handles the response to a fetch that included the rack ID. Returns true if the response must be discarded and the
-   * partition fetched again, either from the preferred replica or from the leader without a rack ID. A lagging replica
-   * can wrongly report truncation or an out-of-range offset, so the leader must confirm either report.
+   * Chooses the broker for the partition's next fetch, from the response to a fetch that included the rack ID. Returns
+   * true if the response must be discarded, which happens in two cases:
+   * - The response redirects to a preferred read replica. The next fetch goes to that replica, or to the leader if the
+   *   redirect is invalid.
+   * - The response reports truncation or an out-of-range offset. A lagging replica can report either wrongly, so the
+   *   next fetch goes to the leader, without the rack ID.
    */
   #handleRedirect(
     { partition, isAtReplica }: RequestedPartition,

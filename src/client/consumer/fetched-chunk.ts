@@ -1,10 +1,12 @@
 /**
- * A chunk: the raw record batches that one Fetch response returned for one partition. They are decoded on demand, one
- * part at a time, so that compressed batches are not all decompressed at once. Hot path of the consumer.
+ * A chunk: the raw record batches that one Fetch response returned for one partition. Each call of `read` decodes one
+ * part of the chunk, so compressed batches are not all decompressed at once. This is the consumer's hot path.
  *
- * Decoding skips records below the fetch offset (brokers return whole batches) and control batches. With
- * `read_committed`, it also skips the batches of aborted transactions. A producer's batches count as aborted from the
- * first offset that the broker lists for it up to its abort marker (KIP-98).
+ * Decoding skips:
+ * - control batches;
+ * - records below the fetch offset, which are present because brokers return whole batches;
+ * - with `read_committed`, the batches of aborted transactions. The response lists each aborted transaction's producer
+ *   ID and first offset. That producer's batches are skipped from that offset up to its abort marker (KIP-98).
  *
  * Invariant: the returned offsets ascend, and none is below the fetch offset.
  */
@@ -39,9 +41,9 @@ import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
 /**
- * The maximum number of records that one `read` decodes. The limit is high enough to amortize the cost of the call. It
- * is low enough that the application has usually released the records before the next garbage collection, which must
- * copy all records that are still referenced. With Node 20, a limit of 10,000 costs a fifth more CPU than 2,000.
+ * The maximum number of records that one `read` decodes. A much lower limit would need many more calls. A higher limit
+ * would keep more records alive at once, and each garbage collection must copy the live records. With Node 20, a limit
+ * of 10,000 costs a fifth more CPU than 2,000.
  */
 const RECORDS_PER_PART = 2_000
 
@@ -172,7 +174,10 @@ export class FetchedChunk {
     return this.#badRecord
   }
 
-  /** The promise that a deserializer is waiting for, or null. Reading can continue when it has resolved. */
+  /**
+   * The promise that must resolve before reading can continue, or null. Reading waits while a deserializer's schema is
+   * loading, or while an asynchronous deserializer has not finished the next record.
+   */
   get awaited(): Promise<void> | null {
     return this.#awaited
   }

@@ -1,22 +1,25 @@
 /**
  * Prefetches records for a consumer, on the consumer's own connections.
  *
- * Each broker has two connections, called lanes. One fetch per broker covers all of its partitions that have buffer
- * space. While that fetch waits for records, the second lane serves partitions that need a fetch in the meantime.
- * Responses arrive in request order, so with a single connection a seek would have to wait for the end of a long poll.
+ * The fetcher has two connections to each broker, called lanes. Normally one fetch covers all of a broker's partitions
+ * that have buffer space. While that fetch waits for records, the second lane serves partitions that need a fetch in
+ * the meantime. With a single connection, the fetch after a seek would have to wait for the end of a long poll, because
+ * responses arrive in request order.
  *
- * Fetches are pipelined for a partition that has a backlog and is the only active one at its broker. A second fetch,
- * called a guess, follows the first on the same connection, from a guessed offset (offset-guess.ts). Otherwise the
- * broker would be idle while its response travels, and the consumer while its request travels.
+ * Fetches are pipelined for a partition that has a backlog, if no other partition is being read from its broker. A
+ * second fetch is then sent on the same connection before the first has returned. The second fetch is called a guess,
+ * because its start offset must be guessed (offset-guess.ts). Without pipelining, the broker would be idle from sending
+ * one response until the next request arrives.
  *
- * A consumer with a rack ID reads from the replica that the leader chooses (read-source.ts). The rack ID applies to a
- * whole request, so partitions that must not send it go in a separate one.
+ * A consumer with a rack ID reads from the replica that the leader chooses (read-source.ts). After a replica has
+ * failed, its partition is fetched from the leader without the rack ID for a while. That needs a separate request,
+ * because the rack ID applies to a whole request.
  *
  * Invariants:
  * - Fetches are sent only while the buffered plus requested bytes are below `prefetchBytesMax`. The last fetch may
- *   exceed that limit by `partitionBytesMax`, or by one larger batch. So that no partition starves, there are two
- *   exceptions: see `#isStarved` and `#mayOverdraw`.
- * - A partition has at most one valid fetch in flight, plus one guess behind it.
+ *   exceed that limit by `partitionBytesMax`, or by one larger batch. Two exceptions keep partitions from starving: see
+ *   `#isStarved` and `#mayOverdraw`.
+ * - A partition has at most one fetch in flight for its current position, plus one guess behind that fetch.
  * - The response to a fetch from before a seek is dropped.
  */
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -38,9 +41,9 @@ import { FetchResponses } from './fetch-responses.ts'
 import type { SentFetch } from './fetch-responses.ts'
 
 /**
- * A short `maxWaitMs`, for a fetch that omits one of the broker's partitions because that partition's buffer is full.
- * The application may drain the buffer at any moment, and the partition then needs a fetch. With the normal
- * `maxWaitMs`, a long poll could still be occupying the connection.
+ * The `maxWaitMs` of a fetch that leaves out one of the broker's partitions because that partition's buffer is full.
+ * The application may empty the buffer at any moment, and the partition then needs a fetch. The short wait frees the
+ * connection for that fetch soon.
  */
 const FULL_BUFFER_WAIT_MS = 10
 
@@ -64,15 +67,16 @@ const PARTITION_FETCHES_AHEAD = 2
 const FETCH_BYTES_MAX = 4 * 1024 * 1024
 
 /**
- * How long partitions without buffered records wait while other partitions fill `prefetchBytesMax`, in ms. After that,
- * each waiting partition may fetch one batch beyond the limit; these extra bytes are called the overdraft. A slow
- * application thus gets the records of a quiet partition while it works through the backlog of others.
+ * How long the prefetch buffer must stay full, in ms, before the fetcher may exceed `prefetchBytesMax`. Each partition
+ * without buffered records may then fetch one batch. The bytes beyond the limit are called the overdraft. Without the
+ * overdraft, the backlog of busy partitions could keep a slow application from receiving the records of a quiet
+ * partition.
  */
 const FULL_MS_MAX = 250
 /**
- * A partition with more unfetched records than this counts as having a backlog. While the prefetch buffer is full,
- * `#mayOverdraw` allows some extra bytes beyond `prefetchBytesMax`. A partition with a backlog may fetch only while
- * less than half of those extra bytes are in use. The other half stays free for partitions that are nearly caught up.
+ * A partition with more unfetched records than this has a backlog. Such a partition may use only the first half of the
+ * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The second half is kept for partitions
+ * that are nearly caught up.
  */
 const BACKLOG_RECORDS = 100
 
@@ -125,7 +129,7 @@ export class Fetcher {
    * starved.
    */
   #firstPartitionIndex = 0
-  /** Since when `prefetchBytesMax` has been used up, on the monotonic clock; Infinity while buffer space is free. */
+  /** When the prefetch buffer became full, on the monotonic clock; Infinity while the buffer has space. */
   #fullSinceMs = Infinity
   #isScheduled = false
   #isClosed = false
@@ -251,9 +255,9 @@ export class Fetcher {
       else plan.partitions.push(partition)
     }
     if (mustRefresh) this.#cluster.metadata.updateSoon('no leader')
-    // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A leader that has lost its session with the
-    // controller may have been replaced. Such a former leader still responds without an error if the fetch has no wait
-    // time, or if any requested partition has records. Only a metadata update then reveals the new leader.
+    // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, because fetch responses do not always reveal a new
+    // leader. A leader that is cut off from the controller can be replaced without knowing it. That old leader still
+    // responds without an error if the fetch has no wait time, or if any requested partition has records.
     if (plans.size > 0) this.#cluster.metadata.keepFresh(nowMs, CUT_OFF_CHECK_MS)
     this.#firstPartitionIndex = count === 0 ? 0 : (this.#firstPartitionIndex + 1) % count
     for (const [link, plan] of plans) {
@@ -329,11 +333,12 @@ export class Fetcher {
   }
 
   /**
-   * Whether a partition may fetch one batch although the prefetch buffer is full. The partition must hold no data, and
-   * `overdraftBytes` must be below an allowance of max(`prefetchBytesMax`, 2 x `partitionBytesMax`). A partition with
-   * more than `BACKLOG_RECORDS` unfetched records gets half that allowance.
+   * Whether a partition may fetch one batch although the prefetch buffer is full. Both of these must hold:
+   * - The partition has no data in memory.
+   * - `overdraftBytes` is below the larger of `prefetchBytesMax` and 2 x `partitionBytesMax`. That limit is halved for
+   *   a partition with more than `BACKLOG_RECORDS` unfetched records.
    *
-   * @param overdraftBytes - The bytes buffered or requested beyond `prefetchBytesMax`.
+   * @param overdraftBytes - The bytes that the whole consumer has buffered or requested beyond `prefetchBytesMax`.
    */
   #mayOverdraw(
     { heldBytes, highWatermark, fetchOffset }: AssignedPartition,
@@ -346,8 +351,9 @@ export class Fetcher {
   }
 
   /**
-   * Frees a connection for a partition that needs a prompt fetch (after a seek or a resume) while all connections to
-   * its broker are busy. The fetch on the last connection is abandoned, and its partitions are requested again.
+   * Frees a connection for each partition whose next fetch is urgent (`needsPromptFetch`), for example after a seek. If
+   * both connections to the partition's broker are busy, the fetch on the second connection is abandoned. The
+   * partitions of the abandoned fetch are requested again.
    */
   #freeLaneForPromptFetch(nowMs: number): void {
     for (const partition of this.#partitions) {
@@ -519,8 +525,8 @@ export class Fetcher {
       sendsRack,
       guessedOffset,
     })
-    // A pipelined fetch (one with a `guessedOffset`) is sent with a `maxWaitMs` of 0. But its response comes after the
-    // response to the preceding fetch, which the broker may hold for the configured `maxWaitMs`. Allow that much time.
+    // Allow a pipelined fetch (one with a `guessedOffset`) the configured `maxWaitMs`, although its own `maxWaitMs` is
+    // 0. Its response comes only after the response to the preceding fetch, which the broker may hold for that long.
     const expectedMs = guessedOffset === null ? maxWaitMs : this.#config.maxWaitMs
     const timeoutMs = this.#cluster.config.requestTimeoutMs + expectedMs
     return ready.request('Fetch', body, { versionMax, timeoutMs, expectedMs })

@@ -21,8 +21,9 @@ import {
  */
 const SHORTFALL = 1 / 32
 /**
- * A guess also counts as wrong if more than this fraction of its response had already been fetched. That happens when a
- * response consists of a few large batches.
+ * The largest fraction of a guessed fetch's response that may repeat offsets that were already fetched. Above this
+ * fraction, the guess counts as wrong, and guessing pauses. That happens when a response consists of a few large
+ * batches.
  */
 const REPEATED_SHARE_MAX = 1 / 8
 /**
@@ -60,14 +61,17 @@ export class OffsetGuess {
   }
 
   /**
-   * Guesses where the next fetch should start, while the fetch from `startOffset` is still in flight. The guess assumes
-   * that the pending response covers as many offsets as the previous response, less `SHORTFALL`. Half a batch is added:
-   * a broker returns the whole batch that contains the offset, so aiming at the middle of a batch tolerates an error in
-   * either direction. For example, after a response with 3,200 offsets in batches of 50, the guess is `startOffset` +
-   * 3,100 + 25.
+   * Guesses where the next fetch should start, while the fetch from `startOffset` is still in flight. The guess is
+   * `startOffset` plus two amounts:
+   * - The number of offsets in the previous response, reduced by the fraction `SHORTFALL`.
+   * - Half a batch. A broker returns the whole batch that contains the requested offset, so aiming at the middle of a
+   *   batch tolerates an error in either direction.
    *
-   * @returns Null while guessing is paused, or if fewer than two responses' worth of offsets remain before `endOffset`,
-   *   the partition's high watermark.
+   * For example, after a response with 3,200 offsets in batches of 50, the guess is `startOffset` + 3,100 + 25.
+   *
+   * @param endOffset - The partition's high watermark.
+   * @returns Null if guessing is paused, if the previous response's size is unknown, or if the offsets up to
+   *   `endOffset` would not fill two responses.
    */
   findNext(startOffset: number, endOffset: number): number | null {
     if (this.#span <= 0 || this.#pauseCount > 0 || startOffset + 2 * this.#span > endOffset) return null

@@ -15,10 +15,12 @@ import type { ConsumerConfig } from './consumer-options.ts'
 type OnOutOfRange = ConsumerConfig<never, never>['onOutOfRange']
 
 /**
- * How long a fetch offset beyond the leader's high watermark is retried before it counts as out of range, in ms. The
- * offset may be valid, and the leader outdated: a leader that is cut off from the cluster does not know that a new
- * leader has committed more records. A client that has just started may have metadata only from that old leader. The
- * wait lets the client learn of the new leader from the other brokers.
+ * How long the consumer retries a fetch offset that is beyond the leader's high watermark, in ms. After that, the
+ * offset counts as out of range.
+ *
+ * The offset may be valid. A leader that is cut off from the cluster does not know that a new leader has committed more
+ * records. A client that has just started may have its metadata only from that old leader. The wait lets the client
+ * learn of the new leader from the other brokers.
  */
 const BEYOND_END_WAIT_MS = 10_000
 

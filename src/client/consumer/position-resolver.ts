@@ -71,7 +71,8 @@ export class PositionResolver {
   }
 
   /**
-   * Restarts the lookup if its failure has already been thrown to the application. A missing topic may exist by now.
+   * Restarts a failed lookup, but only after its error has been thrown to the application. The new lookup may succeed,
+   * for example because a missing topic has been created meanwhile.
    */
   retryIfReported(): void {
     if (this.#startError !== null && this.#isStartErrorReported) this.start()
@@ -157,9 +158,8 @@ export class PositionResolver {
         isCached = false
         return attempt()
       }
-      // Some offsets are still unknown, so retry. Clearing `isCached` makes later attempts skip the `tryRefresh` above.
-      // That refresh is no longer needed, because `lookUpStarts` itself requests new metadata when a partition is
-      // missing or an offset request fails.
+      // Some offsets are still unknown, so retry. Clear `isCached`, because the retry does not need the `tryRefresh`
+      // above: `lookUpStarts` itself requests new metadata when a partition is missing or an offset request fails.
       isCached = false
       return RETRY
     }

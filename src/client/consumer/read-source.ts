@@ -34,7 +34,7 @@ export const REPLICA_IDLE_MS = 10_000
 
 /**
  * After this many consecutive errors from read replicas, the partition is fetched from the leader without a rack ID.
- * The leader and the replicas evidently disagree about the partition.
+ * Otherwise the leader could keep redirecting the consumer to a replica that cannot serve the partition.
  */
 const REJECTIONS_MAX = 2
 

@@ -2,9 +2,11 @@
 import { brandErrorClass } from '../../base/error-brand.ts'
 
 /**
- * Throw this error from a handler if a retry is futile. The record then goes to the dead-letter topic. Without a
- * dead-letter topic, a queue drops the record, and a consumer group does not advance past the record. If the group's
- * `run` has retry options but no finite `deliveryLimit`, it keeps retrying the record. Otherwise `run` rejects.
+ * Throw this error from a handler if retrying the record is futile. The record then goes to the dead-letter topic. If
+ * there is no dead-letter topic:
+ * - A queue drops the record.
+ * - A consumer group's `run` keeps retrying the record, if `run` has retry options but no finite `deliveryLimit`.
+ * - Any other `run` of a consumer group rejects. The group does not advance past the record.
  */
 export class RejectError extends Error {
   static {

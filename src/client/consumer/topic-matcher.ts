@@ -93,8 +93,8 @@ export class TopicMatcher {
       } catch (thrown) {
         if (this.#signal.aborted || stopped.aborted) return
         if (isDenial(thrown)) {
-          // Stop polling after a SASL or TLS failure. `onAdded` makes the consumer call `start` again, which reports
-          // the error to the application.
+          // Stop polling after a SASL or TLS failure. No topic was added, but `onAdded` makes the consumer call `start`
+          // again. That call repeats the listing, and its error reaches the application.
           this.#polling = null
           this.#onAdded()
           return

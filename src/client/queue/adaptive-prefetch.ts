@@ -1,10 +1,10 @@
 /**
- * Decides how many records a worker acquires beyond its `concurrency`, in a queue with `adaptivePrefetch`. Prefetching
- * helps short handlers, because each fetch costs the broker a synced write, which takes far longer than a handler of a
- * millisecond.
+ * Decides how many records a worker acquires beyond its `concurrency`, in a queue with `adaptivePrefetch`. Each fetch
+ * makes the broker sync a write to disk, which takes far longer than a 1 ms handler. With prefetching, many such
+ * handlers share the cost of one fetch.
  *
- * Invariant: unless the event loop is blocked, a prefetched record waits at most `HOLD_MS` for its handler to start. It
- * is then released, so that other workers can take it.
+ * Invariant: a prefetched record is released to other workers if its handler has not started within `HOLD_MS`. Only a
+ * blocked event loop can delay that release.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 

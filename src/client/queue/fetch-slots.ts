@@ -1,24 +1,24 @@
 /**
- * Divides a worker's free capacity among its share sessions (one per broker). It does no I/O.
+ * Divides a worker's free capacity among its share sessions (one per broker). This class does no I/O.
  *
  * - A slot is capacity for one record.
- * - A grant allows one fetch to acquire a number of records.
- * - A suspect is a record that the broker has flagged because it may have crashed other workers. It runs alone, so that
- *   another crash can be blamed on it.
+ * - A grant reserves slots for one fetch, which may acquire that many records.
+ * - A suspect is a record that the broker has flagged because it may have crashed other workers. A worker processes a
+ *   suspect alone, so that another crash can be blamed on that record.
  *
  * Invariants:
  * - The records that the worker holds, plus those that its fetches may acquire, are at most `concurrency + prefetch`.
- * - A worker that may receive a suspect holds and acquires no other record.
+ * - While a fetch may return a suspect, the worker holds no other record, and no other fetch may acquire one.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
- * - If a suspect took, say, 10 s to process, ordinary records take precedence over further suspects for the next 10 s,
- *   as long as any are ready.
+ * - After a suspect, ready ordinary records go before further suspects, for as long as that suspect took. For example,
+ *   a suspect that took 10 s gives ordinary records precedence for the next 10 s.
  *
- * The first two invariants are waived for a fetch that is overdue (unanswered for `GRANT_MS`), because a broker that
- * hangs must not stop the work on other brokers.
+ * The first two invariants do not cover a fetch that has been unanswered for `GRANT_MS`, because a broker that hangs
+ * must not stop the work on other brokers.
  *
- * A "turn" is a series of fetches in which one session gets all slots. Turns exist to save writes at the brokers. Each
- * fetch costs a replicated write, however few records it acquires, and so does an acknowledgement that is sent without
- * a fetch. Dividing a few slots among several sessions would mean many small fetches.
+ * A "turn" is a series of fetches in which one session gets all slots. Dividing a few slots among several sessions
+ * would mean many small fetches. Each fetch costs the broker a replicated write, however few records it acquires. An
+ * acknowledgement that is sent without a fetch costs such a write too. Turns reduce the number of these writes.
  *
  * The first waiting session takes a turn if all of these hold:
  * - The handlers are idle, and at most `TURN_RECORDS_MAX` slots are free.
@@ -31,18 +31,18 @@ import type { Clock } from '../../env/index.ts'
 /** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
 const GRANT_MS = 3_000
 /**
- * The length of the first pause for a suspect, in ms. A worker may take a suspect only while it holds no other record.
- * So when a suspect is waiting, the worker pauses: it acquires no records, to let its handlers finish.
+ * How long the worker first stops acquiring records when a broker has a suspect waiting, in ms. The pause lets the
+ * running handlers finish, because a worker may take a suspect only while it holds no other record.
  *
- * If the handlers outlast the pause, the worker alternates: it pauses for 5 s, acquires records for 5 s, pauses for 10
- * s, acquires for 10 s, and so on. The length doubles up to `PAUSE_MS_MAX`.
+ * If handlers are still running after the pause, the worker alternates between pausing and acquiring records: 5 s of
+ * each, then 10 s of each, and so on. The length doubles up to `PAUSE_MS_MAX`.
  */
 const FIRST_PAUSE_MS = 5_000
 const PAUSE_MS_MAX = 3_600_000
 /**
- * The maximum number of consecutive fetches in one session's turn. A lower value would cost more writes, because each
- * handover to another session costs two. A higher value would delay records: a record at one broker may wait while
- * every other broker with a backlog serves this many fetches.
+ * The maximum number of fetches in a turn, during which one session gets all slots. Passing the turn to another session
+ * costs two writes at the brokers, so a lower value would cost more writes. A higher value would delay records: a
+ * record at one broker may wait for a full turn of every other session that has a backlog.
  */
 const TURN_FETCHES = 16
 /**
@@ -117,14 +117,17 @@ export class FetchSlots {
   /**
    * Requests a grant of slots for a session's next fetch.
    *
-   * @param want.hasRecords - Whether the session wants ordinary records: some are probably ready, a poll is due, or its
-   *   broker is the worker's only one. If false, the session gets a grant only to take a suspect.
+   * @param want.hasRecords - Whether the session wants ordinary (non-suspect) records. It does if its broker probably
+   *   has some ready, is due to be polled, or is the worker's only broker. If false, the session gets a grant only to
+   *   take a suspect.
    * @param want.hasBacklog - Whether the session's last fetch acquired as many records as it requested.
    * @param want.isOnlySession - Whether the worker fetches from just this session's broker.
    * @param want.settlingCount - How many leases (record locks) the fetch would acknowledge.
-   * @returns The grant; 'unneeded' if the session has no reason to acquire records; or null if the session is queued
-   *   for slots, and should ask again after `SlotHost.wake`. A queued session must call `withdraw` before it sends any
-   *   other request.
+   * @returns One of:
+   * - The grant.
+   * - 'unneeded' if the session has no reason to acquire records.
+   * - Null if the session must wait for slots. It should ask again after `SlotHost.wake`. If it sends any other request
+   *   meanwhile, it must call `withdraw` first.
    */
   request(
     session: Session,

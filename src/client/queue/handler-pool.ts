@@ -3,16 +3,16 @@
  * ("verdict"): accept, release (the broker delivers the record again) or reject.
  *
  * - A lease is the worker's lock on one delivery of a record.
- * - A slot is capacity for one running handler. There are `concurrency` slots.
- * - When a handler times out, its record is released, but the handler keeps its slot until it ends. The broker may
- *   deliver that record to this worker again. That "retry" is either "parked" (it waits without a slot), or it
- *   "overlaps" (it runs beside the timed-out handler).
+ * - A slot is capacity for one running handler. There are `concurrency` slots. When a handler times out, its record is
+ *   released, but the handler keeps its slot until it ends.
+ * - A retry, in this file, is a new delivery of a record whose timed-out handler is still running in this worker.
+ * - A retry is "parked" while it waits, without a slot, for permission to start.
+ * - A retry "overlaps" if it runs at the same time as the timed-out handler.
  *
  * Invariants:
  * - At most `concurrency` handlers run, including those that have timed out or lost their lock.
  * - A handler starts only while its record's lock is held and the worker is not paused.
- * - A retry runs concurrently with a timed-out handler of the same record only after `handlerGraceMs`, and only if
- *   `#mayOverlap` allows it.
+ * - A retry overlaps only after `handlerGraceMs`, and only if `#mayOverlap` allows it.
  * - The pool yields to the event loop between handlers, so handlers that never await do not block renewals,
  *   acknowledgements, timers or signals.
  */
@@ -39,17 +39,20 @@ const PARK_MS = 5000
 /**
  * A handler that runs this many ms beyond its timeout counts as hung.
  *
- * If the hung handler's record is delivered to this worker again and the retry cannot start, the record is released
- * with the reason `HUNG`. In a queue with a dead-letter topic, a release with a reason counts towards the delivery
- * limit, so the record is dead-lettered eventually. Otherwise the record could stay in the queue forever. It would
- * block later records with the same key, and keep old log segments from being deleted.
+ * The broker may deliver a hung handler's record to this worker again. If that retry cannot start, the worker releases
+ * the record with the reason `HUNG`. In a queue with a dead-letter topic, the reason makes the release count towards
+ * the delivery limit, so the record is dead-lettered eventually.
+ *
+ * Without the reason, the record could stay in the queue forever. It would block later records with the same key, and
+ * keep old log segments from being deleted.
  */
 const HUNG_MS = 60_000
 const HUNG = 'The handler exceeded handlerTimeoutMs and never ended.'
 
 /**
- * The fraction of the slots that overlapping retries may occupy. With the default `concurrency` of 8, that is 3 slots:
- * 2 for the retries of a record that hangs twice, and 1 for the retry of another record.
+ * The fraction of the slots that retries may occupy while a timed-out handler of the same record is still running. With
+ * the default `concurrency` of 8, that is 3 slots. A record whose first retry hangs too can then get a second retry,
+ * and 1 slot remains for the retry of another record.
  */
 const OVERLAP_SHARE = 3 / 8
 
@@ -348,14 +351,14 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Whether a retry may start while a timed-out handler of the same record is still running. Such a retry may hang too
-   * and occupy its slot forever, so these limits apply:
+   * Whether a retry may overlap: start while a timed-out handler of the same record is still running. The retry may
+   * hang too and occupy its slot forever, so these limits apply. The examples are for a `concurrency` of 8.
    *
-   * - At most `OVERLAP_SHARE` of `concurrency` (rounded down, at least 1) overlapping retries run at a time.
-   * - A record that already has an overlapping retry may not take the last of those places, which is kept for another
-   *   record.
-   * - Timed-out handlers and their retries together must leave one slot for other records. A `concurrency` of 2 is
-   *   exempt, because no retry could overlap otherwise.
+   * - Overlapping retries may occupy `OVERLAP_SHARE` of the slots, rounded down, and at least 1. Example: 3 slots.
+   * - For a record that already has an overlapping retry, that limit is 1 lower, which keeps a slot for another
+   *   record's retry. Example: the retry starts only if fewer than 2 overlapping retries are running.
+   * - Timed-out handlers and their retries together must leave 1 slot for other records. Example: they may occupy 7
+   *   slots. A `concurrency` of 2 is exempt, because no retry could overlap otherwise.
    */
   #mayOverlap({ handlers }: OverdueJob): boolean {
     const { concurrency } = this.#config
@@ -366,8 +369,9 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Parks a redelivered record whose earlier handler is still running. The record starts when that handler or the grace
-   * period ends, or is released after `PARK_MS`.
+   * Makes a retry wait, without a slot, because the record's timed-out handler is still running. The retry tries to
+   * start again when that handler ends, or when `handlerGraceMs` runs out. If neither happens within `PARK_MS`, the
+   * record is released.
    *
    * @param graceMs - The remaining time of `handlerGraceMs`.
    */
@@ -382,9 +386,10 @@ export class HandlerPool<K, V> {
       overdue.retry = { lease, cancel }
       return
     }
-    // If the retry is still parked after `PARK_MS`, its record is released. With the reason `HUNG`, that release can
-    // count towards the record's delivery limit. Omit the reason while a finite `handlerGraceMs` is still running, so
-    // that the record cannot reach the limit before its retry is allowed to start.
+    // Release the retry if it is still parked after `PARK_MS`. The reason `HUNG` can make that release count towards
+    // the delivery limit, so give the reason only if both of these hold:
+    // - The old handler is at least `HUNG_MS` past its timeout.
+    // - `handlerGraceMs` is over or infinite. Otherwise the record could reach the limit before its retry may start.
     const isHung = clock.monotonicMs() >= overdue.hungAtMs && (graceMs <= 0 || graceMs === Infinity)
     overdue.retry = { lease, cancel: clock.after(PARK_MS, () => lease.releaseUnstarted(isHung ? HUNG : '')) }
     if (!isHung || overdue.isReported) return
@@ -438,7 +443,8 @@ export class HandlerPool<K, V> {
   }
 
   /**
-   * Deserializes a record, and returns an error if a deserializer throws. The record is then released for a retry,
+   * Deserializes a record. Returns `DeserializerPending` if a deserializer's schema is still loading, and a
+   * `ClientError` if a deserializer throws anything else. After a `ClientError`, the caller releases the record,
    * because another worker may be able to read it.
    */
   #deserialize(raw: QueueRecord): QueueRecord<K, V> | ClientError | DeserializerPending {
@@ -471,7 +477,7 @@ export class HandlerPool<K, V> {
       return
     }
     const fields = { group, topic, partition, offset, deliveryCount }
-    // Defer the logging too, because reading the thrown value can itself throw.
+    // Log through `#call`, which catches errors, because reading the value that the handler threw can itself throw.
     this.#call(() =>
       this.#cluster.ports.logger.warn('Cannot process a record of a queue', {
         event: 'client.handler_failed',

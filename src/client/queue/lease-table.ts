@@ -88,8 +88,8 @@ export class LeaseTable {
       if (!keys.has(key)) continue
       let leases = [...byOffset.values()].filter((lease) => !lease.isHeld || lease.renewAtMs <= nowMs)
       if (leases.length === 0) continue
-      // Leases with `mustSendAlone` need one request each, so send them only when no other lease is due. Otherwise they
-      // would delay the renewal of the other leases.
+      // A lease with `mustSendAlone` cannot share a request with other leases of its partition. Send one such lease
+      // only when no ordinary lease of the partition is due, so that renewals of the ordinary leases are not delayed.
       const batchable = leases.filter(({ mustSendAlone }) => !mustSendAlone)
       leases = batchable.length > 0 ? batchable.sort((a, b) => a.firstOffset - b.firstOffset) : [leases[0]!]
       const entries = leases.map((lease) => ({ lease, type: lease.verdict ?? ('renew' as const) }))

@@ -29,7 +29,10 @@ export class Lease {
   readonly lastOffset: number
   /** The record; null for a range of offsets without readable records. */
   readonly record: QueueRecord | null
-  /** The acknowledgement type to send; null while the record is waiting or its handler is running. */
+  /**
+   * The acknowledgement type to send; null until it is decided. The handler's result usually decides it. A timeout or a
+   * shutdown can decide it while the handler is still running.
+   */
   verdict: Verdict | null = null
   /**
    * The text that tells the broker why the record is released or rejected, such as the handler's error. Empty if the
@@ -43,8 +46,9 @@ export class Lease {
   isUnstarted = false
   isSettled = false
   /**
-   * Whether the lease must be sent without the other leases of its partition. It is set when the broker rejects a
-   * request with several leases, to find out which lock has expired.
+   * Whether the lease must be acknowledged or renewed without the other leases of its partition. One expired lock makes
+   * the broker reject all of a partition's leases in a request. The worker then sets this flag and resends the leases
+   * one by one, so that only the expired lease fails.
    */
   mustSendAlone = false
   /** When the lock must be renewed and when it expires, on the monotonic clock. The `LeaseTable` sets both. */

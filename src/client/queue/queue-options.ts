@@ -24,8 +24,8 @@ export type QueueHandler<K, V> = (
 ) => unknown
 
 /**
- * What the broker has confirmed for a delivery. `unconfirmed` means that the lock or the response was lost: the record may be
- * delivered again.
+ * The outcome of one delivery of a record. The broker has confirmed every outcome except 'unconfirmed', which means
+ * that the record's lock or the broker's response was lost. Such a record may be delivered again.
  */
 export type QueueOutcome = 'accepted' | 'released' | 'rejected' | 'unconfirmed'
 
@@ -35,8 +35,9 @@ export interface QueueOptions<K = RecordBytes | null, V = RecordBytes | null> {
   readonly group: string
   readonly topics: readonly string[]
   /**
-   * Where the group starts in partitions that it has not read before. It is stored in the group's `share.auto.offset.reset`,
-   * which needs the AlterConfigs permission on the group. Default: the stored value, initially 'end'.
+   * Where the group starts in partitions that it has not read before. `run` stores the value in the group's
+   * `share.auto.offset.reset` setting, so the client needs the AlterConfigs permission on the group. Default: the
+   * stored value, initially 'end'.
    */
   readonly from?: 'beginning' | 'end' | undefined
   /** The key deserializer, such as `text`. If it throws or rejects, the record is retried. Default `bytes`. */
@@ -65,9 +66,9 @@ export interface QueueRunOptions<K = RecordBytes | null, V = RecordBytes | null>
   /** How long a handler may run, in ms. Its record is then released. Default: no limit. */
   readonly handlerTimeoutMs?: number | undefined
   /**
-   * How long a retry waits for the record's timed-out handler to end, in ms from the timeout, if the same worker
-   * receives the record again. After that, the retry may start while the old handler is still running; both count
-   * towards `concurrency`. With `Infinity`, the two never overlap. Default 5,000.
+   * How long a retry waits for the record's timed-out handler to end, in ms from the timeout. This applies only if the
+   * same worker receives the record again. After this time, the retry may start while the old handler is still running.
+   * Both handlers then count towards `concurrency`. With `Infinity`, they never run at the same time. Default 5,000.
    */
   readonly handlerGraceMs?: number | undefined
   /**

@@ -2,14 +2,14 @@
  * The worker behind one call of `Queue.run`. It consists of a share group membership, a share session with each leader
  * of the assigned partitions, and a pool of handlers.
  *
- * A drain (graceful stop) still runs the handler for records that were acquired but not started. It does not release
- * them, because a release can count as a delivery (Kafka brokers ignore Millrace's `isUnstarted` flag), and so could
- * dead-letter a record that no handler has seen.
+ * A drain (graceful stop) runs the handler for every acquired record, including those that have not started yet.
+ * Releasing those records instead could dead-letter a record that no handler has seen. A Kafka broker counts such a
+ * release as a delivery, because it ignores Millrace's `isUnstarted` flag.
  *
- * If the drain times out, the records that have not started get no acknowledgement, and their locks end when the share
- * session closes. To the broker, that looks like a crash of the worker. Repeated timeouts still do not use up a
- * record's deliveries unseen: before the last allowed delivery, the broker marks such a record as a "suspect" (a
- * possible cause of crashes). A suspect is delivered alone, so its handler starts at once.
+ * If the drain times out, the records that have not started get no acknowledgement. Their locks end when the share
+ * session closes, which looks to the broker like a crash of the worker. Even if that happens repeatedly, a record
+ * reaches a handler before its delivery limit. Before the last allowed delivery, the broker marks the record as a
+ * "suspect" (a possible cause of crashes). A suspect is delivered alone, so its handler starts at once.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'

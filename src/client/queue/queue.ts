@@ -81,8 +81,9 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Resolves when `run` has joined the group and fetched from each assigned partition. That fixes the start offsets of
-   * a new group with `from: 'end'`, so the group receives every record that is sent to these partitions afterwards.
+   * Resolves when `run` has joined the group and fetched from each assigned partition. The first fetch sets a new
+   * group's start offset in a partition. So even with `from: 'end'`, the group receives every record that is sent to
+   * these partitions after `ready` has resolved.
    *
    * @throws {ClientError} The error of `run`; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
@@ -94,8 +95,8 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Starts no handler until `resume`, also in a later `run`. Running handlers finish. Acquired records that have not
-   * started are released to other workers.
+   * Pauses the queue: no handler starts until `resume` is called. The pause also applies to a later `run`. Running
+   * handlers finish. Acquired records whose handlers have not started are released to other workers.
    */
   pause(): void {
     this.#isPaused = true

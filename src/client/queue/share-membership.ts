@@ -122,8 +122,9 @@ export class ShareMembership {
   #retryDelayMs(error: unknown): number {
     const { cluster, groupId } = this.#coordinator
     if (!(error instanceof ClientError)) throw error
-    // A fenced member rejoins. For a member that is already joining, however, GROUP_ID_NOT_FOUND means that the group
-    // is not a share group.
+    // If the coordinator no longer accepts this member, rejoin. If the member was already joining, rejoining cannot
+    // help: GROUP_ID_NOT_FOUND then means that the group is not a share group. Give up after any other non-retriable
+    // error too, or if the client knows no broker because it has never reached one.
     if (FENCED.has(error.code) && this.#epoch !== JOINING) this.#epoch = JOINING
     else if (!error.retriable || cluster.nodes.size === 0) throw error
     const attempt = ++this.#failureCount

@@ -83,14 +83,15 @@ const IDLE_WAIT_MS = 500
  */
 const BUSY_WAIT_MS = 50
 /**
- * The interval between fetches, in ms, while the broker withholds a record for key order (`orderByKey`): this worker
- * must first acknowledge an earlier record with the same key. These fetches have a `maxWaitMs` of 0, because a waiting
- * fetch would delay that acknowledgement.
+ * The interval between fetches, in ms, while the broker withholds a record to keep key order (`orderByKey`). The broker
+ * withholds the record until this worker acknowledges an earlier record with the same key. These fetches have a
+ * `maxWaitMs` of 0, because a waiting fetch would delay that acknowledgement.
  */
 const KEY_POLL_MS = 20
 /**
- * The highest `maxWaitMs` of a fetch with a grant, if the worker uses several brokers. It is short because the sessions
- * with the other brokers cannot use the granted slots meanwhile.
+ * The highest `maxWaitMs` of a fetch that may acquire records, if the worker uses several brokers. Such a fetch
+ * reserves some of the worker's free capacity. The wait is short because the sessions with the other brokers cannot use
+ * that capacity meanwhile.
  */
 const SHARED_WAIT_MS = 10
 /**
@@ -136,9 +137,10 @@ export class ShareSession {
   #epoch = OPENING
   #failureCount = 0
   /**
-   * The assigned partitions, each with its topic's current metadata. `#sentLeadership`, below, is this list as it was
-   * when the in-flight request was sent. If the broker is unresponsive and a partition in `#sentLeadership` has a new
-   * leader, `assign` closes the connection instead of waiting for the request to time out.
+   * The assigned partitions, each with its topic's metadata, which names the partition's leader. Each request saves
+   * this list in `#sentLeadership`, so that `assign` can tell whether a leader has changed since the request was sent.
+   * If a leader has changed and this broker is unresponsive, `assign` closes the connection instead of waiting for the
+   * request to time out.
    */
   #leadership: readonly Leadership[] = []
   #sentLeadership: readonly Leadership[] = []
@@ -298,8 +300,9 @@ export class ShareSession {
     })
     if (grant !== null && grant !== 'unneeded')
       return { ...grant, waitMs: isOnlySession ? waitMs : Math.min(waitMs, SHARED_WAIT_MS) }
-    // Add newly assigned partitions to the share session even without a free slot. A new group's start offset is fixed
-    // by the first fetch of a partition, so records sent while that fetch waited for a slot could be skipped.
+    // If the broker supports fetches for zero records (`#hasProbes`), send one to add newly assigned partitions at
+    // once, without waiting for a free slot. The first fetch of a partition sets a new group's start offset. If that
+    // fetch were delayed, the group could skip the records that are produced during the delay.
     const isUnregistered =
       this.#registered !== this.#assigned &&
       [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
@@ -311,9 +314,9 @@ export class ShareSession {
   }
 
   /**
-   * Whether the due acknowledgements can be sent within a ShareFetch. A fetch cannot carry renewals. A ShareFetch also
-   * acquires records from every partition that it names, so all partitions with acknowledgements must still be
-   * assigned.
+   * Whether the due acknowledgements can be sent within a ShareFetch. Both of these must hold:
+   * - None of them is a lock renewal, which a fetch cannot carry.
+   * - All of their partitions are still assigned, because a ShareFetch acquires records from every partition it names.
    */
   #fitsFetch(due: Due): boolean {
     return !hasRenewal(due) && [...due.keys()].every((key) => this.#assigned.has(key))
