@@ -77,8 +77,8 @@ export type DeserializePolicy = 'throw' | 'skip' | { readonly deadLetterTopic: s
 /** Options of `client.consumer()` without a group. */
 export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null> {
   /**
-   * Reads all partitions of these topics. Partitions and matching topics that appear later are read from their beginning.
-   * Omit it to use `assign`.
+   * The topics to read, with all of their partitions. Partitions and matching topics that appear later are read from
+   * their beginning. Omit this option to choose partitions with `assign`.
    */
   readonly topics?: Topics | undefined
   /**

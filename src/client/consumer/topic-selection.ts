@@ -2,8 +2,8 @@
 import { checkTopics, isRegExp } from '../check-options.ts'
 
 /**
- * Topic names, regular expressions, or both. A `RegExp` matches as its `test` method does: anywhere in the name, unless it is
- * anchored. It also selects topics created later, and never internal topics.
+ * Topic names, regular expressions, or both. A `RegExp` matches anywhere in a name unless it is anchored, as its `test`
+ * method does. It also selects topics that are created later. It never selects internal topics.
  */
 export type Topics = RegExp | readonly (string | RegExp)[]
 

@@ -14,8 +14,9 @@ import { groupConfigsOf } from '../queue-settings.ts'
 import { QueueWorker } from './queue-worker.ts'
 
 /**
- * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own. Delivery is
- * at least once, and in no particular order unless the queue has `orderByKey`. Create one with `client.queue()`.
+ * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own.
+ * Delivery is at least once, and in no particular order unless the queue has `orderByKey`. Create a worker with
+ * `client.queue()`.
  */
 export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
