@@ -37,10 +37,12 @@ export class AutoCommit {
   /** Returns the processed offsets of these partitions that are not committed yet. */
   offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
-      // Count the start offset as processed, so that it is committed even before the first record. Without a committed
-      // offset, the partition's next owner would apply `from: 'end'` again, and skip the records written in between. Do
-      // not use the consumer's current position instead: the position may be past a record that the application has not
-      // received yet.
+      // Count the offset at which reading started as processed, so that it is committed even before the first record.
+      // If nothing were committed, the partition's next owner would apply `from: 'end'` again, and skip the records
+      // written in between.
+      //
+      // The consumer's current position is no substitute for that offset. The position may be past a record that the
+      // application has not received yet.
       if (!owned.isRevoking) this.#ports.progress.noteOrigin(owned, this.#ports.engine.originOf(owned))
     }
     return this.#ports.progress.toCommit(partitions)
@@ -92,8 +94,8 @@ export class AutoCommit {
 const DESCRIBED_MAX = 100
 
 /**
- * Describes uncommitted offsets for a log message. For example, `orders-0: 17 to 20` gives the committed offset, if
- * any, and the offset that was to replace it.
+ * Describes uncommitted offsets for a log message. For example, `orders-0: 17 to 20` means that 17 is committed and 20
+ * should have been. `none` replaces the 17 if the partition has no committed offset.
  */
 export function describeUncommitted(offsets: readonly OwnedOffset[]): string {
   const ranges = offsets

@@ -2,14 +2,15 @@
  * Encodes and decodes the subscriptions and assignments that the members of a classic consumer group exchange. The
  * broker forwards these bytes without checking them, so they may be malformed.
  *
- *   subscription := version: int16 | topics: [name] | userData: bytes | v1 owned: [topic] | v2 generation: int32 | v3 rack: name
- *   assignment   := version: int16 | topics: [topic] | userData: bytes                                             big-endian
+ *   subscription := version: int16 | topics: [name] | userData: bytes
+ *                   | v1 owned: [topic] | v2 generation: int32 | v3 rack: name
+ *   assignment   := version: int16 | topics: [topic] | userData: bytes
  *   topic        := name | partitions: [int32]
  *   name         := length: int16 | UTF-8          bytes := length: int32 | that many          length -1: null
  *   [x]          := count: int32 | that many x
  *
- * Later versions only append fields. Counts are checked against the remaining bytes before anything is allocated for
- * them.
+ * All integers are big-endian. `v1`, `v2` and `v3` mark the version that added a field. Later versions only append
+ * fields. The decoder checks each count against the remaining bytes before it allocates the array.
  */
 import { ByteReader } from '../../bytes/byte-reader.ts'
 import { ByteWriter } from '../../bytes/byte-writer.ts'
@@ -70,8 +71,9 @@ export function readClassicSubscription(metadata: Uint8Array): ClassicSubscripti
 /**
  * Encodes a member's subscription.
  *
- * @param isSticky - Whether to write the generation into `userData` too. Java clients that predate the `generation`
- *   field (version 2) look for it there when they run `cooperative-sticky`.
+ * @param isSticky - Whether to write the generation into `userData` too. Older Java clients do not know the
+ *   `generation` field, which version 2 added. Their `cooperative-sticky` assignor reads the generation from
+ *   `userData`.
  */
 export function writeClassicSubscription(
   { topics, owned, generation }: ClassicSubscription,

@@ -31,7 +31,8 @@ type Assignor = (topics: readonly SubscribedTopic[], assignments: readonly Membe
 export const COOPERATIVE = 'cooperative-sticky'
 
 /**
- * The assignors by name, in order of preference. `RoundRobinAssigner` is the only one that kafkajs offers by default.
+ * The assignors by name, in order of preference. `RoundRobinAssigner` is kafkajs's name for round robin. A kafkajs
+ * member offers no other assignor by default.
  */
 const ASSIGNORS: Readonly<Record<string, Assignor>> = {
   range: assignRanges,
@@ -70,7 +71,8 @@ export function assignPartitions(
   members: readonly GroupMember[],
   partitionCounts: ReadonlyMap<string, number>,
 ): Map<string, TopicPartition[]> {
-  // Sort static members by instance ID, so that they keep their order across restarts, which change the member ID.
+  // Sort the members: static members first, by instance ID, and then the others, by member ID. A restart changes the
+  // member ID but not the instance ID, so static members keep their order.
   const orderOf = ({ instanceId, memberId }: GroupMember): string =>
     instanceId === null ? `1${memberId}` : `0${instanceId}`
   const assignments = [...members]
@@ -115,7 +117,9 @@ function assignSticky(topics: readonly SubscribedTopic[], assignments: readonly 
   )
   // Place unowned partitions first, so that balancing moves an owned partition only if it has to.
   slots.sort((one, other) => Number(one.owner !== undefined) - Number(other.owner !== undefined))
-  // This loop terminates, because every move lowers the sum of the members' squared partition counts.
+  // Give each partition to its least loaded subscriber if it has no owner, or if its owner has at least two partitions
+  // more than that subscriber. The loop terminates, because every move between members lowers the sum of the members'
+  // squared partition counts.
   for (let hasMoved = true; hasMoved;) {
     hasMoved = false
     for (const slot of slots) {

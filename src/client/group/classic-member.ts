@@ -9,8 +9,8 @@
  * assignor that ignores current owners.
  *
  * Invariants:
- * - A cooperative JoinGroup claims every partition that the host owns or may still start to read.
- * - An eager JoinGroup is sent only when the host owns no partition and will not start to read any.
+ * - A cooperative member's JoinGroup lists as owned every partition that the host owns or may still start to read.
+ * - An eager member sends JoinGroup only when the host owns no partition and will not start to read any.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
@@ -42,11 +42,14 @@ const PROTOCOL_TYPE = 'consumer'
  * rebalance may wait for the member to notice it.
  */
 const HEARTBEAT_INTERVAL_MS = 1_000
-/** The timeout of a heartbeat, in ms. JoinGroup and SyncGroup time out this long after the rebalance timeout. */
+/**
+ * How long the coordinator may take to respond, in ms. This is the whole timeout of a heartbeat. For JoinGroup and
+ * SyncGroup, it is added to the time allowed for the rebalance.
+ */
 const RESPONSE_TIMEOUT_MS = 5_000
 /**
- * The shortest time that the member waits for a JoinGroup or SyncGroup response, in ms. The coordinator responds only
- * when the slowest member has rejoined. That member may be a Java client, whose default rebalance timeout is this long.
+ * The lower bound of the timeout of JoinGroup and SyncGroup, in ms. The coordinator responds only when the slowest
+ * member has rejoined. That member may be a Java client, whose default rebalance timeout has this value.
  */
 const REBALANCE_WAIT_MS_MIN = 300_000
 /** The first version of LeaveGroup that takes a list of members instead of a single member. */
@@ -65,24 +68,23 @@ export class ClassicMember {
   readonly #host: ClassicHost
   readonly #topics: ClassicTopics
   /**
-   * The connection pool's key for this member's own connection. The member needs its own because JoinGroup blocks a
-   * connection until the rebalance ends. The key starts with `fetches`, but the connection carries only group requests.
+   * The key of this member's dedicated connection in the connection pool. JoinGroup blocks a connection until the
+   * rebalance ends, so the member cannot share one. Despite the key's prefix `fetches`, the connection carries only
+   * group requests.
    */
   readonly #purpose: Purpose
   readonly #closing = new AbortController()
   #mustJoin = true
-  /**
-   * The partitions that the last SyncGroup assigned. `#reportedTarget`, below, is the assignment that was last passed
-   * to the host, as JSON, so that an unchanged one is not passed again.
-   */
+  /** The partitions that the last SyncGroup assigned to this member. */
   #granted: readonly TopicPartition[] = []
+  /** The assignment last passed to the host, as JSON. It is kept so that an unchanged one is not passed again. */
   #reportedTarget: string | null = null
   /**
    * The partitions that the last assignment took from this member. Other members get them only after this member has
    * revoked them and rejoined.
    */
   #revoking: ReadonlySet<string> = new Set()
-  /** The topics that any member subscribes to. It is empty unless this member is the group leader. */
+  /** The union of all members' subscribed topics. It is empty unless this member is the group leader. */
   #groupTopics: readonly string[] = []
   /** The result of `#describeTopics` at the last join. A different result triggers a rebalance. */
   #joinedWith = ''
@@ -123,9 +125,9 @@ export class ClassicMember {
     if (this.#mustJoin && (!isEager || this.#owned().length === 0)) {
       if (!(await this.#join(subscription, assignors))) return 0
     } else if (!(await this.#heartbeat()) && !wasDue) return 0
-    // Send at least three heartbeats per session timeout, and three per `handlerTimeoutMs`, which is the member's
-    // rebalance timeout. The member learns of a rebalance only from a heartbeat response, and must rejoin within that
-    // timeout.
+    // Send at least three heartbeats within the session timeout, and at least three within the rebalance timeout
+    // (`handlerTimeoutMs`). The rebalance timeout matters because the member learns of a rebalance only from a
+    // heartbeat response, and must then rejoin in time.
     const { sessionTimeoutMs, handlerTimeoutMs } = this.#config
     return Math.min(HEARTBEAT_INTERVAL_MS, sessionTimeoutMs / 3, handlerTimeoutMs / 3)
   }
@@ -172,8 +174,8 @@ export class ClassicMember {
   }
 
   /**
-   * Serializes the subscribed topics and, on the group leader, the partition counts of all members' topics. A change of
-   * the result requires a rebalance.
+   * Returns a string that changes whenever a change of topics requires a rebalance. The string lists this member's
+   * subscribed topics. On the group leader, it also lists the partition count of every topic that the group reads.
    */
   #describeTopics(): string {
     return JSON.stringify([[...this.#topics.subscribed], [...this.#topics.countsOf(this.#groupTopics)]])
@@ -336,8 +338,8 @@ export class ClassicMember {
   }
 
   /**
-   * Throws if the member is closed. `#request` calls this after the response too, because aborting the request has no
-   * effect on a response that arrived just before `close`.
+   * Throws if the member is closed. `#request` checks both before sending and after the response. The second check
+   * catches a response that arrived just before `close`, too late for the request to be aborted.
    */
   #checkOpen(): void {
     if (this.#closing.signal.aborted)

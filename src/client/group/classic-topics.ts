@@ -8,8 +8,9 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { SubscriptionFields } from './group-options.ts'
 
 /**
- * The time between metadata lookups, in ms, unless `metadataMaxAgeMs` is shorter. The first value is for a subscription
- * by names. The second is for one with a pattern; it is longer because each lookup then lists every topic.
+ * The time between metadata lookups, in ms, unless `metadataMaxAgeMs` is shorter. `NAMES_INTERVAL_MS` applies if the
+ * subscription has only topic names. `PATTERN_INTERVAL_MS` applies if it has a pattern, and is longer because each
+ * lookup then lists every topic of the cluster.
  */
 const NAMES_INTERVAL_MS = 10_000
 const PATTERN_INTERVAL_MS = 30_000

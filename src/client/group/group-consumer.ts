@@ -17,8 +17,8 @@
  *
  * Invariants:
  * - No record of a partition is delivered before the partition is assigned, or after its revocation has begun.
- * - A member that was removed from the group loses all partitions before it rejoins, and cannot commit what it read
- *   before (docs/development/faults.md G3).
+ * - A member that was removed from the group loses all partitions before it rejoins. It cannot commit the offsets of
+ *   records that it read before the removal (docs/development/faults.md G3).
  */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { abortable, settledBy } from '../backoff.ts'
@@ -73,7 +73,9 @@ export interface PartitionLag extends TopicPartition {
   readonly position: number | null
   readonly committed: number | null
   readonly end: number
-  /** `end` minus the committed offset, or minus the position if nothing is committed. */
+  /**
+   * `end` minus the committed offset. If nothing is committed, `end` minus the offset of the next record to process.
+   */
   readonly lag: number
 }
 
@@ -104,8 +106,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    */
   #isUnreachable = false
   /**
-   * The partitions that were paused automatically. A `pause()` without arguments also pauses every partition that is
-   * assigned later, and this set collects those partitions. Null before such a `pause()`, and again after any `resume`.
+   * The partitions that were paused as soon as they were assigned. That happens after the application has called
+   * `pause()` without arguments, which also applies to future partitions. Null while no such call is in effect; any
+   * `resume` ends the effect.
    */
   #pausedOnArrival: WeakSet<TopicPartitionState> | null = null
   #isSubscribed = false
@@ -155,12 +158,11 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onFenced: () => this.#rebalance.lose(),
       onSessionTimeout: () => {
         this.#rebalance.suspendDelivery()
-        // `suspendDelivery` has paused all partitions and aborted the running handlers' signals. Normally, resume at
-        // once with new signals: the coordinator may be the only broker that is down, and consumption must then
-        // continue.
-        // The exception is a `run` with retry options, which `retriesCopies` indicates. Such a run stays paused until
-        // the coordinator responds (`onConfirmed`), so that it does not retry or dead-letter records that other members
-        // may own by now.
+        // `suspendDelivery` has paused all partitions and aborted the running handlers' signals. Resume delivery at
+        // once, with new signals, because the coordinator may be the only broker that is down.
+        //
+        // Do not resume a `run` with retry options (`retriesCopies` is true for such a run). It could retry or
+        // dead-letter records that other members own by now. `onConfirmed` resumes it when the coordinator responds.
         if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
       onConfirmed: () => this.#rebalance.resumeDelivery(),
@@ -285,9 +287,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * is aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that
    * commit takes longer than the client's `closeTimeoutMs`, it fails, and the uncommitted offsets are logged.
    *
-   * @throws The handler's error: without retry options, or at `deliveryLimit` without a dead-letter topic. The other
-   *   handlers finish first. The record is then in `failedRecord`, and is delivered again. `run` also throws the errors
-   *   that iterating over `records` throws.
+   * @throws The handler's error, in two cases: no retry option is set, or the record has reached `deliveryLimit` and
+   *   there is no dead-letter topic. The other handlers finish first. The record is then in `failedRecord`, and is
+   *   delivered again. `run` also throws the same errors as a loop over `records`.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {
     if (typeof handler !== 'function')
@@ -415,8 +417,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Commits offsets, after all earlier commits. A handler of `run` that has lost its partition cannot lower the
-   * committed offset: such an offset is left out of the commit, with a warning.
+   * Commits offsets, after all earlier commits. A handler of `run` may still be running after its partition was lost.
+   * If that handler commits an offset below the member's current progress, the offset is dropped with a warning.
    *
    * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned
    *   partitions.
@@ -491,8 +493,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** Resumes paused partitions (default: all). Partitions that this member does not own are ignored: they may have moved. */
   resume(partitions: readonly TopicPartition[] = this.assignment): void {
-    // Also resume the partitions that were paused automatically because they were assigned after a `pause()` without
-    // arguments. The caller may have built its list before they were assigned.
+    // A `pause()` without arguments also pauses partitions that are assigned later. Resume those partitions too, even
+    // if they are not in `partitions`: the caller may have built that list before they were assigned.
     const arrived = this.#progress.all().filter((owned) => this.#pausedOnArrival?.has(owned) === true)
     this.#pausedOnArrival = null
     for (const partition of [...partitions, ...arrived]) {
@@ -510,9 +512,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Ends the loop, commits processed records in `auto` mode, and leaves the group. Before that, it aborts the signals
-   * of running handlers, and waits at most `drainTimeoutMs` for the handlers to end. It does not wait for the body of a
-   * `for await` loop. Never rejects.
+   * Closes the consumer. First it aborts the signals of running handlers, and waits at most `drainTimeoutMs` for the
+   * handlers to end. It does not wait for the body of a `for await` loop. Then it commits the processed records (in
+   * `auto` mode) and leaves the group. Never rejects.
    */
   close(): Promise<void> {
     this.#closed ??= this.#close()
@@ -607,7 +609,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     )
   }
 
-  /** Whether the inner `Consumer` still reads the partition: its revocation has not begun, and the consumer is open. */
+  /** Whether `#engine` still reads the partition: its revocation has not begun, and this group consumer is open. */
   #isReadable(owned: TopicPartitionState): boolean {
     return !owned.isRevoking && !this.isClosed
   }
@@ -636,9 +638,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Called when joining fails and the client has never reached a broker. Rejects the waiting loop and `ready` calls.
-   * Heartbeats and automatic commits stop, so that no timer keeps the process alive. `#reconnect` restarts them when
-   * the application next starts a loop, or calls `ready` or `subscribe`.
+   * Handles a failed join of a client that has never reached a broker. The waiting loop and all waiting `ready` calls
+   * reject with the error. Heartbeats and automatic commits stop, so that no timer keeps the process alive.
+   * `#reconnect` restarts both when the application next starts a loop, or calls `ready` or `subscribe`.
    */
   #unreachable(error: ClientError): void {
     this.#isUnreachable = true
@@ -719,8 +721,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Called when a record's processing or a listener has ended. A member leaves its group when such work exceeds
-   * `handlerTimeoutMs`. If `workId` was the last overdue work still running, the member now rejoins.
+   * Rejoins the group if `workId` was the last entry of `#overdue`. That map holds the records and listeners that made
+   * the member leave by exceeding `handlerTimeoutMs`. Called whenever a record's processing or a listener has ended.
    */
   #workEnded(workId: number): void {
     if (this.#overdue.size > 0 && this.#overdue.delete(workId) && this.#overdue.size === 0)
@@ -735,8 +737,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #settled(): void {
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
-      // The assignment is empty, so check in the background whether the topics exist. Ignore a failure of the check: it
-      // serves only a warning, and other requests will report a broker failure.
+      // The member has subscribed to topics by name but received no partitions. Warn in the background if those topics
+      // do not exist. Ignore a failure of that lookup, because other requests will report a broker failure.
       warnOfMissingTopics(this.#cluster, this.group, this.#topics, this.#closing.signal).catch(
         () => undefined,
       )

@@ -13,8 +13,9 @@ import type { InFlightWork, TopicPartitionState, Progress } from './progress.ts'
 
 export interface GroupLoopPorts {
   /**
-   * Tracks how long the consumer has run without yielding to the event loop. The inner iterator makes the slice read
-   * the clock just before each item. This loop reuses that reading as the item's delivery time.
+   * Measures how long the consumer has run without yielding to the event loop. The wrapped iterator (`inner`) updates
+   * `slice.checkedAtMs` just before each item. `groupLoop` uses that value as the item's delivery time, which saves a
+   * clock reading.
    */
   readonly slice: TimeSlice
   /** Called when the first item is requested. Returns the function to call when the loop has ended. */
@@ -28,7 +29,7 @@ export interface GroupLoopPorts {
    */
   onNext(): void
   /**
-   * Called when the inner iterator has ended.
+   * Called when the wrapped iterator (`inner`) has ended.
    *
    * @throws The consumer's error, if a failure has closed it.
    */

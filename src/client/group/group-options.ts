@@ -12,8 +12,8 @@ import type { Unchecked } from '../unchecked.ts'
 import { offeredAssignors } from './classic-assignors.ts'
 
 /**
- * The topics that a member reads. A string `pattern` has RE2 syntax and must match the whole name. The broker also
- * evaluates a `RegExp` with RE2, so lookaround and backreferences are not supported.
+ * The topics that a member reads. A string `pattern` has RE2 syntax and must match the whole name. A `RegExp` is
+ * converted to RE2 for the broker, so it must not use lookaround or backreferences.
  */
 export type Subscription =
   | Topics
@@ -26,8 +26,8 @@ export type Subscription =
  */
 export interface GroupListener {
   /**
-   * Called before the first record of new partitions. `seek` works here; `position` may be null without a committed
-   * offset.
+   * Called with newly assigned partitions, before any of their records is delivered. The callback may call `seek`.
+   * `position` may still return null for a partition that has no committed offset.
    */
   readonly onAssigned?: ((partitions: readonly TopicPartition[]) => Unchecked) | undefined
   /** Called before partitions move to another member. `commit` still works here. */
@@ -75,9 +75,10 @@ export interface GroupConsumerOptions<K = RecordBytes | null, V = RecordBytes | 
    */
   readonly protocol?: 'auto' | 'consumer' | 'classic' | undefined
   /**
-   * When a member cannot reach its coordinator for this long, in ms, it aborts its handlers' signals and delivers their
-   * records again. A `run` with retry options instead delivers nothing until the coordinator responds. Under the classic
-   * protocol, the coordinator also removes the member after this time. Default 45,000.
+   * The session timeout, in ms. Default 45,000. A member that cannot reach its coordinator for this long aborts the
+   * signals of its running handlers. The records of those handlers are delivered again. Delivery continues at once,
+   * except in a `run` with retry options, which waits until the coordinator responds. Under the classic protocol, the
+   * coordinator also removes the member after this time.
    */
   readonly sessionTimeoutMs?: number | undefined
 }
@@ -87,8 +88,8 @@ export interface SubscriptionFields {
   readonly subscribedTopicNames: readonly string[]
   readonly subscribedTopicRegex: string
   /**
-   * The patterns as the application gave them, for the classic protocol, in which the client evaluates them. A string
-   * has RE2 syntax.
+   * The topic patterns as the application gave them; a string has RE2 syntax. The classic protocol needs them, because
+   * there the client matches topic names itself.
    */
   readonly patterns: readonly (RegExp | string)[]
 }

@@ -15,8 +15,8 @@ const ABANDONED_MAX = 100
 
 export interface Deadline {
   /**
-   * When the running handler is abandoned, on the monotonic clock; at least `handlerTimeoutMs` after it began. Infinity
-   * while no handler runs.
+   * The time at which to abandon the running handler, on the monotonic clock. It is at least `handlerTimeoutMs` after
+   * the handler's start. Infinity while no handler runs.
    */
   dueMs: number
   readonly abandon: () => void

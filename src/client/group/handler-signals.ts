@@ -30,8 +30,9 @@ export class HandlerSignals {
   }
 
   /**
-   * Returns the signal for a partition's handlers. The signal is aborted when `run` or `transform` stops, or when the
-   * partition is lost or may be lost. An orderly revocation does not abort the signal.
+   * Returns the signal for a partition's handlers. The signal is aborted in three cases: `run` or `transform` stops,
+   * the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly revocation does not abort
+   * it.
    */
   of(owned: TopicPartitionState): AbortSignal {
     const known = this.#entries.get(owned)

@@ -21,7 +21,10 @@ export class IdleTimer {
   readonly #timeoutMs: number
   readonly #host: IdleHost
   #loopCount = 0
-  /** Cancels the idle timeout. Non-null while the timeout is running, and during the commit that follows its expiry. */
+  /**
+   * Cancels the idle timeout. Non-null while the timeout is running. After the timeout has expired, it stays non-null
+   * until `prepare` has committed the processed offsets.
+   */
   #cancel: Cancel | null = null
   #hasLeft = false
   #isClosed = false

@@ -9,13 +9,13 @@
  *
  * A low offset alone does not prove that a commit is late, because the application may rewind on purpose. So an offset
  * below the processed offset is dropped only if it comes from a handler that has lost the partition. There are two ways
- * to tell:
+ * to find out which handler called `commit`:
  *
  * - With manual commits and a finite `handlerGraceMs`, each handler runs in an async call context
- *   (`AsyncLocalStorage`), which shows exactly which handler called `commit`. Other configurations avoid the context,
- *   because it slows every promise of the process before Node 24.
- * - Without the context, the offset decides. If a handler that has lost the partition is still processing offset n, a
- *   commit of n + 1 is assumed to come from that handler.
+ *   (`AsyncLocalStorage`), which identifies the caller exactly. Other configurations use no such context, because in
+ *   Node versions before 24 it slows down every promise in the process.
+ * - Without the context, the caller is inferred from the offset. If a handler that has lost the partition is still
+ *   processing offset n, a commit of n + 1 is assumed to come from that handler.
  */
 import type { Logger } from '../../env/index.ts'
 import { runtime } from '../runtime.ts'
@@ -42,7 +42,7 @@ export class LateCommits {
     this.#isManual = isManual
   }
 
-  /** Registers a worker's turn and runs its work. Call `forget` when the work has ended. */
+  /** Runs `work`, which makes the turn's handler calls, and tracks the turn. Call `forget` when `work` has ended. */
   watch(turn: HandlerTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
     const context = this.#isManual && mayBeAbandoned ? runtime.handlerTurn : null
     this.#turns.set(turn, context !== null)

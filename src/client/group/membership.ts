@@ -4,17 +4,22 @@
  * If the broker lacks this protocol, a `ClassicMember` replaces the heartbeats, and its generation replaces the member
  * epoch.
  *
- *   subscribe ─► joining (epoch 0) ─► member (epoch 1, 2, …) ─► left
+ *   subscribe ─► joining (epoch 0) ─► member (epoch 1, 2, …) ─► closed
  *                   ▲                     │ fenced, or suspended until resumed: all partitions are lost
  *                   └─────────────────────┘
  *
+ * A member is "fenced" when the coordinator has removed it from the group; it then rejoins automatically. A member is
+ * "suspended" when it has left temporarily because the application is too slow or idle (`suspend`). It rejoins after
+ * `resume`.
+ *
  * Invariants:
- * - One heartbeat is in flight at a time. After a failed or timed-out heartbeat, the next one includes all fields
- *   again.
- * - Once a join has been sent, leaving sends a leave request, even if the response to the join never arrived.
- * - A member that left on its own rejoins under a new member ID. The leave request may be retried and arrive after the
- *   next join. If the member had kept its ID, that late request would make the coordinator reassign partitions that
- *   this member is reading (docs/development/faults.md G1).
+ * - One heartbeat is in flight at a time. A heartbeat normally omits unchanged fields, but the one after a failure or
+ *   timeout includes all fields.
+ * - Once a join has been sent, leaving sends a leave request, even if the response to the join never arrived. The
+ *   classic protocol has two exceptions: a member that has no member ID yet, and a static member that is closing.
+ * - A suspended member rejoins under a new member ID. Its leave request may be retried and arrive after the new join.
+ *   With an unchanged ID, that late request would make the coordinator reassign partitions that this member is reading
+ *   (docs/development/faults.md G1).
  * - `epoch` is the member epoch of the coordinator's last response. It is 0 until a join has succeeded, and again after
  *   the member was fenced or has left; no offset can be committed then.
  */
@@ -80,9 +85,9 @@ const HEARTBEAT_TIMEOUT_MS = 5_000
  */
 const LEAVE_TIMEOUT_MS = 3_000
 /**
- * How long a static member retries UNRELEASED_INSTANCE_ID, in ms. After a crash and restart, the old process's
- * membership holds the instance ID until its session expires. The value is therefore longer than the usual session
- * timeouts.
+ * How long a static member retries a join that fails with UNRELEASED_INSTANCE_ID, in ms. After a crash and restart, the
+ * coordinator reserves the instance ID for the old process until that process's session expires. The value is therefore
+ * longer than the usual session timeouts.
  */
 const UNRELEASED_WAIT_MS = 120_000
 
@@ -125,9 +130,9 @@ export class Membership {
   #mayBeKnown = false
   #failureCount = 0
   /**
-   * When `hasLiveSession` turns false, on the monotonic clock: one heartbeat interval plus `HEARTBEAT_TIMEOUT_MS` after
-   * the last successful heartbeat was sent. The next heartbeat normally ends before then, so reaching this time reveals
-   * that the process was stalled.
+   * The time at which `hasLiveSession` turns false, on the monotonic clock. It is the send time of the last successful
+   * heartbeat, plus the heartbeat interval, plus `HEARTBEAT_TIMEOUT_MS`. The next heartbeat normally succeeds or fails
+   * earlier. If it has done neither by this time, the process was stalled.
    */
   #liveUntilMs = -Infinity
   /** When the last heartbeat succeeded, on the monotonic clock. */
@@ -168,8 +173,8 @@ export class Membership {
   }
 
   /**
-   * A counter that increases whenever the member loses its membership. Records that were read in an earlier incarnation
-   * must not be committed.
+   * The number of times that the member has lost or given up its membership. The offset of a record may be committed
+   * only while this number is the same as when the record was read.
    */
   get incarnation(): number {
     return this.#incarnation
@@ -228,7 +233,7 @@ export class Membership {
     await leaving
   }
 
-  /** Rejoins the group after a suspension. */
+  /** Rejoins the group after `suspend`, or after a join has failed with `onUnreachable`. */
   resume(): void {
     this.#isSuspended = false
     this.#wake?.()
@@ -482,8 +487,8 @@ export class Membership {
   }
 
   /**
-   * Resets the member to the state before a join, and increments `incarnation`, which invalidates commits of the
-   * records read so far.
+   * Resets the member to the state before a join. It also increments `incarnation`, so the offsets of the records read
+   * so far can no longer be committed.
    */
   #resetMembership(classicMemberId = ''): void {
     if (this.#classic !== null) {
@@ -500,9 +505,11 @@ export class Membership {
   }
 
   /**
-   * Sends the leave request, if the coordinator may know the member. The member ID is read before the first `await`, so
-   * `suspend` can replace the ID without waiting for the request. A static member of a classic group sends no leave
-   * request when it closes.
+   * Sends the leave request, unless the coordinator cannot know the member yet. A static member of a classic group also
+   * sends none when it closes.
+   *
+   * This method reads the member ID before its first `await`. `suspend` can therefore replace the ID while the request
+   * is still pending.
    */
   async #leave(): Promise<void> {
     const { group, instanceId } = this.#config

@@ -2,9 +2,8 @@
  * Commits and fetches a group's offsets on behalf of one member.
  *
  * Invariants (the IDs refer to docs/development/faults.md):
- * - Commits are sent one at a time, in call order, and each is retried until it succeeds, fails permanently or times
- *   out. A retry of an older commit is therefore never sent after a newer commit, where it would overwrite the newer
- *   offset (CG-8).
+ * - Commits are sent one at a time, in call order. Each is retried until it succeeds, fails permanently or times out,
+ *   and only then does the next one start. So a retry of an older commit never overwrites a newer offset (CG-8).
  * - Every commit carries the member epoch, so a member that was removed from the group cannot commit (G3). Offsets that
  *   it read before the removal are not committed after it has rejoined either.
  * - A partition that is revoked while its commit is waiting is left out of the commit, because its next owner may have
@@ -32,8 +31,8 @@ export interface OwnedPartition extends TopicPartition {
 }
 
 /**
- * An offset to commit, tied to one assignment of its partition. It is not valid once the partition was revoked, even if
- * the partition is assigned again.
+ * An offset to commit. `owned` is the partition's state for the assignment in which the offset was read. Once that
+ * assignment has ended, the offset cannot be committed, even if the member is assigned the partition again.
  */
 export interface OwnedOffset extends OffsetToCommit {
   readonly owned: TopicPartitionState
@@ -88,10 +87,12 @@ export class GroupOffsets {
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
   /**
-   * The end of the period in which a shutdown waits for commits only briefly (`closeTimer.graceMs` instead of
-   * `closeTimeoutMs`), on the monotonic clock. The period begins when a shutdown step times out, and lasts for
-   * `requestTimeoutMs` or until a commit succeeds. For example, if the final commit of `run` has timed out, the `close`
-   * that follows does not wait in full for the same unresponsive coordinator.
+   * Until this time on the monotonic clock, a shutdown waits for commits only for the short `closeTimer.graceMs`,
+   * instead of `closeTimeoutMs`. When a shutdown's commit times out, this time is set to `requestTimeoutMs` from then.
+   * A successful commit clears it.
+   *
+   * For example, the final commit of `run` times out because the coordinator does not respond. The `close` that follows
+   * then does not wait another full `closeTimeoutMs` for the same coordinator.
    */
   #shortCloseUntilMs = -Infinity
 
@@ -173,7 +174,8 @@ export class GroupOffsets {
       queued.hasStarted = true
       return this.#commit(attempted, offsets, incarnation, limits)
     })
-    // The timeout also covers the time in the queue, because earlier commits may have longer timeouts.
+    // Apply this commit's timeout while the commit is still queued, too. An earlier commit with a longer timeout could
+    // otherwise delay it past its deadline.
     const { clock } = this.#coordinator.cluster.ports
     await settledBy(clock, limits.deadlineMs, abortable(committing, attempted, limits.signal))
     if (queued.hasStarted) return committing

@@ -23,8 +23,8 @@ export class PartitionBaseline {
   readonly #offsets: GroupOffsets
   readonly #from: StartPosition
   /**
-   * The baseline partition count of each topic, by `keyOf`. A topic is absent if it did not exist when the member
-   * subscribed.
+   * Each topic's baseline (its partition count when the group began to read), by `keyOf`. A topic without an entry did
+   * not exist when the member subscribed, and has a baseline of 0.
    */
   readonly #counts = new Map<string, number>()
   /** The subscription whose partitions have not been counted yet, or null. */

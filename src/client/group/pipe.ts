@@ -1,6 +1,6 @@
 /**
- * Writes a group consumer's records to a Node or Web stream. The consumer is not offered as a readable stream to pipe
- * from, because a readable stream never learns when the destination has finished writing a chunk.
+ * Writes a group consumer's records to a Node or Web stream. This function does the writes itself, because it must know
+ * when each write has completed. A readable stream piped to the destination would never learn that.
  *
  * Invariant: a record counts as processed only after its write has completed.
  */
@@ -19,7 +19,10 @@ export type PipeDestination = NodeWritable | { getWriter(): StreamWriter }
 export interface PipeOptions<K, V> {
   /** Turns a record into the chunk to write; may be async. Null or undefined writes nothing. Default: the record itself. */
   readonly map?: ((record: ConsumerRecord<K, V>) => unknown) | undefined
-  /** Ends the destination when piping stops, and destroys it on failure. Never applies to stdout or stderr. Default true. */
+  /**
+   * Whether to end the destination when piping stops, and to destroy it on failure. Default true. Stdout and stderr are
+   * never ended or destroyed.
+   */
   readonly end?: boolean | undefined
   /** How many partitions may have a write pending at the same time. Default 8. */
   readonly concurrency?: number | undefined

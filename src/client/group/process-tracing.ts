@@ -8,7 +8,10 @@ export interface ProcessTrace<K = unknown, V = unknown> {
   readonly clientId: string
   readonly group: string
   readonly record: ConsumerRecord<K, V>
-  /** A `start` subscriber may replace this with a wrapper, to run the handler in its trace context. */
+  /**
+   * The handler that is about to be called. A subscriber to the channel's `start` event may replace it with a wrapper,
+   * for example to run the handler inside a tracing span.
+   */
   handler: RecordHandler<K, V>
 }
 

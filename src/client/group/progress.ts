@@ -8,8 +8,9 @@
  *   that were processed (at least once). Only an explicit commit, a seek or an offset reset can move `processedOffset`
  *   past such a record.
  * - After a seek, work that was in flight before the seek does not change `processedOffset`.
- * - In-flight work counts against `handlerTimeoutMs` until it ends, even if its partition was lost or moved by a seek.
- *   Otherwise a member with a hung handler could be assigned the partition again, and keep it without making progress.
+ * - `handlerTimeoutMs` applies to work until the work ends, even after a seek in its partition or the loss of that
+ *   partition. Otherwise a member with a hung handler could be assigned the partition again, and keep it without making
+ *   progress.
  *
  * Hot path: each delivered record or batch costs two field assignments and one clock reading.
  */
@@ -28,7 +29,10 @@ export interface TopicPartitionState extends OwnedPartition {
    */
   processedOffset: number | null
   committed: number | null
-  /** The commit metadata to store when the application gives none; see partition-baseline.ts. */
+  /**
+   * The commit metadata to store when the application gives none. It records how many partitions the topic had when the
+   * group began to read; see partition-baseline.ts.
+   */
   readonly defaultMetadata: string
   /**
    * The highest offset that the application has committed explicitly. `processedOffset` does not fall below it, except
@@ -36,15 +40,17 @@ export interface TopicPartitionState extends OwnedPartition {
    */
   manualCommitOffset: number
   /**
-   * The offset from which the partition is being read: its start position, or the target of a seek or an offset reset.
-   * `noteOrigin` stores it here so as to apply each origin only once. Null until the first origin is known.
+   * The offset at which reading last started: the start position, or the target of a seek or an offset reset. Null
+   * until that offset is known. `noteOrigin` compares with this field, so that it adjusts `processedOffset` only once
+   * for each such start.
    */
   origin: Origin | null
   /** The ID of the work that the application is processing in this partition; 0 if there is none. */
   inFlightId: number
   /**
-   * The ID of the work that was in flight at the last offset reset (the automatic move after a position was out of
-   * range). Finishing that work does not advance `processedOffset`, because the work's offsets predate the reset.
+   * The ID of the work that was in flight at the last offset reset. A reset is the automatic seek after a position was
+   * out of range. Finishing this work does not advance `processedOffset`, because its offsets are from before the
+   * reset.
    */
   staleInFlightId: number
   /** When the in-flight work was delivered, on the monotonic clock. */
@@ -95,8 +101,8 @@ export interface RecordFailure {
    */
   readonly isFinal: boolean
   /**
-   * The state of the write that copies the record to the dead-letter topic, or its error. Null before the first write
-   * and between retries.
+   * The state of the record's write to the dead-letter topic: pending, written, or the error with which it failed. Null
+   * before the first write, and while a failed write waits for its retry.
    */
   copy: 'pending' | 'written' | ClientError | null
   copyFailureCount: number
@@ -109,8 +115,9 @@ export interface InFlightWork {
 }
 
 /**
- * Running work that no partition tracks as in flight: a rebalance listener, or a handler that is still running after
- * its partition was lost or moved by a seek. It still counts against `handlerTimeoutMs`.
+ * Running work that is not the `inFlightId` of any partition, but to which `handlerTimeoutMs` still applies. It is
+ * either a rebalance listener, or a handler that is still running after a seek in its partition or the loss of that
+ * partition.
  */
 interface DetachedWork {
   /** The partition of the handler's record; null for a rebalance listener. */
@@ -124,12 +131,12 @@ export class Progress {
   readonly #limitMs: number
   readonly #onTimeout: (workId: number, owned: TopicPartitionState | null) => void
   readonly #partitions = new Map<string, Map<number, TopicPartitionState>>()
-  /** The running listeners, and the handlers whose partition was lost or moved by a seek, by work ID. */
+  /** The running listeners, and the handlers that are still running after a seek or a lost partition, by work ID. */
   readonly #detached = new Map<number, DetachedWork>()
   /**
-   * The old state of each partition that was lost through a handler timeout, until the partition is assigned again. The
-   * new state then inherits the old one's count of failed attempts (`failure`), so that a record that always times out
-   * still reaches `deliveryLimit`.
+   * The last state of each partition that was lost through a handler timeout. When the partition is assigned again,
+   * `add` removes the entry and copies its failed attempts (`failure`) to the new state. A record that always times out
+   * therefore still reaches `deliveryLimit`.
    */
   readonly #overdue = new Map<string, TopicPartitionState>()
   #lastWorkId = 0
@@ -342,8 +349,8 @@ export class Progress {
       if (owned.inFlightId !== 0) inFlight.push([owned.inFlightId, { owned, sinceMs: owned.inFlightSinceMs }])
     let leastMs = Infinity
     for (const [workId, { owned, sinceMs }] of inFlight) {
-      // Use `leftMs` both to test for expiry and to set the timer. Two separate formulas could round differently: the
-      // timer would fire at once, again and again, for work that does not count as expired yet.
+      // Use `leftMs` both to test for expiry and to set the timer. Two separate formulas could round differently. The
+      // test could then find time left while the timer's delay is zero, and the timer would fire again and again.
       const leftMs = sinceMs + this.#limitMs - nowMs
       if (leftMs <= 0) {
         if (owned !== null) {
@@ -351,9 +358,9 @@ export class Progress {
           this.#overdue.set(`${owned.topic}-${owned.partition}`, owned)
         }
         this.#onTimeout(workId, owned)
-        // `onTimeout` has made the member leave its group and lose all partitions. Stop timing this work and all
-        // handlers, since the member has nothing more to lose. Keep timing the other listeners, such as the `onLost`
-        // call that has just begun.
+        // `onTimeout` has made the member leave its group and lose all partitions. Stop timing the work that has just
+        // expired. Stop timing all handlers too, because the member has no partitions left to give up. Keep timing the
+        // other listeners, such as the `onLost` call that has just begun.
         for (const [other, detached] of this.#detached)
           if (other === workId || detached.owned !== null) this.#detached.delete(other)
         return

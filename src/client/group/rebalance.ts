@@ -14,10 +14,11 @@
  * - A revocation is reported to the coordinator only when no record of the partition is in flight
  *   (docs/development/faults.md G1).
  * - Heartbeats never omit an owned partition, because the coordinator treats an omitted partition as revoked.
- * - No partition is assigned while the last heartbeat has failed. That heartbeat did not list the partition as owned,
- *   so the coordinator may have given the partition to another member (`Membership.hasLiveSession`).
- * - Listeners are called one at a time. A partition that is lost during its revocation goes to `onLost`. If `onRevoked`
- *   has not been called by then, it is skipped. If `onRevoked` is already running, both listeners get the partition.
+ * - After a failed heartbeat, the member starts to read no new partition until a heartbeat succeeds. The failed
+ *   heartbeat did not list the new partition as owned. If the coordinator received that heartbeat, it may have given
+ *   the partition to another member (`Membership.hasLiveSession`).
+ * - Listeners are called one at a time. If a partition is lost during its revocation, `onLost` is called for it.
+ *   `onRevoked` is then skipped, unless that call has already begun.
  * - After every wait, a step checks that the member has not been removed from the group (`Membership.incarnation`).
  */
 import { groupBy } from '../../base/group-by.ts'
@@ -124,8 +125,8 @@ export class Rebalance {
 
   /**
    * Pauses all partitions and aborts their handlers' signals, because the member's session has probably expired. The
-   * partitions and their positions are kept, because the member may still own them: a coordinator that was down
-   * restarts all session timeouts when it returns.
+   * member keeps the partitions and their positions, because it may still own them. For example, if the coordinator
+   * itself was down, it gives every member a new session timeout when it returns.
    */
   suspendDelivery(): void {
     const { progress, engine, signal } = this.#ports
@@ -237,8 +238,9 @@ export class Rebalance {
     const { incarnation } = membership
     const target = this.#target
     const committed = await this.#fetchCommitted(added, signal).catch(async (error: unknown) => {
-      // If the member was removed or the coordinator does not respond, wait for a heartbeat to clarify the membership,
-      // and then retry the step. Any other error closes the consumer.
+      // The error is temporary if it is retriable, or if the member was removed from the group. Then wait for a
+      // heartbeat, which shows whether the member is still in the group, and repeat the step. Any other error closes
+      // the consumer.
       const isTransient =
         error instanceof ClientError && (error.retriable || error.code === 'CLIENT_NOT_A_MEMBER')
       if (!isTransient) throw error

@@ -4,8 +4,10 @@
  * - `wait`: seek back to the record, and deliver it again after a backoff. Other partitions continue meanwhile.
  * - `copy`: write the record to the dead-letter topic.
  * - `pass`: advance past the record.
- * - `reject`: end the run, so that the promise of `run` rejects with the handler's error. Despite the similar name, a
- *   handler that throws a `RejectError` gets `copy` if there is a dead-letter topic.
+ * - `reject`: end the run, so that the promise of `run` rejects with the handler's error.
+ *
+ * A handler can throw a `RejectError` to skip its record's remaining attempts. Despite the error's name, the next step
+ * is then `copy` if there is a dead-letter topic.
  *
  * Invariant: a partition advances past a failed record only after its dead letter is acknowledged.
  */
@@ -31,9 +33,9 @@ export type NextStep =
  */
 const DELIVERY_LIMIT = 10
 /**
- * How long `copy` waits for a dead-letter write, in ms. A slower write continues in the background and is checked at
- * this interval, so that the write delays no other partition, rebalance or shutdown. This is also the minimum delay
- * before a failed write is retried.
+ * How long `copy` waits for a dead-letter write, in ms. A slower write continues in the background, so that it does not
+ * delay other partitions, a rebalance or a shutdown. The same value is the interval between checks of that write, and
+ * the minimum delay before a failed write is retried.
  */
 const COPY_WAIT_MS = 1_000
 /** The cap on the exponent of the backoff. After this many doublings, every delay has reached its maximum. */
@@ -58,8 +60,8 @@ export class RetryPolicy<K, V> {
   }
 
   /**
-   * Reports a handler's error without counting an attempt. It is used when the run had stopped, or the partition was
-   * lost or moved by a seek, before the handler failed.
+   * Reports a handler's error without counting it as a failed attempt. This applies if one of three things happened
+   * while the handler was running: the run stopped, the partition was lost, or the application called `seek` on it.
    */
   reportOnly(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): void {
     this.#report(errorOf(thrown), record, (failureOf(owned, record)?.count ?? 0) + 1)
@@ -117,8 +119,8 @@ export class RetryPolicy<K, V> {
   }
 
   /**
-   * The exponential backoff after this many failures, in ms. It has no jitter, to match the retry delays of a work
-   * queue.
+   * The exponential backoff after this many failures, in ms. It has no jitter, so that the delays are the same as those
+   * of a work queue (`client.queue()`).
    */
   #delayMs(failureCount: number): number {
     const { initialMs, maxMs } = this.#config.backoff

@@ -22,8 +22,11 @@ export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> ex
 }
 
 /**
- * Options of `GroupConsumer.run`. Aborting the signal makes `run` resolve. With any of `deliveryLimit`, `retryBackoffMs`,
- * `retryBackoffMaxMs`, `deadLetterTopic` or `onError`, a failed record is retried while the other partitions continue.
+ * Options of `GroupConsumer.run`. Aborting the signal makes `run` resolve.
+ *
+ * The "retry options" are `deliveryLimit`, `retryBackoffMs`, `retryBackoffMaxMs`, `deadLetterTopic` and `onError`. If
+ * any of them is set, a failed record is retried while the other partitions continue. Otherwise the first failure makes
+ * `run` reject.
  */
 export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
   /** How many partitions have their records handled at the same time. Default 8. */
@@ -47,14 +50,17 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
   readonly onError?: ((error: Error, record: FailedRecord<K, V>) => void) | undefined
   /**
    * How long `close()` or an aborted `run` waits for running handlers, in ms. The records of unfinished handlers are
-   * delivered again. By default, an aborted `run` waits without a limit, and `close()` waits 5,000 ms, or half of the
-   * client's `closeTimeoutMs` if that is less.
+   * delivered again.
+   *
+   * By default, an aborted `run` waits without a limit, and `close()` waits 5,000 ms. In a runtime that cannot inspect
+   * async stack traces, `close()` waits 1,000 ms instead. Both defaults of `close()` are capped at half of the client's
+   * `closeTimeoutMs`.
    */
   readonly drainTimeoutMs?: number | undefined
   /**
-   * How long a handler may still run after `handlerTimeoutMs`, in ms. The member then rejoins its group without waiting
-   * any longer. The handler may therefore still be running while its record is retried and later records are handled.
-   * Default 5,000 with retries, and `Infinity` without.
+   * How long the member waits for a handler that has exceeded `handlerTimeoutMs`, in ms. The member leaves its group at
+   * that timeout. After this extra time, it rejoins even if the handler is still running. The handler may then overlap
+   * with the retry of its record and with later records. Default 5,000 with retry options, and `Infinity` without.
    */
   readonly handlerGraceMs?: number | undefined
 }

@@ -14,14 +14,15 @@ import { runtime } from '../runtime.ts'
  */
 const DRAIN_TIMEOUT_MS = 5_000
 /**
- * The default wait for handlers, in ms, in a runtime that cannot inspect async callers. There, a handler that awaits
- * `close()` goes undetected: the handler and the shutdown wait for each other until this timeout, so it is short.
+ * Replaces `DRAIN_TIMEOUT_MS` in a runtime that cannot inspect async stack traces. Such a runtime cannot detect that a
+ * handler is awaiting `close()`. The handler and the shutdown then wait for each other until this timeout, so it is
+ * short.
  */
 const UNKNOWN_CALLER_TIMEOUT_MS = 1_000
 
 /**
- * Runs a handler inside a uniquely named function, so that `close()` can detect from the stack trace that this handler
- * called it.
+ * A wrapper function with a unique name, in which a handler runs. If that name appears in the async stack trace of a
+ * `close()` call, the handler is awaiting that call.
  */
 type Runner = <T>(work: () => T | Promise<T>) => Promise<T>
 
@@ -41,8 +42,8 @@ export class RunningHandlers {
   readonly #excluded = new Set<Runner>()
   #timeoutMs: number | null = null
   /**
-   * The shutdown's wait for the handlers of the current `run` or `transform`. All callers of `drain` share it, so that
-   * their timeouts do not add up.
+   * The promise that `drain` returns during the current `run` or `transform`; null before the first call. All callers
+   * share it, so that their timeouts do not add up.
    */
   #draining: Promise<void> | null = null
   #onDrained: (() => void) | null = null
@@ -87,9 +88,11 @@ export class RunningHandlers {
   }
 
   /**
-   * If a handler has called `close()`, excludes that handler from the shutdown's wait. The handler is recognized by its
-   * runner's name in the async stack trace. That trace follows only chains of `await`, so await this method directly.
-   * `runtime.heldLocks` is used only to inspect the trace (`isAwaited`); no locks are involved.
+   * Stops the shutdown from waiting for a handler that is itself awaiting `close()`, which would deadlock. The method
+   * finds that handler by looking for each busy runner's name in the async stack trace (`heldLocks.isAwaited`, which
+   * takes no lock).
+   *
+   * The caller must `await` this method. Otherwise the stack trace does not reach the handler.
    */
   async excludeCaller(): Promise<void> {
     for (const runner of [...this.#busy])

@@ -41,7 +41,7 @@ export type TransformOutput<K, V> = SendableRecord<K, V> | readonly SendableReco
 
 /**
  * Computes the output of one record. It is called again for the same record if the transaction aborts. The signal is
- * aborted when `transform` is stopping, or the partition is lost or may be lost.
+ * aborted when `transform` is stopping, the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`.
  */
 export type TransformHandler<K, V, OutK, OutV> = (
   record: ConsumerRecord<K, V>,
@@ -84,8 +84,8 @@ interface TransformPorts<K, V> {
 interface InputRange {
   readonly inFlight: InFlightWork
   /**
-   * A signal that fires if the member has lost, or may have lost, the partition since this range began. The transaction
-   * must then not commit.
+   * Aborted if, since this range began, the member has lost the partition or has had no successful heartbeat for
+   * `sessionTimeoutMs`. The transaction must then not commit.
    */
   readonly lost: AbortSignal
   readonly firstOffset: number
@@ -94,8 +94,9 @@ interface InputRange {
 
 const ATTEMPTED = 'Cannot transform records'
 /**
- * After a slow round (see the file header), later rounds hold back their output for this many ms. Another slow round
- * restarts the period.
+ * How long the loop holds back output after a slow round, in ms. A round is slow if it takes at least half of
+ * `transactionTimeoutMs`. Held-back output stays in memory until the end of its round. Each slow round restarts this
+ * period.
  */
 const HOLD_BACK_MS = 600_000
 /** A round ends early when its held-back output reaches this estimated size, in bytes. */
@@ -116,14 +117,14 @@ export class TransformLoop<K, V, OutK, OutV> {
   readonly #stopping = new AbortController()
   readonly #signals = new HandlerSignals(this.#stopping.signal)
   /**
-   * The record whose handler made the previous `transform` or `run` fail. The handler may fail on that record again,
-   * which would abort the whole transaction. So when a round reaches the record, the round commits the earlier records,
-   * and the next round handles the record.
+   * The record whose handler made the previous `transform` or `run` fail. If the handler fails on that record again,
+   * the whole transaction aborts, including the output of earlier records. To keep that output, a round that already
+   * has records ends just before this record. The next round then handles it.
    */
   #previousFailure: ConsumerRecord<K, V> | null
   #failed: ConsumerRecord<K, V> | null = null
   readonly #inputs = new Map<TopicPartitionState, InputRange>()
-  /** Until when output is held back to the end of each round, on the monotonic clock. */
+  /** Rounds that start before this time, on the monotonic clock, send their output only at their end. */
   #holdBackUntilMs = -Infinity
   #isInHandler = false
   #cancelCloseTimer: Cancel | null = null
@@ -183,8 +184,8 @@ export class TransformLoop<K, V, OutK, OutV> {
   }
 
   /**
-   * Starts the `closeTimeoutMs` timer, which aborts the producer. The timer limits only the wait for brokers, so it
-   * starts once the loop is stopping and no handler is running.
+   * Starts a timer that aborts the producer after `closeTimeoutMs`. Does nothing unless the loop is stopping and no
+   * handler is running, because the timeout limits only the wait for brokers.
    */
   #limitShutdown(): void {
     if (this.#isInHandler || !this.#stopping.signal.aborted) return
@@ -203,8 +204,9 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   async #round(): Promise<void> {
     const { progress } = this.#ports
-    // Initialize transactions before reading. That aborts a transaction that a crashed process with the same
-    // `transactionalId` left open. Its pending offsets would otherwise block the fetch of the committed offsets.
+    // Call `initTransactions` before reading. A crashed process with the same `transactionalId` may have left a
+    // transaction open, and this call aborts it. While that transaction is open, its pending offsets block the fetch of
+    // the group's committed offsets.
     await abortable(this.#producer.initTransactions(), ATTEMPTED, this.#stopping.signal)
     this.#ports.reconnect()
     const transaction = await this.#producer.beginTransaction()
@@ -287,8 +289,8 @@ export class TransformLoop<K, V, OutK, OutV> {
         }
         range.nextOffset = record.offset + 1
         if (heldBytes >= HELD_BYTES_MAX) break
-        // Wait while the producer's buffer is full. A failed send only ends the round here; the commit reports the
-        // error.
+        // If the producer's buffer is full, wait for the last send. If that send fails, end the round without throwing:
+        // the transaction's commit will throw the error.
         if (held === null && this.#producer.isBackedUp) await lastSend.catch(() => interval.abort())
       }
     } catch (error) {
@@ -330,14 +332,16 @@ export class TransformLoop<K, V, OutK, OutV> {
 
   #offsets(): OwnedOffset[] {
     const { engine, progress, closeSignal } = this.#ports
-    // Abort the transaction if the member lost one of its input partitions. The broker would not reject the commit if
-    // the member has rejoined meanwhile, because the member's epoch is then valid again.
+    // Abort the transaction if the consumer is closing, or if the member has lost, or may have lost, an input
+    // partition. The broker cannot be relied on to reject the commit: a member that has rejoined meanwhile has a valid
+    // epoch again.
     const hasLostInput = [...this.#inputs].some(
       ([{ isUnassigned }, { lost }]) => isUnassigned || lost.aborted,
     )
     if (hasLostInput || closeSignal.aborted) throw new TransactionError('abortable', notAMember(ATTEMPTED))
-    // Commit each partition's position instead of the offset after its last handled record. The position is also past
-    // transaction markers and skipped records, and in a partition without records it is the start offset.
+    // Commit each partition's position instead of the offset after its last handled record. Unlike that offset, the
+    // position also advances over transaction markers and skipped records. It also exists for a partition that has
+    // delivered no record, where it is the offset at which reading started.
     for (const owned of progress.all()) {
       const position =
         owned.isRevoking || owned.isAwaitingOnAssigned || owned.lost.signal.aborted

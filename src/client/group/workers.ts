@@ -14,7 +14,7 @@
  *   partition was lost and assigned again: the earlier handler must first end or be abandoned.
  * - The result of an abandoned handler is ignored, and its record is delivered again.
  * - No handler starts for a paused partition, or after the run has begun to stop.
- * - While all workers are busy, a turn ends after `TURN_MS`, so that other partitions get a worker.
+ * - While `concurrency` workers are running, a turn ends after `TURN_MS`, so that other partitions get a worker.
  * - A partition in a retry backoff has no worker and no record in flight, so it delays neither other partitions nor a
  *   rebalance.
  * - Fetched but unprocessed records are delivered by a later turn or loop, unless the application seeks elsewhere.
@@ -36,9 +36,9 @@ import type { GroupRunConfig } from './run-options.ts'
 import type { RunningHandlers } from './running-handlers.ts'
 
 /**
- * Processes one record for `run`. The handler's result is awaited and then ignored. The signal is aborted when `run` is
- * stopping or the partition is lost or may be lost (after `sessionTimeoutMs` without a heartbeat), but not by an
- * orderly rebalance.
+ * Processes one record for `run`. The handler's result is awaited and then ignored. The signal is aborted in three
+ * cases: `run` is stopping, the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly
+ * rebalance does not abort it.
  */
 export type RecordHandler<K, V> = (
   record: ConsumerRecord<K, V>,
@@ -71,7 +71,7 @@ export interface WorkerPorts<K, V> {
 /** A turn: the period in which one worker processes the records of one partition. */
 interface Turn<K, V> extends Deadline, HandlerTurn {
   readonly current: DecodedRecords<K, V>
-  /** The entry in `Progress` for the record of the latest handler call; null before the first. */
+  /** What `Progress.begin` returned for the record last passed to the handler; null before the first record. */
   inFlight: InFlightWork | null
   isAbandoned: boolean
 }
@@ -250,8 +250,9 @@ export class Workers<K, V> {
     const { current, owned, inFlight } = turn
     const record = current.batch.records[current.index - 1]!
     turn.isAbandoned = true
-    // Make `Progress` detect the handler timeout now, in case its timer has not fired yet, so that the member loses the
-    // partition. Otherwise the next worker would continue after this record, which was never processed.
+    // The member must lose the partition before the worker is freed. Otherwise the next worker would continue after
+    // this record, which was never processed. The handler timeout causes that loss, but the timer in `Progress` may not
+    // have fired yet, so check the timeout now.
     this.#ports.progress.checkNow()
     this.#ports.onAbandoned(record)
     this.#afterAbort(owned, record)
@@ -303,8 +304,9 @@ export class Workers<K, V> {
   }
 
   /**
-   * Carries out the step that follows a failure. Returns true if the partition may advance past the record. Otherwise
-   * the record is released, and read again later.
+   * Carries out the `NextStep` after a handler has failed or was aborted. Returns true if the record's dead letter is
+   * stored, so that the partition may advance past the record. Otherwise the record stays unprocessed, and is read
+   * again later.
    */
   async #applyStep(
     first: NextStep,
