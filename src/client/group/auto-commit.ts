@@ -49,8 +49,8 @@ export class AutoCommit {
   }
 
   /**
-   * Commits the processed offsets of these partitions. In manual mode, it only waits for pending commits. Never
-   * rejects.
+   * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method commits nothing and only
+   * waits for pending commits. Never rejects.
    */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
