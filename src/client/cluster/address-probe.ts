@@ -1,14 +1,16 @@
 /**
- * Looks for a healthy broker while the client's metadata comes from a cut-off broker (a broker that has lost its
- * session with the controller). It probes the unlisted addresses: those of the bootstrap list and of former brokers
- * that the current metadata does not list.
+ * Looks for a healthy broker while the client's metadata comes from a cut-off broker. A cut-off broker has lost its
+ * session with the controller, and a healthy broker has not.
  *
- * A normal metadata update would not find a healthy broker at such an address. Suppose that broker 2 was stopped when
- * broker 1 was cut off, and has restarted since. Broker 1 does not list broker 2. An update tries unlisted addresses
- * only if no listed broker responds, but broker 1 still responds.
+ * A probe is one Metadata request to an address that the current metadata does not list. The address comes from the
+ * bootstrap list or from earlier metadata.
  *
- * Each probe has its own connection. A probe therefore delays no other request, and a load balancer can route it to
- * another broker.
+ * A normal metadata update would miss a broker at such an address, because it tries unlisted addresses only if no
+ * listed broker responds. For example, broker 2 is down when broker 1 is cut off, and restarts later. Broker 1 keeps
+ * responding but never lists broker 2, so only a probe finds broker 2.
+ *
+ * Each probe has its own connection. A probe therefore delays no other request, and a load balancer can route the probe
+ * to another broker.
  */
 import type { Clock } from '../../env/index.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
@@ -44,8 +46,8 @@ export class AddressProbe {
   }
 
   /**
-   * Probes the addresses whose pause has ended. Resolves with the first response of a healthy broker, or with null if
-   * there is none. Never rejects.
+   * Probes the addresses, except those that were probed too recently (`#notBeforeMs`). Resolves with the first response
+   * from a broker that has a session with the controller, or with null if there is no such response. Never rejects.
    */
   find(addresses: readonly Address[]): Promise<ProbeResult | null> {
     const nowMs = this.#clock.monotonicMs()

@@ -30,8 +30,8 @@ export async function askAnyBroker<A extends ApiName>(
     return await firstOf(cluster, links, async (link) => {
       const ready = await link.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A broker that has lost its session with the
-      // controller still responds to this request without an error, and reports the loss only in a Metadata response.
+      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, to find out whether a broker has lost its session
+      // with the controller. The response above cannot show that, because only Metadata responses report the loss.
       cluster.metadata.keepFresh(cluster.ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     })

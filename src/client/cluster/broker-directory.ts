@@ -1,19 +1,19 @@
 /**
  * The addresses at which the client may find its cluster, in the order in which a metadata update tries them:
  *
- * 1. The brokers that the current metadata lists. Responsive brokers come before unresponsive ones, trusted brokers
- *    before suspects, and connected brokers before the rest.
+ * 1. Listed brokers: those in the current metadata. `rankListed` sorts them.
  * 2. The bootstrap addresses.
- * 3. Former brokers, which earlier metadata listed. A stopped broker is not listed, but may be the only broker left
- *    after it restarts.
+ * 3. Former brokers: those that only earlier metadata listed. A broker drops out of the metadata when it stops. After a
+ *    restart, it may be the only broker that is running.
  *
- * A suspect is a broker whose metadata may be stale; all other brokers are trusted. A broker becomes a suspect when:
- * - code that requests a metadata update passes the broker as `suspect`, for example after NOT_LEADER_OR_FOLLOWER;
- * - it reports that it is cut off, which means that it has lost its session with the controller;
- * - it has supplied all metadata for `metadataMaxAgeMs`.
+ * A suspect is a broker whose metadata may be stale. A broker that is not a suspect is trusted, and is tried before the
+ * suspects. A broker becomes a suspect in three cases:
+ * - A caller requests a metadata update and passes the broker as `suspect`, for example after NOT_LEADER_OR_FOLLOWER.
+ * - The broker reports that it is cut off, which means that it has lost its session with the controller.
+ * - The broker has been the client's only source of metadata for `metadataMaxAgeMs`.
  *
- * Among the suspects, the one that was suspected longest ago is tried first, so they rotate. Metadata from any broker
- * that is not cut off makes all suspects trusted again.
+ * The suspects take turns: the one that was suspected longest ago is tried first. An update from a broker that is not
+ * cut off makes the suspects trusted again, except those that were suspected after that update began.
  */
 import type { Env } from '../../env/index.ts'
 import type { Address } from './address.ts'
@@ -27,8 +27,8 @@ import type { LinkPool } from './link-pool.ts'
  */
 const FORMER_BROKERS_MAX = 8
 /**
- * How long the address of a former broker is remembered, in ms. Later the address more likely belongs to another
- * server, which should not receive the client's credentials.
+ * How long the address of a former broker is remembered, in ms. The limit protects the client's credentials: the older
+ * an address is, the more likely an unrelated server has taken it over.
  */
 const FORMER_BROKER_MS = 3_600_000
 
@@ -46,7 +46,7 @@ export interface NodeInfo {
    * @internal
    */
   readonly connectionKey: string
-  /** @deprecated The released name of `connectionKey`. */
+  /** @deprecated Has the same value as `connectionKey`. It remains for code written against earlier releases. */
   readonly way: string
 }
 
@@ -74,8 +74,10 @@ export class BrokerDirectory {
   readonly #former = new Map<number, { readonly address: Address; readonly untilMs: number }>()
   /**
    * The URLs that several brokers share, as they do behind a gateway. The `connectionKey` of a broker at such a URL
-   * includes the broker ID. A URL stays in the set while at least one listed broker has that URL. Otherwise the key of
-   * the last such broker would lose its ID while its connections are in use.
+   * includes the broker ID.
+   *
+   * A URL stays in this set until no listed broker has it, so that keys do not change while connections are in use. For
+   * example, brokers 1 and 2 share a URL, and broker 2 stops. Broker 1 keeps the key `<url> 1`.
    */
   #sharedUrls: ReadonlySet<string> = new Set()
   /**
@@ -162,8 +164,8 @@ export class BrokerDirectory {
   }
 
   /**
-   * Adds brokers or updates their addresses. A listed broker that is not in `endpoints` stays only if `isKept` returns
-   * true.
+   * Adds the brokers in `endpoints` to the listed brokers, or updates their addresses. Every other listed broker is
+   * removed, unless `isKept` returns true for it.
    */
   mergeBrokers(
     endpoints: readonly Endpoint[],
@@ -220,8 +222,12 @@ export class BrokerDirectory {
   }
 
   /**
-   * The listed brokers in the order in which to try them: responsive, then trusted, then connected brokers first. Ties
-   * are broken by the end of the link's reconnect backoff, and then at random.
+   * The listed brokers, in the order in which to try them. Each rule breaks the ties of the rule before it:
+   * 1. Responsive brokers come before unresponsive ones.
+   * 2. Trusted brokers come before suspects, and earlier suspects before later ones.
+   * 3. Connected brokers come before the rest.
+   * 4. The broker whose reconnect backoff ends sooner comes first.
+   * 5. The remaining order is random.
    */
   rankListed(): (Candidate & { readonly link: BrokerLink })[] {
     const silent = this.#pool.silentKeys()
@@ -250,8 +256,9 @@ export class BrokerDirectory {
   }
 
   /**
-   * The bootstrap and former addresses that may lead to a broker that is not listed. A WebSocket bootstrap address is
-   * included even if it is listed, because it can be a load balancer that routes a new connection to another broker.
+   * The addresses to probe for brokers that the metadata does not list: bootstrap addresses and those of former
+   * brokers. An address is left out if a listed broker has it. The exception is a WebSocket bootstrap address, because
+   * it may be a load balancer that routes each new connection to a different broker.
    */
   unlistedAddresses(): Address[] {
     const listed = new Set(Array.from(this.#nodes.values(), ({ address }) => address.url))

@@ -37,8 +37,9 @@ import { checkSaslNotRequired, SaslLogin } from './sasl-login.ts'
 export const SOFTWARE = { clientSoftwareName: 'millrace', clientSoftwareVersion: PACKAGE_VERSION }
 
 /**
- * How many versions of ApiVersions a handshake tries: the client's, the one that the broker offers, and version 0,
- * which every broker supports.
+ * The most ApiVersions requests in one handshake. The first request uses the client's version. After
+ * UNSUPPORTED_VERSION, the second uses the version that the broker offers. The third uses version 0, which every broker
+ * supports.
  */
 const HANDSHAKE_ATTEMPTS_MAX = 3
 
@@ -48,9 +49,9 @@ const HANDSHAKE_ATTEMPTS_MAX = 3
  */
 const FALLBACK_VERSIONS = [3, 0] as const
 /**
- * Applies to a server that accepted the latest version of ApiVersions before, but now resets connections. Such a server
- * is probably just restarting, so most connection attempts try only the latest version. Every 8th consecutive attempt
- * also tries `FALLBACK_VERSIONS`.
+ * How often to try `FALLBACK_VERSIONS` at a server that has accepted the latest version of ApiVersions before: on every
+ * 8th consecutive connection attempt. The other attempts try only the latest version. If such a server resets
+ * connections, it is probably just restarting, and an older version would not help.
  */
 const FALLBACK_EVERY = 8
 
@@ -78,8 +79,8 @@ export interface RequestOptions {
   /** The highest API version to use, for a request with fields that later versions lack. */
   readonly versionMax?: number
   /**
-   * Called with a response that has an authorization error. True means that `request` returns this response as it is.
-   * Otherwise the link may renew the OAuth token and repeat the request once.
+   * Decides whether an authorization error in a response is final. If the function returns true, `request` returns the
+   * response to its caller. Otherwise the link may renew the OAuth token and repeat the request once.
    *
    * @internal
    */
@@ -109,7 +110,11 @@ export class BrokerLink {
   #ready: ReadyLink | null = null
   #connecting: Promise<ReadyLink> | null = null
   #isRetired = false
-  /** Whether the last connection closed after responding only to ApiVersions, as a listener that requires SASL does. */
+  /**
+   * Whether the listener may require SASL. True if the last connection closed with no response after the handshake. A
+   * SASL listener behaves that way towards a client without credentials: it responds to ApiVersions, and disconnects at
+   * any other request.
+   */
   #mayRequireSasl = false
   #failureCount = 0
   /** Whether the broker accepted the latest version of ApiVersions on the last connection. */
@@ -191,9 +196,10 @@ export class BrokerLink {
   }
 
   /**
-   * Like `connect`, but fails at once if the broker belongs to another cluster. `connect` would instead wait for a
-   * metadata update, which may switch the client to that cluster. The code that performs metadata updates must use
-   * `connectOnce`, because with `connect` the update would wait for itself.
+   * Like `connect`, but fails at once if the broker belongs to another cluster. In that case, `connect` waits for a
+   * metadata update, which may switch the client to the other cluster.
+   *
+   * Code that runs inside a metadata update must call `connectOnce`. With `connect`, the update would wait for itself.
    *
    * @internal
    */
@@ -357,10 +363,10 @@ export class BrokerLink {
     let login: SaslLogin | undefined
     let negotiatedAtMs: number | undefined
     const afterIdle = (timeoutMs: number): void => {
-      // Skip the idle ping (an ApiVersions request, see idle-check.ts) if the client has no SASL credentials and has
-      // had no response since the handshake. A listener that requires SASL responds to ApiVersions, but disconnects at
-      // any other request. The link recognizes such a listener by a connection that closes with no response after the
-      // handshake (`#mayRequireSasl`). A response to the ping would hide that sign.
+      // Send no ping (see idle-check.ts) if the client has no SASL credentials and has had no response since the
+      // handshake. The ping would hide that the listener requires SASL. The link detects such a listener by a
+      // connection that closes with no response after the handshake (`#mayRequireSasl`). But a ping is an ApiVersions
+      // request, and a SASL listener responds to those even without a login.
       if (sasl === null && channel.lastResponseMs === negotiatedAtMs) return
       // Send no ping while the connection is throttled, because the broker reads nothing from it.
       if (this.#ready?.channel === channel && this.#ready.throttleMs() === 0)
@@ -399,9 +405,10 @@ export class BrokerLink {
         const version = ready.version('SaslAuthenticate')
         login = new SaslLogin(this.#ports, channel, { sasl, label, version, timeoutMs: connectTimeoutMs })
         await abortable(login.start(), this.#attempted(), signal)
-        // Let requests retry with a new OAuth token after an authorization error, but only at a Millrace broker. Other
-        // brokers do not take permissions from the token, so a new token would not help. A broker that serves the
-        // DrainBroker API is a Millrace broker.
+        // Let requests retry with a new OAuth token after an authorization error. Two things are needed for that to
+        // help. The application must supply a token function, so that the client can get a new token. And the broker
+        // must be a Millrace broker, because other brokers do not take permissions from the token. Only Millrace serves
+        // DrainBroker.
         if (
           sasl.mechanism === 'OAUTHBEARER' &&
           typeof sasl.token === 'function' &&
@@ -441,8 +448,8 @@ export class BrokerLink {
   }
 
   /**
-   * Records that the broker has responded. While the client closes, `CloseTimer` watches the number of responses to see
-   * whether the brokers are still reachable.
+   * Counts a response from the broker, and reports it to the owner. During the client's shutdown, `CloseTimer` takes a
+   * rising count as a sign that the brokers are still reachable.
    */
   responded(): void {
     this.owner?.onResponse()
@@ -532,7 +539,8 @@ export class BrokerLink {
 export class ReadyLink {
   readonly channel: ClientChannel
   /**
-   * Re-authenticates with a new token (`SaslLogin.renewNow`). Null if a new token cannot grant new permissions.
+   * Re-authenticates the connection with a new OAuth token. It is set only if a new token can grant new permissions:
+   * the application supplies a token function, and the broker is a Millrace broker.
    *
    * @internal
    */
@@ -660,10 +668,10 @@ async function handshake(
       ranges.set(apiKey, { first: minVersion, last: maxVersion })
     }
     const own = ranges.get(key)
-    // `firstVersion` is below the latest version only if the server reset a connection that began with the latest
-    // version. The server may do so again, even if its response lists that version as supported. So limit later
-    // ApiVersions requests, such as pings, to version 3. Version 3 is enough, because its response includes the
-    // broker's features.
+    // After a fallback, limit later ApiVersions requests, such as pings, to version 3. A fallback means that the server
+    // reset a connection that began with the latest version, so `firstVersion` is an older one. The server may reset
+    // the connection again at the latest version, even if it lists that version as supported. Version 3 is enough,
+    // because its response includes the broker's features.
     if (own !== undefined && firstVersion < versions.last)
       ranges.set(key, { ...own, last: Math.min(own.last, FALLBACK_VERSIONS[0]) })
     if (response.errorCode === 0) return ranges
@@ -676,7 +684,7 @@ async function handshake(
   }
 }
 
-/** The cause in a message of the form "Cannot …: cause". The caller adds its own prefix. */
+/** Returns the error's message without its prefix: "Cannot connect: timed out" becomes "timed out". */
 function reasonOf(error: Error): string {
   const colon = error.message.indexOf(': ')
   return colon < 0 ? error.message : error.message.slice(colon + 2)

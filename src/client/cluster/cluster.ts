@@ -54,15 +54,15 @@ export class Cluster {
   /** The log for warnings about failures that are being retried. @internal */
   readonly outageLog: OutageLog
   /**
-   * Strong references to the producers, consumers and queues that have work. The client references idle ones only
-   * weakly, so that they can be garbage-collected.
+   * The producers, consumers and queues that have work. This set keeps them from being garbage-collected. The client's
+   * other references to them are weak, so an idle one can be collected.
    *
    * @internal
    */
   readonly activeParts = new Set<object>()
   /**
-   * How often the callbacks of `watch` have been notified. An idle producer stops watching. When it resumes, it
-   * compares this count with the earlier one to see whether it has missed a notification.
+   * The number of notifications sent to the callbacks of `watch`. An idle producer unsubscribes and remembers this
+   * count. If the count differs when the producer resumes, the producer has missed a notification.
    *
    * @internal
    */
@@ -97,8 +97,8 @@ export class Cluster {
     this.metadata = new MetadataUpdater(ports, config, {
       update: async (reason) => {
         const isCutOff = await this.#source.update()
-        // Evict the topics that nothing has looked up recently, except in the periodic update of an idle client. An
-        // idle producer or consumer is suspended and looks up no topics, but will need them again when it resumes.
+        // Evict the topics that have not been looked up recently. Skip the eviction in the periodic update of an idle
+        // client: an idle producer or consumer looks up no topics, but needs its topics again when it resumes.
         if (reason !== 'idle client') this.#topics.forgetUnused(ports.clock.monotonicMs())
         this.#notify()
         return isCutOff
@@ -136,7 +136,7 @@ export class Cluster {
     return this.#source.link
   }
 
-  /** @deprecated The released name of `metadataLink`. */
+  /** @deprecated Has the same value as `metadataLink`. It remains for code written against earlier releases. */
   get informant(): BrokerLink | null {
     return this.metadataLink
   }
@@ -151,9 +151,12 @@ export class Cluster {
   }
 
   /**
-   * Calls `watcher` after every successful metadata update, even one that changed nothing, and after `learnLeader` or
-   * `topicsDeleted` has changed the cache. Returns the function that unsubscribes. The watcher must call `findTopic`
-   * for the topics that it still uses, or they are evicted from the cache.
+   * Subscribes `watcher` to the metadata, and returns the function that unsubscribes. The watcher is called:
+   * - after every successful metadata update, even one that changed nothing;
+   * - after `learnLeader` or `topicsDeleted` has changed the cache.
+   *
+   * On each call, the watcher must call `findTopic` for every topic that it still uses. Otherwise the cache evicts the
+   * topic.
    */
   watch(watcher: () => void): () => void {
     this.#watchers.add(watcher)
@@ -161,8 +164,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the cached metadata of a topic, which may have been deleted since. It marks the topic as used, and starts a
-   * background update if the metadata is old.
+   * Returns a topic's cached metadata, even if the topic has been deleted since. The call also marks the topic as used,
+   * and starts a background update if the metadata is old.
    */
   findTopic(name: string): TopicInfo | null {
     const nowMs = this.ports.clock.monotonicMs()
@@ -266,7 +269,8 @@ export class Cluster {
     const startMs = clock.monotonicMs()
     const cached = presentInfo(this.#topics.use(name, startMs))
     if (cached !== null) return cached
-    // Retry connection failures only if the client has reached the cluster before. Otherwise report them at once.
+    // Retry a retriable error only if the client has reached the cluster before. An error with a `topic` is never
+    // retried here: the attempt below throws such an error only after it has given up on the topic.
     const mayRetry = (error: ClientError): boolean =>
       error.retriable && error.topic === undefined && this.nodes.size > 0
     const onError = (error: ClientError, attempt: number): void => {
@@ -274,9 +278,9 @@ export class Cluster {
       this.outageLog.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
     }
     return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async () => {
-      // Add the topic to the cache and set its `mayCreate` on every attempt, because metadata updates request only
-      // cached topics. Since the last attempt, the entry may have been evicted. A concurrent `topic()` call for the
-      // same name may also have failed and cleared `mayCreate`.
+      // Add the topic to the cache, because metadata updates request only cached topics. Every attempt must do so,
+      // because the entry may have been evicted since the last attempt. Every attempt also sets `mayCreate` again,
+      // because a concurrent `topic()` call for the same name clears the flag when it fails.
       const topic = this.#topics.use(name, clock.monotonicMs())
       const known = presentInfo(topic)
       if (known !== null) return known
@@ -284,8 +288,8 @@ export class Cluster {
       // Clear an earlier authorization error, because a new token may grant access.
       if (topic.errorCode === TOPIC_DENIED) topic.errorCode = 0
       throwIfAborted(signal, attempted)
-      // A topic that still has `info` here counts as deleted. The broker that supplied the last metadata may just be
-      // lagging, so make the update try other brokers first.
+      // If `topic.info` is set here, the topic existed earlier and is now marked as deleted. That mark may come from a
+      // lagging broker. So make the update try other brokers before the one that supplied the last metadata.
       const suspect = topic.info === null ? null : this.metadataLink
       await abortable(this.metadata.update('topic lookup', suspect), attempted, signal)
       const found = presentInfo(topic)

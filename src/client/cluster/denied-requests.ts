@@ -1,4 +1,4 @@
-/** Recognizes responses with authorization errors whose requests can safely be retried with a new OAuth token. */
+/** Decides whether a request that got an authorization error can safely be retried with a new OAuth token. */
 import type { ApiName } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
 

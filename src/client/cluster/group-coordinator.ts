@@ -76,9 +76,9 @@ export class GroupCoordinator {
       }
       const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)
-      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`. A coordinator that has lost its session with the
-      // controller still accepts heartbeats after another broker has taken over the group, so only a metadata update
-      // reveals the change.
+      // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, because a successful response does not prove that
+      // this broker is still the coordinator. A broker that has lost its session with the controller keeps accepting
+      // heartbeats, even after another broker has taken over the group.
       metadata.keepFresh(ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)
       return response
     } catch (error) {

@@ -1,10 +1,13 @@
 /**
- * Detects a connection that a NAT or a firewall dropped without notice while it was idle, long before the request
- * timeout would.
+ * Detects that a NAT or a firewall has silently dropped an idle connection. Without this check, the client would notice
+ * only at the request timeout.
  *
- * A missing response alone proves nothing, because a broker may take long over a request. So a ping is pipelined ahead
- * of the first request after an idle period. The ping adds no round trip, and a live broker responds to it at once. If
- * the ping gets no response while a new connection to the same address does, the old connection is dead and is closed.
+ * A late response proves nothing, because some requests take long. So the check has three steps:
+ * 1. After an idle period, send a ping (an ApiVersions request) just ahead of the first request. The request does not
+ *    wait for the ping, so no round trip is added. A live broker responds to the ping at once.
+ * 2. If the ping gets no response, open a new connection to the same address.
+ * 3. If the broker responds on the new connection but still not to the ping, close the old connection.
+ *
  * If the broker hangs or is slow on both connections, the old connection stays open.
  */
 import type { Clock } from '../../env/index.ts'
@@ -18,9 +21,9 @@ import { pause } from '../backoff.ts'
 export const IDLE_MS = 100
 
 /**
- * The minimum wait for the ping's response on the old connection, in ms, counted from when the broker has responded on
- * a new connection. The old connection is closed after the wait. The wait is needed because a broker that resumes after
- * a stall may serve the new connection first.
+ * The minimum grace period before the old connection is closed, in ms. The period starts when the broker responds on
+ * the new connection. It gives the ping's response time to arrive, because a broker that resumes after a stall may
+ * serve the new connection first.
  */
 const GRACE_MS_MIN = 1_000
 

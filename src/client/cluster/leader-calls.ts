@@ -20,8 +20,8 @@ export interface LeaderCall<Item, Result> {
    */
   readonly send: (link: BrokerLink, items: readonly Item[]) => Promise<readonly (Result | ClientError)[]>
   /**
-   * Whether to retry a partition that the metadata lacks. The metadata may be stale, for example just after the
-   * partition was created.
+   * Whether to retry an item whose partition is missing from the metadata. If false, the item fails with
+   * UNKNOWN_TOPIC_OR_PARTITION. A partition can be missing just because it is newer than the cached metadata.
    */
   readonly awaitsPartitions?: boolean
   readonly onRetry?: (attempt: number, error: ClientError) => void

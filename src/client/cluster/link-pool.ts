@@ -9,9 +9,11 @@ import type { Address } from './address.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
- * What a connection is used for; each purpose has its own connection to a broker. Responses arrive in request order, so
- * a long poll must not share a connection with other requests. The form `fetches <name>` stands for any dedicated
- * connection, even one that carries no Fetch: `fetches metadata`, for example, carries Metadata requests.
+ * What a connection is used for. Each purpose has its own connection to a broker. The reason is that responses arrive
+ * in request order, so a long poll would delay all other requests on its connection.
+ *
+ * A purpose of the form `fetches <name>` is a dedicated connection. Despite the prefix, it can carry any API. For
+ * example, `fetches metadata` carries Metadata requests.
  */
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 

@@ -83,8 +83,9 @@ export class MetadataSource {
   #probeResult: ProbeResult | null = null
   #isCutOff = false
   /**
-   * When the broker of `link` became the metadata source, on the monotonic clock. Once `metadataMaxAgeMs` has passed,
-   * the next update tries other brokers first, and resets this time even if the source stays the same.
+   * The start of the current broker's turn as the metadata source, on the monotonic clock. A turn lasts
+   * `metadataMaxAgeMs`. The first update after the turn tries other brokers first, and starts a new turn even if the
+   * same broker responds.
    */
   #sameLinkSinceMs = 0
 
@@ -127,9 +128,9 @@ export class MetadataSource {
   async #update(): Promise<boolean> {
     const { directory, ports, config } = this.#parts
     if (this.#probeResult !== null) this.#setBrokers(this.#probeResult)
-    // If one broker has supplied all metadata for `metadataMaxAgeMs`, try the other brokers first. A broker of Kafka or
-    // of an earlier Millrace release does not report when it is cut off from the controller. A client that stayed with
-    // such a broker would get the same stale leaders forever.
+    // If one broker has been the only source of metadata for `metadataMaxAgeMs`, try the other brokers first. That
+    // broker may be cut off from the controller without saying so: Kafka and earlier Millrace releases do not report
+    // this state. A client that stayed with such a broker would get the same stale leaders forever.
     if (this.link !== null && ports.clock.monotonicMs() - this.#sameLinkSinceMs >= config.metadataMaxAgeMs) {
       directory.suspect(this.link)
       this.#sameLinkSinceMs = ports.clock.monotonicMs()
@@ -201,10 +202,9 @@ export class MetadataSource {
     })
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
-    // `timeOut` shortens the wait for unresponsive brokers when the cluster may have been replaced. It has no effect
-    // until a bootstrap address has responded with another cluster's ID. From then on, each attempt fails
-    // `connectTimeoutMs` after its start, instead of after the request timeout. The reason is that the client can
-    // switch to the other cluster only after all attempts have failed.
+    // `timeOut` fails an attempt early, but only after a bootstrap address has responded with another cluster's ID. The
+    // attempt then fails `connectTimeoutMs` after its start, instead of at the request timeout. This speeds up the
+    // switch to the other cluster, because the client may switch only after all attempts have failed.
     const timeOut = async ({ label }: Address, startMs: number): Promise<never> => {
       await otherCluster
       await sleep(clock, Math.max(0, startMs + config.connectTimeoutMs - clock.monotonicMs()), ended)
@@ -219,9 +219,9 @@ export class MetadataSource {
         ])
       } catch (error) {
         const isOtherCluster = findOtherCluster(error) !== null
-        // If the candidate is a former (no longer listed) broker, and it reports another cluster ID or rejects the
-        // login, forget its address. The address probably belongs to another server now. Throw a retriable error,
-        // because the client's credentials may still be valid in its own cluster.
+        // Forget a former (no longer listed) broker that reports another cluster ID or rejects the login. Another
+        // server has probably taken over its address. The error is made retriable, because a rejection by that server
+        // does not mean that the client's credentials are wrong.
         if ((isOtherCluster || isDenial(error)) && directory.forgetFormer(candidate))
           throw new ClientError('CLIENT_CANNOT_CONNECT', toError(error).message, { retriable: true })
         const offersOther = isOtherCluster && directory.isBootstrap(candidate.address)
@@ -249,8 +249,8 @@ export class MetadataSource {
   async #requestFrom({ address, key }: Candidate): Promise<Reply> {
     const { pool, config } = this.#parts
     let link = pool.get(address, 'requests', key)
-    // Use a separate connection if a long-running request is in flight. Behind that request, the Metadata request would
-    // time out and close the shared connection.
+    // Use a separate connection if a request in flight may take longer than `requestTimeoutMs`. Responses arrive in
+    // order, so the Metadata request could time out while it waits. That timeout would close the shared connection.
     if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
       link = pool.get(address, 'fetches metadata', key)
     const { ready } = link
@@ -286,9 +286,9 @@ export class MetadataSource {
     allowAutoTopicCreation: boolean,
   ): Promise<MetadataResponse> {
     const topics = names.map((name) => ({ name }))
-    // After an authorization error, the link renews its OAuth token unless `isDenialFinal` returns true. Allow the
-    // renewal only if the response denies a topic that the previous update did not deny. Otherwise a topic that stays
-    // denied would cause a renewal at every update.
+    // Let the link renew its OAuth token only if a topic is newly denied: denied in this response, but not in the
+    // previous update. Otherwise a topic that stays denied would cause a renewal at every update. `isDenialFinal`
+    // prevents the renewal by returning true.
     const isDenialFinal = (response: MetadataResponse): boolean =>
       response.topics.every(
         (each) =>

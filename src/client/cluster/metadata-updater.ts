@@ -9,10 +9,13 @@
  * | A call needs metadata, or found it wrong  | At once                                                      |
  * | A broker is unresponsive                  | At once                                                      |
  * | A broker refuses connections              | After a short backoff, until its replacement is known        |
- * | The metadata is from a cut-off broker     | When it is a few seconds old, and the client uses it         |
+ * | The metadata is from a cut-off broker     | At the first use after it is a few seconds old               |
  * | The metadata is old                       | After `metadataMaxAgeMs`, also while the client is idle      |
  *
- * A cut-off broker is one that has lost its session with the controller; see cluster.ts.
+ * A cut-off broker is one that has lost its session with the controller. Metadata from such a broker is updated at once
+ * in two cases, because a better source may exist:
+ * - The broker was trusted until this update (see `BrokerDirectory`), and the metadata lists other brokers.
+ * - `AddressProbe` has found a broker that is not cut off.
  */
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
@@ -22,21 +25,28 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import type { BrokerLink } from './broker-link.ts'
 
 /**
- * The maximum metadata age, in ms, while the client sends requests such as heartbeats. Those requests succeed even at a
- * cut-off broker, so only a metadata update reveals that the broker is cut off. A cluster needs 9 s to replace a
- * cut-off broker, and the client updates at most 20 s later. The client thus reaches the replacement within 30 s.
+ * The maximum age of the metadata, in ms, while the client sends requests such as heartbeats. Those requests succeed
+ * even at a cut-off broker, so only a metadata update reveals the problem.
+ *
+ * The value makes the client leave a cut-off broker within 30 s: the cluster needs 9 s to replace the broker, and the
+ * next update follows at most 20 s later.
  */
 export const CUT_OFF_CHECK_MS = 20_000
 /**
- * The step, in ms, by which the update interval grows while the metadata comes from cut-off brokers. The interval is 1
- * s after the first such update, 2 s after the second, and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps). The interval
- * grows because no better source may exist: after the controllers have lost their quorum, every broker is cut off.
+ * While the metadata comes from cut-off brokers, its maximum age grows by this many ms with each update. The maximum
+ * age is 1 s after the first such update, 2 s after the second, and so on up to 5 s (`CUT_OFF_STEPS_MAX` steps). The
+ * client slows down because no better source may exist: when the controllers lose their quorum, every broker is cut
+ * off.
+ *
+ * An update can still come sooner, in the two cases that the file header lists.
  */
 const CUT_OFF_STEP_MS = 1000
 const CUT_OFF_STEPS_MAX = 5
 /**
- * The minimum pause, in ms, before an update whose only reason is that the metadata is old. The pause applies after a
- * failed update, and between the periodic updates of an idle client, even if `metadataMaxAgeMs` is shorter.
+ * The minimum pause, in ms, before the client updates metadata just because it is old. The pause applies even if
+ * `metadataMaxAgeMs` is shorter, in two cases:
+ * - after a failed update;
+ * - between the periodic updates of an idle client.
  */
 const AGE_PAUSE_MS = 1000
 /**
@@ -163,10 +173,11 @@ export class MetadataUpdater {
   }
 
   /**
-   * Updates the metadata at short intervals after a broker has become unreachable, until that broker is replaced. A
-   * cluster elects new leaders within a fraction of a second after a broker has exited. Without polling, the client
-   * would learn of the new leaders only at the next retry of a failed request. The backoff between retries grows, so
-   * the outage would last twice as long for the application.
+   * Updates the metadata at short intervals after a broker has become unreachable, until that broker is replaced.
+   *
+   * A cluster elects new leaders within a fraction of a second after a broker exits. Without polling, the client would
+   * learn of them only when it next retries a failed request. Because the retry backoff grows, the application would
+   * see an outage that is twice as long.
    */
   pollForFailover(): void {
     this.#pollCount = 0

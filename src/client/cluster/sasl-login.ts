@@ -39,8 +39,8 @@ export class SaslLogin {
   readonly #channel: ClientChannel
   readonly #options: LoginOptions
   /**
-   * The SASL mechanism. If the application's `getSasl` function chooses it, this is null until the first call has
-   * returned.
+   * The name of the SASL mechanism. If the application supplies a `getSasl` function, the name is null until that
+   * function has first returned.
    */
   #mechanismName: SaslOptions['mechanism'] | null
   readonly #stopping = new AbortController()
@@ -107,7 +107,8 @@ export class SaslLogin {
 
   async #handshake(): Promise<void> {
     const mechanism = this.#mechanismName!
-    // Extend the timeout by that of the requests in flight. Their responses come first, and they may be long polls.
+    // Add the time that the requests in flight may still take. The broker responds to them first, and they may be long
+    // polls.
     const timeoutMs = this.#channel.remainingMs + this.#options.timeoutMs
     const { errorCode, mechanisms } = await this.#channel.call(
       'SaslHandshake',
@@ -196,9 +197,11 @@ export class SaslLogin {
 }
 
 /**
- * Checks whether a listener requires SASL, for a client without credentials. A SASL listener disconnects an
- * unauthenticated client without an error code, which looks like a network fault. A handshake for an unknown mechanism
- * distinguishes the two, because only a SASL listener responds with a list of mechanisms.
+ * Throws if the listener requires SASL. A client without credentials calls this function to explain a lost connection.
+ *
+ * A SASL listener disconnects such a client without an error code, which looks like a network fault. To tell the two
+ * causes apart, this function sends SaslHandshake with an empty mechanism name. Only a SASL listener responds with a
+ * list of mechanisms.
  *
  * @throws {ClientError} `SASL_AUTHENTICATION_FAILED` if the listener requires SASL.
  */

@@ -48,9 +48,11 @@ export function hasPartition(cluster: Cluster, { topic, partition }: TopicPartit
 }
 
 /**
- * Whether the partition's leader epoch or topic ID has changed since the snapshot `before`. The result helps with a
- * fetch whose connection is unresponsive. If the leader has changed since that fetch was sent, the broker has probably
- * restarted without closing the connection. The fetch can then be abandoned without waiting for its timeout.
+ * Whether the partition's leader epoch or topic ID differs from `before`, the metadata with which a fetch was sent.
+ *
+ * Callers check this when the fetch's connection is unresponsive. True suggests that the broker at the other end has
+ * restarted without closing the connection. The caller can then fetch from the current leader at once, instead of
+ * waiting for the timeout.
  */
 export function hasNewLeader(cluster: Cluster, before: TopicInfo, partition: number): boolean {
   const now = cluster.findTopic(before.name) ?? before

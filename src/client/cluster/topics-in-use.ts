@@ -28,8 +28,8 @@ const IDLE_MS = 300_000
 export const TOPIC_NAME_LENGTH_MAX = 249
 
 /**
- * How many IDs of topics that this client has deleted are remembered. The number is ample for the few seconds in which
- * lagging brokers still report those topics.
+ * The maximum size of `#deletedIds`. The number is ample, because an ID is needed only for the few seconds in which
+ * lagging brokers still report the deleted topic.
  */
 const DELETED_MAX = 1_000
 
@@ -127,8 +127,9 @@ export class TopicsInUse {
   }
 
   /**
-   * Evicts the topics that were not looked up since the previous call: deleted or unknown topics at once, and others
-   * after `IDLE_MS`.
+   * Evicts unused topics. A topic is unused if it has not been looked up since the previous call of this method. An
+   * unused topic that is deleted or unknown is evicted at once. Any other unused topic is evicted `IDLE_MS` after its
+   * last lookup.
    */
   forgetUnused(nowMs: number): void {
     for (const [name, topic] of this.#topics) {

@@ -53,10 +53,11 @@ export const FIND_OFFSETS: PeerCall<'ListOffsets'> = {
 }
 
 /**
- * Forwards a Produce to a partition's leader, with the HTTP client's principal. `READ_RECORDS` and
- * `FIND_OFFSETS` require a feature level that shows that all brokers are upgraded, but this call needs none.
- * A broker that is too old to apply the principal does not support the version of the Forward API that is
- * used here. Such a broker therefore never writes the records as another user.
+ * Forwards a Produce to a partition's leader, with the HTTP client's principal.
+ *
+ * This call is safe during a rolling upgrade, so it requires no feature level. A broker that is too old to apply the
+ * principal does not support `PRINCIPAL_SINCE_VERSION` of the Forward API either. Such a broker cannot accept the call,
+ * and so never writes the records as the wrong user.
  */
 export const FORWARD_PRODUCE: PeerCall<'Forward'> = {
   api: 'Forward',

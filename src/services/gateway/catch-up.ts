@@ -1,8 +1,11 @@
 /**
- * The loop that brings a lagging event stream (one client's HTTP response) up to date in one partition. The
- * stream is up to date, or live, when it reaches the partition's feed: the shared reader that follows the end
- * of the log. The loop uses the key index and the record chunks in memory where it can, and otherwise reads
- * the log.
+ * The loop that brings a lagging event stream (one client's HTTP response) up to date in one partition.
+ *
+ * Each partition has a feed: a reader that follows the end of the log for all streams. The loop ends when the stream
+ * reaches the feed's position. The stream is then live, and gets its records from the feed.
+ *
+ * The loop reads the log only if it must. It first tries the records that are cached in memory, and the key index,
+ * which shows where the stream can skip records with unwanted keys.
  */
 import { sleep } from '../../base/wait.ts'
 import type { Position } from './event-id.ts'
@@ -38,12 +41,13 @@ export class CatchUp {
     let isVerified = isFresh
     let readAtMs = isFresh ? clock.monotonicMs() : -Infinity
     let failingSinceMs = Infinity
-    // The position at which this stream last waited for another stream's read. The stream waits only once at
-    // each position, because the other read may not return the records that this stream needs.
+    // The position at which this stream last looked for another stream's read to wait for (`findNearby`). The stream
+    // looks only once at each position, and then reads the log itself. The reason is that the other read may not return
+    // the records that this stream needs.
     let waitedAt: Position | null = null
-    // Start in a later microtask. A stream can fall behind while the feed is publishing a chunk, and the feed
-    // advances its position past that chunk only afterwards. Until then the two positions are equal, so the
-    // stream would wrongly seem to be live and would miss the chunk.
+    // Start in a later microtask, so that the feed can finish publishing its current chunk of records. A full stream
+    // can fall behind at the start of that chunk, before the feed has advanced its own position. The two positions are
+    // equal at that moment. The loop would wrongly mark the stream as live, and the client would miss the chunk.
     await Promise.resolve()
     while (!stream.isEnded && !feed.isClosed) {
       const nowMs = clock.monotonicMs()

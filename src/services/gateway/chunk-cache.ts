@@ -1,7 +1,9 @@
 /**
- * Caches, for about 5 s, the chunks of records that lagging event streams have read from the logs. An event
- * stream is one client's HTTP response of server-sent events. If stream B is slightly behind stream A, B
- * finds A's chunks here and reaches A's position. From then on, the two streams share their reads. Hot path.
+ * A short-lived cache (about 5 s) of the records that lagging event streams have read from the logs. An event stream is
+ * one client's HTTP response of server-sent events. Records are cached in chunks of about 32 KiB. Hot path.
+ *
+ * The cache lets streams converge. If stream B is slightly behind stream A, B finds A's chunks here and reaches A's
+ * position. From then on, the two streams share their reads.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -31,8 +33,9 @@ export class ChunkCache {
   readonly #chunks = new Map<LogGeneration, RecordChunk[]>()
   readonly #entries = new Deque<Entry>()
   /**
-   * The buffers that already count toward the cache's size. A record is a view into a fetch response or a
-   * decompressed batch, so that whole buffer is counted, once.
+   * The buffers whose size has already been added to `#bytes`. A cached record is a view into a larger buffer (a fetch
+   * response or a decompressed batch), and keeps all of that buffer in memory. So the whole buffer is counted, but only
+   * for the first record that uses it.
    */
   readonly #counted = new WeakSet<ArrayBufferLike>()
   #bytes = 0

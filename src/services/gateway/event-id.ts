@@ -1,10 +1,13 @@
 /**
- * The format of the ID of a server-sent event. The ID holds the stream's position in every partition, so a
- * client can resume the stream on any broker. The ID grants no access, so it is not signed.
+ * The format of the ID of a server-sent event. The ID holds the stream's position in every partition, so a client can
+ * resume the stream on any broker. The ID grants no access, so it is not signed.
  *
- *   id       := "1" checksum ("~" topic)*        CRC-32C of the sorted topic names, in base 36; one topic for each name
- *   topic    := "" | topicId ("." position)*     empty while the topic does not exist; one position for each partition
- *   position := offset ("_" | "-") epoch + 1     decimal; "_" if the epoch is exact
+ *   id       := "1" checksum ("~" topic)*    one `topic` for each topic name, in sorted order
+ *   topic    := "" | topicId ("." position)* empty while the topic does not exist; one position per partition
+ *   position := offset ("_" | "-") epoch + 1 in decimal; "_" if `Position.isExact`, and otherwise "-"
+ *
+ * The checksum is the CRC-32C of the sorted topic names, in base 36. As an example of a position, `42_6` means that the
+ * next offset to read is 42, and that the record before it has leader epoch 5.
  */
 import { crc32c } from '../../bytes/crc32c.ts'
 import { toBytes } from '../../security/sasl/mechanism.ts'

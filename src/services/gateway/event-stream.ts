@@ -80,19 +80,20 @@ export class EventStream implements HttpSource {
   readonly openedAtMs: number
   isEnded = false
   /**
-   * The bytes of records that were read from the log for this stream, but did not match its `keys`.
-   * `ScanLimit` limits this count. If n streams share a read, each stream counts 1/n of its unmatched bytes.
-   * The count returns to 0 when the stream is live in all partitions.
+   * The bytes of records that were read from the log for this stream, but did not match its `keys`. When the count
+   * exceeds the `ScanLimit`, the stream skips ahead. If n streams share a read, each stream adds only 1/n of the bytes
+   * that it did not match. The count returns to 0 when the stream is live in all partitions.
    */
   scannedBytes = 0
   readonly #ports: StreamPorts
   readonly #sink: HttpSink
   readonly #idPrefix: string
   /**
-   * Identifies the stream's subscription: its topics and record keys, as JSON. Live streams with the same
-   * subscription send identical bytes for a chunk of records, so they share one `Delivery`. For a single
-   * topic without keys, the value is ''. The topic name is not needed then, because only streams that follow
-   * the same topic are compared.
+   * The key under which live streams share a `Delivery`. Streams with the same topics and record keys send identical
+   * bytes for a chunk of records, so the key is those topics and record keys as JSON.
+   *
+   * A stream of all records of one topic has the key ''. It needs no topic name, because deliveries are shared only
+   * among the streams of one topic.
    */
   readonly #sharingKey: string
   /** When the client's credentials expire. Like all times in this class, it is on the monotonic clock. */
@@ -252,8 +253,8 @@ export class EventStream implements HttpSource {
   /**
    * Sends a control event, such as `ready` or `reset`.
    *
-   * @param hasId - False omits the event ID, so the client keeps its previous ID. If the connection breaks
-   *   right after this event, the client resumes from that older ID and gets the event again.
+   * @param hasId - Whether the event has an ID. An event without an ID does not advance the client's resume position.
+   *   If the connection breaks right after such an event, the client therefore gets the event again.
    */
   notify(type: NoticeType, data: object, hasId = true): void {
     if (this.isEnded) return
@@ -353,9 +354,8 @@ export class EventStream implements HttpSource {
   }
 
   #deliver(delivery: Delivery, events: readonly RecordEvent[]): void {
-    // A record that is too large to send is replaced by a `reset` event, so the metrics count it as a reset.
-    // Only the last record needs checking: an oversized record alone exceeds the target size of a chunk, so
-    // it is always the last record of its chunk.
+    // For the metrics, count an oversized record as a reset, because the client gets a `reset` event in its place. Only
+    // the last record can be oversized: such a record fills its chunk, and so ends the chunk.
     const omittedCount = events[events.length - 1]!.isTooLarge ? 1 : 0
     this.#ports.counts.resets += omittedCount
     this.#ports.counts.events += events.length - omittedCount

@@ -41,9 +41,8 @@ const LOCATE_MS = 3000
  */
 const FEED_IDLE_MS = 5000
 /**
- * While this broker has no session with the controller, it ends every stream that has been open for longer
- * than this. The broker's ACLs and leaders may be stale, so its clients should reconnect, perhaps to another
- * broker.
+ * The maximum age of a stream while this broker has no session with the controller. Older streams are ended, because
+ * the broker's ACLs and partition leaders may be stale. Their clients then reconnect, perhaps to another broker.
  */
 const ISOLATED_STREAM_MS = 5000
 const RECENT_BYTES_MAX = 32 * 1024 * 1024
@@ -226,9 +225,9 @@ export class EventStreams {
       const isContinued = this.#isSameTopicOrCopy(topic.name, id)
       if (id !== '' && !isContinued)
         stream.notify('reset', { reason: 'topic-deleted', topic: topic.name }, false)
-      // The client's event ID can list more partitions than this topic has. That happens if the client read
-      // the source of a mirrored topic, and the source has partitions that this copy lacks. For each missing
-      // partition in which the client had advanced, send a `reset` event to report that the position is lost.
+      // Send a `reset` event for each partition that is in the client's event ID but not in this topic, unless the
+      // client's offset there is 0. For example, the client has read a topic with 4 partitions, and now resumes on a
+      // mirrored copy that has only 3. Its position in the fourth partition is lost.
       for (const [partition, { offset }] of isContinued ? positions.entries() : []) {
         const gap = { reason: 'log-truncated', topic: topic.name, partition, from: offset, to: 0 }
         if (partition >= topic.partitions.length && offset > 0) stream.notify('reset', gap, false)

@@ -1,10 +1,12 @@
 /**
  * The gateway's HTTP routes, and its cross-origin rules for browsers.
  *
- * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write. Checking the
- * Origin header does not ensure that, because DNS rebinding can give an attacker's page the broker's own
- * origin. So on a listener without SASL, a browser's request must also use one of the broker's host names. On
- * a listener with SASL, the attacker's page fails to log in, because it has no token.
+ * Invariant: a web page whose origin is not in `websocket.origins` can neither read nor write.
+ *
+ * A check of the Origin header is not enough for that, because DNS rebinding lets an attacker's page make same-origin
+ * requests to the broker. The second defense depends on the listener:
+ * - Without SASL, a browser's request must be addressed to one of the broker's own host names.
+ * - With SASL, the attacker's page cannot log in, because it has no token.
  */
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { HttpGate } from '../../broker/network/http-gate.ts'
@@ -149,13 +151,14 @@ function jsonResponse(request: HttpRequest, { status, json }: Reply): HttpRespon
 }
 
 /**
- * The first lines of an event stream: the reconnection delay (`retry:`), and the client's last event ID.
+ * The first lines of an event stream: `retry:` and, for a client that resumes, `id:`.
  *
- * The delay should differ between clients, so it is a hash of the client's address and port. Unlike the
- * gateway's random generator, the hash is available while the broker is still starting.
+ * The `retry:` line sets the reconnection delay. The delay varies, so that clients do not all reconnect at once. It
+ * comes from a hash of the client's address and port, because the gateway's random generator is not available while the
+ * broker is starting.
  *
- * The `id:` line repeats the client's `Last-Event-ID` header. Without that line, a first event that has no ID
- * would make the client forget the ID from which it resumes, as the HTML standard specifies.
+ * The `id:` line repeats the client's `Last-Event-ID` header. Under the HTML standard, the client would otherwise
+ * forget that ID if the first event has no ID of its own.
  */
 function streamPreamble({ remote = '', headers }: HttpRequest): string {
   const id = headers.get('last-event-id')

@@ -2,9 +2,13 @@
  * The gateway of a running broker. It authenticates each HTTP request, and passes it to `HttpProducer` or
  * `EventStreams`.
  *
- * A visitor is a client that may be an end user: any client of an event stream, or a client that POSTs from a
- * browser or with a scoped token (a token that limits its holder's permissions). Visitors count against the
- * listener's connection limits, but cannot use them up: some connections stay reserved for other clients.
+ * A visitor is a client that may be an end user. These clients are visitors:
+ * - every client of an event stream;
+ * - a client that POSTs from a browser;
+ * - a client that POSTs with a scoped token (a token that limits its holder's permissions).
+ *
+ * Visitors count against the listener's connection limits. Some connections are reserved for other clients, so visitors
+ * cannot lock those clients out.
  */
 import { labelsOf } from '../../base/metric-family.ts'
 import type { MetricFamily } from '../../base/metric-family.ts'
@@ -82,8 +86,8 @@ export class Gateway {
     const selection = parseSelection(request, query, topic)
     const token = query.get('token')
     const authorization = token === null ? request.headers.get('authorization') : `Bearer ${token}`
-    // Without SASL the token would be ignored. A page that expects the token to limit it to certain record
-    // keys would then get every user's records.
+    // Reject a token on a listener without SASL, because that listener cannot apply it. A token can limit a page to one
+    // user's record keys. If the token were silently ignored, the page would get every user's records.
     if (!gate.usesSasl && isBearer(authorization))
       throw badRequest(
         'this listener has no SASL, so it cannot check or apply a token. Use a SASL listener, as with --secure, or send no token',
@@ -194,9 +198,9 @@ function parseSelection(
   const start = query.get('from') ?? 'now'
   const time =
     start === 'now' ? LATEST : start === 'beginning' ? EARLIEST : parseTime('from', start, 'beginning, now, ')
-  // Find the ID to resume from. The Last-Event-ID header takes precedence: EventSource reconnects with its
-  // original URL, so an ID in the URL is older. Some polyfills send no header, and append another
-  // `lastEventId` to the URL instead, so the last such parameter is the newest.
+  // Find the newest event ID that the client has sent, and resume from it. The Last-Event-ID header comes first,
+  // because EventSource updates that header on each reconnection but never changes the URL. Without the header, use the
+  // last `lastEventId` parameter, because some polyfills append a new one on each reconnection.
   const id = headers.get('last-event-id') ?? query.getAll('lastEventId').at(-1) ?? ''
   return { topics, keys: keys.length === 0 ? null : keys, from: id === '' ? time : parseEventId(id, topics) }
 }

@@ -46,8 +46,7 @@ export function findSlackChallenge(body: Uint8Array): string | null {
   try {
     json = JSON.parse(shallowJson(text, 1))
   } catch (error) {
-    // A body that is not JSON is not a challenge. The later parsing of the records decides whether it is an
-    // error.
+    // A body that is not JSON is not a challenge. If the request requires JSON, `parseRecords` rejects it later.
     if (error instanceof SyntaxError) return null
     throw error
   }

@@ -42,8 +42,8 @@ import type { Outcome, Reply } from './produce-outcome.ts'
 const BODY_BYTES_MAX = 2 * 1024 * 1024
 const BODY_TIMEOUT_MS = 10_000
 /**
- * A request reserves this multiple of its body's size from the user's share of the memory for requests. The
- * data is in memory four times: as the body, the parsed records, the record batch and the Produce frame.
+ * How many copies of a body are in memory at once: the body itself, the parsed records, the record batch and the
+ * Produce frame. A request reserves memory for all of them from its user's share of `memory.in.flight.max.bytes`.
  */
 const BODY_COPIES = 4
 /**
@@ -60,9 +60,9 @@ const THROTTLE_WAIT_MS = 1000
 const THROTTLED_USERS_MAX = 10_000
 
 /**
- * Maps each record header that makes a write conditional, such as an expected offset, to the flag of the
- * leader's check for it. The Produce request carries these flags in `requiredChecks`. If the topic does not
- * perform a required check, the leader rejects the batch instead of ignoring the header.
+ * The check that the leader must perform for each conditional record header. For example, the header with an expected
+ * offset needs `CHECKS_OFFSET`. The Produce request lists the needed checks in `requiredChecks`. If the topic does not
+ * perform one of them, the leader rejects the batch instead of ignoring the header.
  */
 const CHECK_BY_HEADER = new Map([
   [EXPECTED_OFFSET_HEADER, CHECKS_OFFSET],
@@ -283,10 +283,13 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
 }
 
 /**
- * Sets the outcome of each record of a batch from the leader's response. The leader rejects the whole batch
- * if any record has the deduplication ID of an earlier record. Such a duplicate gets the offset of the
- * earlier record. The other records of the rejected batch were not written. They keep their initial outcome,
- * status 503, so `#write` sends them again.
+ * Sets the outcome of each record of a batch from the leader's response.
+ *
+ * A duplicate is a record whose deduplication ID the leader has seen before. One duplicate makes the leader reject the
+ * whole batch. The outcomes are then:
+ * - A duplicate succeeds with the offset of the original record. If the response lacks that offset, the duplicate gets
+ *   the batch's error.
+ * - Every other record was not written. It keeps its initial outcome, status 503, so `#write` sends it again.
  */
 function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
   const { index: partition, baseOffset } = response

@@ -1,16 +1,18 @@
 /**
- * An index of the record keys in the parts of the logs that this broker has read for event streams. A stream
- * that subscribes to certain keys uses it to skip other records without reading them. The index exists only
- * in this broker's memory. Hot path: it adds one entry for each record with a key.
+ * An in-memory index of record keys. It covers the parts of the logs that this broker has read for event streams. A
+ * stream that subscribes to certain keys uses the index to skip other records without reading them. Hot path: every
+ * record with a key adds one entry.
+ *
+ * The index consists of blocks, each of which covers a range of offsets. Blocks are grouped by `LogGeneration`, a token
+ * for one version of a partition's log. A partition gets a new token when its reader finds that records were deleted or
+ * truncated.
  *
  * Invariants:
- * - The index consists of blocks, each of which covers a range of offsets. Blocks are grouped by
- *   `LogGeneration`: a token for one partition's log, which is replaced when records are found to be deleted
- *   or truncated. The blocks of one generation are sorted and do not overlap.
- * - A block has the hash of every key in its range, so no matching record is skipped. A hash collision only
- *   causes a needless read.
- * - When the index exceeds its memory limit, the oldest blocks are dropped. Their records must then be read
- *   from the log again.
+ * - The blocks of one generation are sorted and do not overlap.
+ * - A block has the hash of every key in its range, so no matching record is skipped. A hash collision only causes a
+ *   needless read.
+ * - When the index exceeds its memory limit, the oldest blocks are dropped. Their records must then be read from the
+ *   log again.
  */
 import type { Position } from './event-id.ts'
 import { containsPosition } from './record-chunks.ts'

@@ -1,11 +1,13 @@
 /**
- * Fetches committed records for event streams. It reads this broker's replica while that replica is in sync,
- * and otherwise reads from the leader.
+ * Fetches committed records for event streams. It reads this broker's replica while that replica is in sync, and
+ * otherwise reads from the leader.
  *
- * Invariant: deleted or truncated records (a `Gap`) are reported only if the leader's response shows them. A
- * truncation is reported only after this broker has synced its metadata and fetched from the leader a second
- * time. The reason is that a client may resume at an offset that it got from a more up-to-date broker. A
- * follower or a replaced leader that lacks that offset would wrongly report a truncation.
+ * Invariants:
+ * - Deleted or truncated records (a `Gap`) are reported only if the leader's response shows them.
+ * - A truncation is confirmed before it is reported: this broker syncs its metadata, and fetches from the leader again.
+ *
+ * These rules prevent false reports. For example, a client reads up to offset 100 at another broker, and resumes here.
+ * A follower or a replaced leader whose log ends at offset 90 would report a truncation that never happened.
  */
 import { AssertionError } from '../../base/assert.ts'
 import { LATEST, listOffsets } from '../../broker/calls/leader-offsets.ts'
@@ -32,8 +34,8 @@ const READ_COMMITTED = 1
 const FETCH_BYTES = 256 * 1024
 const LOOKUP_MS = 2000
 /**
- * How long this broker's metadata may be stale even after a successful sync with the controller. A controller
- * that has lost its quorum keeps presenting its old metadata as current until it resigns, which takes 3 s.
+ * How long this broker's metadata may be stale even after a successful sync with the controller. A controller that has
+ * lost its quorum takes 3 s to resign. Until then, it confirms its old metadata as current.
  */
 const STALE_CONTROLLER_MS = 5000
 
@@ -148,9 +150,10 @@ export class LogSource {
   }
 
   /**
-   * The partition's last stable offset if this broker is certainly its leader, and otherwise null. This
-   * shortcut saves memory when many streams open at once. Each call of the ListOffsets handler leaves 4 kB of
-   * garbage in V8's old generation, which is as much memory as an open stream needs.
+   * The partition's last stable offset if this broker is certainly its leader, and otherwise null.
+   *
+   * Reading the offset directly avoids the ListOffsets handler, which saves memory when many streams open at once. Each
+   * call of that handler leaves 4 kB of garbage in V8's old generation. An open stream itself needs no more than that.
    */
   #findLocalEnd(topic: string, index: number): Position | null {
     const { services } = this.#broker
@@ -226,11 +229,11 @@ export class LogSource {
     // Copy the records, so that they do not keep the response's larger buffer in memory.
     if (endOffset < 0)
       return { bytes: new Uint8Array(found.records ?? []), aborted: found.abortedTransactions ?? [] }
-    // The response has a diverging epoch, which normally means that the log was truncated. The exception is a
-    // position whose epoch was not read from a record (`isExact` is false), and whose offset is at most
-    // `endOffset`. For example, ListOffsets returned the current epoch 5, but nothing was ever written in
-    // epoch 5. A later leader does not know epoch 5, and responds with epoch 4. No record is lost, so fetch
-    // again with the epoch from the response.
+    // The response has a diverging epoch, which normally means that the log was truncated. But no record is lost if
+    // `from.epoch` was only an estimate (`isExact` is false) and the diverging epoch ends at or after `from.offset`. In
+    // that case, fetch again with the epoch from the response.
+    // For example, ListOffsets returned the current epoch 5, but nothing was ever written in epoch 5. A later leader
+    // does not know epoch 5, and responds with epoch 4.
     if (!from.isExact && endOffset >= from.offset)
       return this.#fetch(topicPartition, { ...from, epoch }, maxWaitMs, isLocal)
     return gap('log-truncated', Math.min(endOffset, from.offset), epoch)

@@ -21,11 +21,13 @@ const WRITES_PER_CHECK = 16
  */
 const BLOCKED_BYTES_MAX = 256 * 1024 * 1024
 /**
- * When `BLOCKED_BYTES_MAX` is exceeded, the streams that have been blocked for at least this long are
- * aborted. If the limit is still exceeded, the stream that has just become blocked is aborted too. Streams
- * that became blocked in between are spared, so that their clients have time to read. Without this minimum
- * age, each newly blocked stream could evict an older one, and no client would ever finish reading a large
- * record.
+ * How long a stream must have been blocked before it can be aborted to make room for another stream. When a newly
+ * blocked stream pushes the total over `BLOCKED_BYTES_MAX`:
+ * 1. All streams that have been blocked for at least this long are aborted.
+ * 2. If the total is still too high, the newly blocked stream is aborted.
+ *
+ * The minimum age gives clients time to read. Without it, each newly blocked stream could evict an older one, and no
+ * client would ever finish reading a large record.
  */
 const EVICTION_AGE_MS = 2000
 
@@ -38,9 +40,9 @@ interface BlockedStream {
 }
 
 /**
- * Stands for bytes that a blocked socket has not sent yet, in the accounting for `BLOCKED_BYTES_MAX`. Each
- * distinct object counts once. Sockets that share one buffer all pass that buffer to `block`. A socket that
- * has copied the bytes passes a new `{ length }` object.
+ * Bytes that a blocked socket has not sent yet. They count towards `BLOCKED_BYTES_MAX` once for each distinct object.
+ * If several sockets hold the same buffer, their streams all pass that buffer to `block`, so it counts once. If a
+ * socket holds its own copy, its stream passes a new `{ length }` object, so the copy counts separately.
  */
 interface UnsentBuffer {
   readonly length: number

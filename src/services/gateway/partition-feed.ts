@@ -1,16 +1,15 @@
 /**
- * A feed: the single reader that follows the end of one partition for all event streams on this broker. It
- * also keeps recent records in memory, so that a lagging stream can often catch up without reading the log.
- * Hot path.
+ * A feed: the single reader that follows the end of one partition for all event streams on this broker. It also keeps
+ * recent records in memory, so that a lagging stream can often catch up without reading the log. Hot path.
  *
  * Invariants:
- * - The feed passes a chunk of records to the streams and advances `position` in one synchronous step. A live
- *   stream (one that has caught up) therefore needs no position of its own, and uses the feed's.
+ * - The feed passes a chunk of records to the streams and advances `position` in one synchronous step. A live stream
+ *   (one that has caught up) therefore needs no position of its own, and uses the feed's.
  * - The recent chunks are contiguous, and end at `position`.
- * - Only chunks below `position` go into the key index and the chunk cache, because the feed's next fetch
- *   detects any truncation below `position`. Chunks are indexed and cached under a token, the feed's
- *   `LogGeneration`. After a truncation the feed replaces that token, so lookups no longer find the stale
- *   chunks.
+ * - Only chunks below `position` go into the key index and the chunk cache. The feed's next fetch detects a truncation
+ *   of those chunks, but would miss a truncation above `position`.
+ * - Once the feed has detected a truncation, lookups find no stale chunk. Chunks are indexed and cached under a token
+ *   (`#generation`), and the feed replaces that token.
  */
 import { sleep } from '../../base/wait.ts'
 import { LATEST } from '../../broker/calls/leader-offsets.ts'
@@ -27,8 +26,8 @@ import type { LogGeneration, RecordChunk } from './record-chunks.ts'
 import { Signal } from './waits.ts'
 
 /**
- * The maximum wait of the feed's fetch. Each fetch chooses between the local replica and the leader, so the
- * feed stops reading from a local replica at most this long after it has left the ISR.
+ * The `maxWaitMs` of the feed's fetch. It also limits how long the feed keeps reading a local replica that has left the
+ * ISR, because each new fetch chooses again between the local replica and the leader.
  */
 export const POLL_MS = 2000
 const RECENT_CHUNKS_MAX = 1024

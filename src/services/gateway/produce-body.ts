@@ -25,8 +25,8 @@ const DEPTH_MAX = 200
  */
 const BINARY_OUTLINE = '{[{{'
 /**
- * The limit on the bytes that a request adds to its records by copying. The query parameters and the stored
- * HTTP headers are copied into every record, so their size counts once for each record.
+ * The limit on the bytes that are copied from the URL and the HTTP headers into a request's records. Every record gets
+ * its own copy. For example, a query string of 1 KiB counts as 1 MiB in a request with 1,024 records.
  */
 const COPIED_BYTES_MAX = 2 * 1024 * 1024
 /**
@@ -44,14 +44,17 @@ export interface PostedRecord {
   readonly partition: number | null
   readonly headers: readonly RecordHeader[]
   /**
-   * The bytes that are hashed to choose the partition if the record has no key. If the whole request has a
-   * deduplication ID, that ID is used, so that the request's keyless records stay in order in one partition.
-   * Otherwise the record's own deduplication ID is used, or null if it has none.
+   * The bytes that are hashed to choose the partition of a record without a key. They are the first of these that
+   * exists:
+   * 1. The deduplication ID of the whole request. The request's keyless records thus stay in order in one partition.
+   * 2. The record's own deduplication ID.
+   *
+   * Null if there is neither.
    */
   readonly partitioningKey: Uint8Array | null
   /**
-   * The index of an earlier record of this request with the same deduplication ID, or null. That can happen
-   * if the URL's `idField` parameter takes each record's ID from a field of its value.
+   * The index of an earlier record of this request that has the same deduplication ID, or null. Two records can have
+   * the same ID if the IDs come from their values, as with `idField=id` in the URL.
    */
   readonly duplicateOf: number | null
 }
@@ -147,9 +150,10 @@ export function checkRecordParameters(
 }
 
 /**
- * The deduplication ID of the whole request. It comes from the HTTP headers that the URL's `idHeader`
- * parameter names, or else from `Idempotency-Key`. Null if the request has no ID, or if the `idField`
- * parameter takes a separate ID from each record's value.
+ * The deduplication ID of the whole request. The URL selects its source:
+ * - With an `idField` parameter, the result is null, because each record takes its own ID from its value.
+ * - Otherwise, with an `idHeader` parameter, the ID comes from the HTTP headers that the parameter names.
+ * - Otherwise the ID is the `Idempotency-Key` header, or null if that header is absent.
  */
 function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Array | null {
   if (webhook.idFields.length > 0) return null
@@ -162,8 +166,8 @@ function requestIdOf(request: HttpRequest, { webhook }: ProduceOptions): Uint8Ar
 
 function parseEnvelope(body: Uint8Array, format: BodyFormat): readonly unknown[] {
   const text = textOf(body)
-  // In the `json` format, keys and values are JSON that is serialized again for the record, so large numbers
-  // must keep all their digits. In the `binary` format they are base64 strings, so `JSON.parse` is enough.
+  // The `json` format needs a parser that keeps all digits of large numbers, because each key and value is serialized
+  // again for its record. In the `binary` format, keys and values are base64 strings, so `JSON.parse` is enough.
   const json = readJson(() =>
     format === 'json' ? parseExactly(text) : JSON.parse(outlinedJson(text, BINARY_OUTLINE)),
   )

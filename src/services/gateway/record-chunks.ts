@@ -45,10 +45,11 @@ export interface FetchedRecords {
 }
 
 /**
- * Whether a range of records contains the next record at a position.
+ * Whether a reader at the given position can continue with this range of records. The position's offset must be in the
+ * range.
  *
- * @param isVerified - True if a fetch from the position has just shown that the log was not truncated there.
- *   If false, the position may date from before a truncation, so its leader epoch must match the range's.
+ * @param isVerified - True if a fetch from the position has just shown that the log was not truncated there. If false,
+ *   the position may date from before a truncation, so its leader epoch must also match the range's.
  */
 export function containsPosition(
   { start, end }: Pick<RecordChunk, 'start' | 'end'>,

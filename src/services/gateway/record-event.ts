@@ -27,10 +27,11 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
 
 /**
- * The record header that marks a key as a JSON string. The JSON format of the Confluent REST Proxy stores the
- * key `bob` as `"bob"`, with the quotes. An event stream removes the quotes only if the record has this
- * header. In other records, `"bob"` and `bob` must stay different keys: they could belong to different users,
- * and a token can limit a stream to one user's keys.
+ * The record header that marks a key as a JSON string. The JSON format of the Confluent REST Proxy stores the key `bob`
+ * as `"bob"`, with the quotes. An event stream removes the quotes only if the record has this header.
+ *
+ * Removing the quotes from every key could leak records. The keys `"bob"` and `bob` may belong to different users, and
+ * a stream that is limited to one of them would get the records of both.
  */
 export const JSON_KEY_HEADER = { key: 'millrace-key-format', value: new TextEncoder().encode('json') }
 
@@ -109,8 +110,9 @@ export function formatNotice(type: NoticeType, data: object): string {
 export function findText(bytes: Uint8Array): string | null {
   const text = decoder.decode(bytes)
   if (!text.includes('\ufffd')) return text
-  // The text has U+FFFD, which either replaces invalid bytes or was in the input. Its UTF-8 encoding starts
-  // with 0xEF, so input without that byte is invalid. This check avoids the strict decoder's slow exception.
+  // The text has the replacement character U+FFFD. Either the decoder put it in place of invalid bytes, or the input
+  // really contains it. A real U+FFFD starts with the byte 0xEF, so input without that byte must be invalid. Returning
+  // here avoids the strict decoder's slow exception.
   if (!bytes.includes(0xef)) return null
   try {
     return strictDecoder.decode(bytes)

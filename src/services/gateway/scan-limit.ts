@@ -1,17 +1,19 @@
 /**
- * Limits how much of one partition an event stream (one client's HTTP response) reads while it catches up, if
- * the stream subscribes only to certain record keys. Only the bytes of records with other keys count as
- * scanned. The limit is `http.gateway.scan.max.bytes`. A stream that reaches it skips ahead to the newest
- * records, because a client needs those most.
+ * Limits how much an event stream (one client's HTTP response) scans while it catches up in one partition. A stream
+ * that subscribes to certain record keys also has to read the records with other keys, and discards them. Only these
+ * discarded bytes count as scanned. A stream that scans too much skips ahead to the newest records, because a client
+ * needs those most.
  *
- * At first, the limit applies to all of the stream's partitions together. Once the limit is reached, each
- * partition skips ahead and gets an allowance: the bytes that the stream may scan there before it skips ahead
- * again. The first allowance is the limit divided by the number of partitions, and each later allowance is
- * half of the previous one. With a limit of 64 MiB and 4 partitions, each partition gets 16 MiB, then 8 MiB,
- * then 4 MiB, and so on.
+ * There are two phases:
+ * 1. The stream may scan `http.gateway.scan.max.bytes` (the limit) in all of its partitions together.
+ * 2. After that, the stream skips ahead in each partition, and gets an allowance of bytes to scan there. The first
+ *    allowance is the limit divided by the number of partitions. Whenever an allowance is used up, the stream skips
+ *    ahead again and gets half as much.
  *
- * Invariant: a stream scans at most three times the limit, plus the reads in progress. That is the limit
- * itself, and then 1 + 1/2 + 1/4 + ... times the limit for the allowances.
+ * For example, with a limit of 64 MiB and 4 partitions, each partition gets 16 MiB, then 8 MiB, then 4 MiB, and so on.
+ *
+ * Invariant: a stream scans at most three times the limit, plus the reads in progress. Phase 1 scans the limit once,
+ * and phase 2 scans at most 1 + 1/2 + 1/4 + ... = 2 times the limit.
  */
 import type { Position } from './event-id.ts'
 import type { EventStream } from './event-stream.ts'
@@ -50,9 +52,9 @@ export class ScanLimit {
     this.scannedBytes = 0
     const indexStart = feed.findIndexStart()
     const end = indexStart.offset > offset ? indexStart : feed.position!
-    // Scanning is needed only up to `end`: from there on, the key index covers the records or the stream is
-    // live. Skip to `count` offsets before `end`. Those offsets should use only half of the allowance, in
-    // case their records are larger than the last ones.
+    // Skip to `count` offsets before `end`. From `end` on, no scanning is needed: either the key index covers the
+    // records, or the stream has caught up. `count` is chosen to fill only half of the allowance, in case the records
+    // there are larger than those of the last read.
     const count = Math.floor(this.#allowanceBytes / 2 / bytesPerOffset)
     if (end.offset - count <= offset) return null
     return count === 0 ? end : { offset: end.offset - count, epoch: -1, isExact: false }

@@ -32,7 +32,8 @@ export const gatewayService: ServiceDefinition<GatewayParts, unknown, never> = {
     hasPath: isGatewayPath,
     respondAtGate: (parts, ...request) => respondAsGateway(parts?.http.gateway ?? null, ...request),
   },
-  // The gateway issues no IDs or epochs that could be issued twice after a quorum recovery or a restore.
+  // The gateway needs no step in a quorum recovery or a restore. Those operations can roll back counters, so that an ID
+  // or an epoch could be issued twice. The gateway has no such counter.
   recovery: 'issues no numbers',
   create(env, node) {
     const http: GatewayParts['http'] = { gateway: null }

@@ -1,10 +1,11 @@
 /**
- * Reads the log for event streams that are catching up. Streams at the same position share one read, and each
- * counts an equal part of the scanned bytes towards its quota and its `ScanLimit`. Hot path.
+ * Reads the log for event streams that are catching up. Hot path.
  *
- * Invariant: a stream that cannot accept a chunk of records now (`EventStream.isFull`), for example because
- * its client is slow, is removed from the read. It then gets no later chunk of that read, and does not delay
- * the other streams.
+ * Streams at the same position share one read, and split its cost. The cost for a stream is the bytes of the records
+ * that do not match its keys. With n streams, 1/n of those bytes count towards the stream's quota and its `ScanLimit`.
+ *
+ * Invariant: a slow client does not delay the other streams of a read. A stream that cannot accept a chunk of records
+ * (`EventStream.isFull`) is removed from the read, and gets no later chunk of that read.
  */
 import { Deque } from '../../base/deque.ts'
 import type { Position } from './event-id.ts'
@@ -63,13 +64,14 @@ export class SharedReads {
   }
 
   /**
-   * Finds another stream's pending read that will probably put the records at this stream's position into the
-   * chunk cache. Such a read starts at or shortly before that position. Waiting for the read is the fallback
-   * for a stream that cannot join it (`canJoin`): joining needs the same start position, and a read that has
-   * delivered nothing yet.
+   * Finds another stream's pending read that this stream should wait for, instead of starting its own. Such a read
+   * starts at or shortly before this stream's position, so it will probably put the needed records into the chunk
+   * cache.
    *
-   * @returns A promise for the end of that read. Null if there is no such read, or if the stream can join
-   *   one.
+   * Joining a read is better than waiting for one. A stream can join a read that starts at exactly its position and has
+   * delivered nothing yet (`canJoin`).
+   *
+   * @returns A promise for the end of the read. Null if there is no read to wait for, or if the stream can join a read.
    */
   findNearby(stream: EventStream, feed: PartitionFeed): Promise<unknown> | null {
     const { pending, last } = this.#readsOf(feed)

@@ -17,14 +17,16 @@ import { headerBytes } from './request-input.ts'
 
 const HEADER_NAME = /^[\w.-]+$/
 /**
- * The record header for the time at which the gateway received the request. The gateway adds it if the URL's
- * `keep` parameter names it, and never accepts it from the sender. The record's timestamp cannot serve that
- * purpose, because a queue job gets a new timestamp when it is moved back from a dead-letter topic.
+ * The record header for the time at which the gateway received the request. The gateway adds the header if the URL's
+ * `keep` parameter names it. A sender can never set its value.
+ *
+ * The record's timestamp is no substitute, because it can change: a queue job gets a new timestamp when it is moved
+ * back from a dead-letter topic.
  */
 export const RECEIVED_HEADER = 'millrace-received-at'
 /**
- * Matches the names of HTTP headers that may hold a credential. It does not match signature headers,
- * `I-Twilio-Idempotency-Token` or `PayPal-Auth-Algo`.
+ * Matches the names of HTTP headers that may hold a credential. Signature headers are deliberately not matched. Nor are
+ * `I-Twilio-Idempotency-Token` and `PayPal-Auth-Algo`, which only sound like credentials.
  */
 const CREDENTIAL =
   /authorization|cookie|passw|secret|credential|session|(?<!idempotency.)token|(api|access|sas|functions|subscription|private).?key|\bauth(entication)?\b(?!.(algo|version))|jwt|assertion|x-amzn-oidc/
@@ -34,8 +36,8 @@ const CREDENTIAL =
  */
 const ID_BYTES_MAX = 250
 /**
- * The separator between the parts of a deduplication ID. No part may contain it, so different parts always
- * give different IDs.
+ * The separator between the parts of a deduplication ID. A part is the value of one HTTP header or body field. No part
+ * may contain the separator, so two different lists of parts never give the same ID.
  */
 const LINE_FEED = 0x0a
 
