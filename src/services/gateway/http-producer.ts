@@ -285,10 +285,9 @@ function checkPartition({ name, partitions }: TopicImage, partition: number): vo
 /**
  * Sets the outcome of each record of a batch from the leader's response.
  *
- * A duplicate is a record whose deduplication ID the leader has seen before. One duplicate makes the leader reject the
- * whole batch. The outcomes are then:
- * - A duplicate succeeds with the offset of the original record. If the response lacks that offset, the duplicate gets
- *   the batch's error.
+ * The leader rejects the whole batch if one record repeats a deduplication ID. The outcomes are then:
+ * - A duplicate of a record in the log succeeds, with the offset of that record.
+ * - A duplicate of an earlier record of the same batch gets the batch's error.
  * - Every other record was not written. It keeps its initial outcome, status 503, so `#write` sends it again.
  */
 function setOutcomes(batch: readonly Write[], response: PartitionResponse): void {
