@@ -14,8 +14,9 @@ import { groupConfigsOf } from '../queue-settings.ts'
 import { QueueWorker } from './queue-worker.ts'
 
 /**
- * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own. Delivery is
- * at least once, and in no particular order unless the queue has `orderByKey`. Create one with `client.queue()`.
+ * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own.
+ * Delivery is at least once, and in no particular order unless the queue has `orderByKey`. Create a worker with
+ * `client.queue()`.
  */
 export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #cluster: Cluster
@@ -81,8 +82,9 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Resolves when `run` has joined the group and fetched from each assigned partition. That fixes the start offsets of
-   * a new group with `from: 'end'`, so the group receives every record that is sent to these partitions afterwards.
+   * Resolves when `run` has joined the group and fetched from each assigned partition. The first fetch sets a new
+   * group's start offset in a partition. So even with `from: 'end'`, the group receives every record that is sent to
+   * these partitions after `ready` has resolved.
    *
    * @throws {ClientError} The error of `run`; `CLIENT_ABORTED`, `CLIENT_CLOSED`.
    */
@@ -94,8 +96,8 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   /**
-   * Starts no handler until `resume`, also in a later `run`. Running handlers finish. Acquired records that have not
-   * started are released to other workers.
+   * Pauses the queue: no handler starts until `resume` is called. The pause also applies to a later `run`. Running
+   * handlers finish. Acquired records whose handlers have not started are released to other workers.
    */
   pause(): void {
     this.#isPaused = true
