@@ -16,7 +16,8 @@ export interface LeaderCall<Item, Result> {
   readonly signal?: AbortSignal | undefined
   /**
    * Sends one request to a leader, and returns the results in the order of `items`. A partition occurs at most once in
-   * `items`. A thrown `ClientError` becomes the result of all items.
+   * `items`. A thrown `ClientError` becomes the result of all items, except `CLIENT_ABORTED` and `CLIENT_CLOSED`,
+   * which `callLeaders` throws.
    */
   readonly send: (link: BrokerLink, items: readonly Item[]) => Promise<readonly (Result | ClientError)[]>
   /**

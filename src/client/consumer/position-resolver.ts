@@ -1,7 +1,8 @@
 /**
  * Looks up, in the background, the partitions of a consumer's topics and their start offsets.
  *
- * Invariant: one lookup attempt runs at a time. A change during an attempt starts another attempt afterwards.
+ * Invariant: one lookup runs at a time. If `start` or `restart` is called meanwhile, for example after a seek, another
+ * lookup follows. After `start` alone, none follows if the running lookup fails.
  */
 import { AssignedPartition } from './assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'

@@ -1,6 +1,6 @@
 /**
- * The assignors of the classic group protocol, which the group's leader runs. Each has the same name and result as in
- * other Kafka clients, so any member may be the leader.
+ * The assignors of the classic group protocol, which the group's leader runs. Each has the same name and wire format as
+ * in other Kafka clients, so any member may be the leader. The resulting assignments may differ between clients.
  *
  * Invariant of `cooperative-sticky` (KIP-429): a partition is not assigned to a new member while another member still
  * claims it. The old owner revokes it and rejoins, and the next generation assigns it.

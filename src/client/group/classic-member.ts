@@ -9,8 +9,10 @@
  * assignor that ignores current owners.
  *
  * Invariants:
- * - A cooperative member's JoinGroup lists as owned every partition that the host owns or may still start to read.
- * - An eager member sends JoinGroup only when the host owns no partition and will not start to read any.
+ * - A cooperative member's JoinGroup lists as owned the host's partitions, and all those from the last SyncGroup, even
+ *   if the host has not started to read them yet.
+ * - An eager member sends JoinGroup only when the host has revoked all its partitions, and has no others still to
+ *   assign.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'

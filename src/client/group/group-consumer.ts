@@ -287,8 +287,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * is aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that
    * commit takes longer than the client's `closeTimeoutMs`, it fails, and the uncommitted offsets are logged.
    *
-   * @throws The handler's error, in two cases: no retry option is set, or the record has reached `deliveryLimit` and
-   *   there is no dead-letter topic. The other handlers finish first. The record is then in `failedRecord`, and is
+   * @throws The handler's error, if no retry option is set. With a finite `deliveryLimit` and no dead-letter topic,
+   *   also when a record reaches that limit or its handler throws a `RejectError`.
+   *   The other handlers finish first. The record is then in `failedRecord`, and is
    *   delivered again. `run` also throws the same errors as a loop over `records`.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {

@@ -59,7 +59,10 @@ export interface MembershipHost {
    * coordinator responds again.
    */
   onSessionTimeout(): void
-  /** Called when a heartbeat succeeds after failed ones, which confirms that the member is still in the group. */
+  /**
+   * Called when a heartbeat succeeds after failed ones, if the member owned partitions during the failures. The success
+   * confirms that the member is still in the group.
+   */
   onConfirmed(): void
   /** Called when joining fails and the client has never reached a broker. No heartbeat is sent until `resume`. */
   onUnreachable(error: ClientError): void

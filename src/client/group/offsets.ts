@@ -87,12 +87,11 @@ export class GroupOffsets {
   #stoppingCount = 0
   #cancelCloseTimer: Cancel | null = null
   /**
-   * Until this time on the monotonic clock, a shutdown waits for commits only for the short `closeTimer.graceMs`,
-   * instead of `closeTimeoutMs`. When a shutdown's commit times out, this time is set to `requestTimeoutMs` from then.
-   * A successful commit clears it.
+   * The end of a period in which a shutdown waits only `closeTimer.graceMs` for commits, on the monotonic clock. The
+   * period starts when a shutdown's commit times out. It lasts for `requestTimeoutMs`, or until a commit succeeds.
    *
-   * For example, the final commit of `run` times out because the coordinator does not respond. The `close` that follows
-   * then does not wait another full `closeTimeoutMs` for the same coordinator.
+   * Without it, the final commit of `run` and then `close` would each wait `closeTimeoutMs` for an unresponsive
+   * coordinator.
    */
   #shortCloseUntilMs = -Infinity
 

@@ -14,7 +14,7 @@ import type { RecordView } from '../../records/record-reader.ts'
  */
 const RECORD_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The estimated bytes of a record or a header apart from its key and value. `RecordEvent.size` includes them.
+ * The estimated overhead of one record or header, in bytes. `RecordEvent.size` adds it to the sizes of keys and values.
  */
 const ITEM_BYTES = 100
 /**
