@@ -298,7 +298,8 @@ describe('NodeListener over TCP', () => {
   })
 
   test('a silent peer is closed after the idle time; WebSocket peers are asked first (NW-1)', async () => {
-    const server = await serve({ idleMs: SHORT_MS })
+    // The idle time is also the deadline of a pong, so it must outlast a stall of this process on a busy machine.
+    const server = await serve({ idleMs: 2000 })
     const tcp = await raw(server)
     tcp.write(frame('then silence'))
     const answering = open(server)
@@ -310,7 +311,7 @@ describe('NodeListener over TCP', () => {
     let pings = 0
     answering.on('ping', () => pings++)
     await Promise.all([untilClosed(tcp), once(deaf, 'close')])
-    await until(() => pings >= 3)
+    await until(() => pings >= 3 || answering.readyState !== WebSocket.OPEN)
     expect(answering.readyState).toBe(WebSocket.OPEN)
     expect(server.closed).toHaveLength(2)
   })
