@@ -5,6 +5,8 @@ import * as zlib from 'node:zlib'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { nodeEnv } from '../../src/env/node/index.ts'
 import { Client, silentLogger } from '../../src/index.ts'
+import { parseOffsetCheckpoint } from '../../src/log/fs/checkpoint-file.ts'
+import { TIMESTAMP_CHECKPOINT } from '../../src/log/fs/file-names.ts'
 import { rawBatch, rawZstdFrame } from '../records/support/raw-batch.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { RawClient } from '../support/raw-client.ts'
@@ -19,6 +21,15 @@ const TOPICS = [
   { name: 'zstd', partitionCount: 5, batch: batchOf(100, { id: 4, compress: rawZstdFrame }) },
   { name: 'many', partitionCount: 42, batch: batchOf(12, null) },
 ]
+const PARTITION_COUNT = 3 * TOPICS.reduce((sum, { partitionCount }) => sum + partitionCount, 0)
+
+/** Whether the broker with this data directory has no timestamps left to audit. */
+function hasAuditedAllLogs(directory) {
+  const path = join(directory, TIMESTAMP_CHECKPOINT)
+  if (!existsSync(path)) return false
+  const offsets = [...parseOffsetCheckpoint(readFileSync(path)).values()]
+  return offsets.length >= PARTITION_COUNT && offsets.every((offset) => offset === 0)
+}
 
 it('decodes each batch once, reuses its buffers, and has at most one full collection for each GB', async () => {
   const countsDirectory = temporaryDirectory('counts')
@@ -50,6 +61,8 @@ it('decodes each batch once, reuses its buffers, and has at most one full collec
         value: 'first',
       })),
     )
+  // A minute after its start, a broker reads once what each new log received in its first second. That read is not steady load.
+  await until('the new logs are audited', () => cluster.directories.every(hasAuditedAllLogs), 200_000)
   const bounds = { timeoutMs: 30_000, messageBytesMax: 2 ** 26, sendHighWaterBytes: 2 ** 24 }
   const connections = await Promise.all(
     cluster.bootstrap.map(
