@@ -8,31 +8,21 @@ import { REPOSITORY } from '../support/repository.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 /** Their tests use the command, the packages or the protocol. The simulator and the other support code are this checkout's. */
-const PUBLIC_FOLDERS = ['authentication', 'authorization', 'cli', 'client', 'e2e', 'node'].map(
-  (name) => `test/${name}`,
-)
+const PUBLIC_FOLDERS = [
+  'broker/authentication',
+  'broker/authorization',
+  'cli',
+  'client',
+  'e2e',
+  'node',
+  'security',
+].map((name) => `test/${name}`)
 
 /** Internal modules that those tests import and that have moved since: the old text and the new. */
 const MOVED: Record<string, string> = {}
 
 /** Tests of the last release that fail now. A change that users can notice is also listed in the upgrade notes or the changelog. */
-const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = [
-  {
-    file: 'test/client/cluster/leaders.test.ts',
-    title: /without asking for metadata \(KIP-951\)/,
-    reason: 'Each new connection checks the ID of its cluster with a Metadata request without topics.',
-  },
-  {
-    file: 'test/client/consumer/consumer.test.ts',
-    title: /tells the logger when it loses its broker while it finds out where to begin/,
-    reason: 'A failure that repeats during an outage is logged once.',
-  },
-  {
-    file: 'test/client/queue/leases.test.ts',
-    title: /rejects invalid arguments by name, before it connects/,
-    reason: 'The error for validateOnly now says that the call has no dry run. Its code is the same.',
-  },
-]
+const EXCEPTIONS: { file: string; title: RegExp; reason: string; mayPass?: true }[] = []
 
 /** @param coverage - `all`, or `changed`: only the tests that this checkout does not run unchanged anyway. */
 export async function expectReleasedTestsToPass(coverage) {

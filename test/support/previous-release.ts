@@ -30,6 +30,7 @@ export const RELEASES = {
   4: '1d916909',
   5: '841124e6',
   6: '3eda55bd',
+  7: 'a749782e',
 }
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]

@@ -82,7 +82,7 @@ export const TYPE_CORRECTIONS: readonly Correction[] = [
 
 export const COMMAND_CORRECTIONS: readonly Correction[] = [
   {
-    levels: [1, 2, 3, 4, 5, 6],
+    levels: RELEASE_LEVELS,
     covers: /^(stopped|damaged) \d+: dump .* \.json\.\d+\.producerId: \d+ became \d+$/,
     note: 'Every new cluster now issues producer IDs from a random number',
     recurs: true,
