@@ -8,9 +8,14 @@
  * not spin.
  *
  * The hint is NOT_LEADER_OR_FOLLOWER. Java and librdkafka then request metadata from this same broker, and stay. So every second
- * hint of a Fetch names another replica to read from instead (KIP-392), which responds with the leader that it knows.
+ * hint of their fetches is a redirect: it names another replica to read from (KIP-392), which responds with the leader that it knows.
+ *
+ * No other client gets a redirect. Kafka only redirects to a replica that serves the fetch, whereas this replica rejects it or is
+ * down. Java and librdkafka then return to the leader. franz-go and kafka-python stay with the replica until their preference
+ * expires, which takes franz-go 30 minutes, and an unknown client may do the same.
  */
 import type { Partition } from '../../replication/partition.ts'
+import { findClientLibrary } from '../client-software.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import { mayBeReplaced } from './may-be-replaced.ts'
 
@@ -22,6 +27,8 @@ export interface ReplacementHints {
   readonly partitions: ReadonlySet<Partition>
   /** The number of earlier hints on the connection. */
   readonly index: number
+  /** Whether the client is known to return to the leader from a replica that fails. */
+  readonly mayRedirect: boolean
 }
 
 /** By client connection. The time is on the monotonic clock. */
@@ -30,10 +37,11 @@ const lastHints = new WeakMap<RequestContext['channel'], { readonly atMs: number
 /** The hints for a fetch that has waited and found nothing; null if it gets none. */
 export function takeReplacementHints(
   services: HintServices,
-  { channel }: Pick<RequestContext, 'channel'>,
+  context: Pick<RequestContext, 'channel' | 'isForwarded'>,
   listPartitions: () => readonly Partition[],
 ): ReplacementHints | null {
   if (services.isHeard()) return null
+  const { channel } = context
   const atMs = services.clock.monotonicMs()
   const last = lastHints.get(channel)
   if (last !== undefined && atMs - last.atMs < HINT_INTERVAL_MS) return null
@@ -41,7 +49,12 @@ export function takeReplacementHints(
   if (partitions.length === 0) return null
   const index = last === undefined ? 0 : last.index + 1
   lastHints.set(channel, { atMs, index })
-  return { partitions: new Set(partitions), index }
+  const library = findClientLibrary(context)
+  return {
+    partitions: new Set(partitions),
+    index,
+    mayRedirect: library === 'java' || library === 'librdkafka',
+  }
 }
 
 /**
@@ -50,10 +63,10 @@ export function takeReplacementHints(
  */
 export function findHintedReplica(
   { config, replicaSessions }: HintServices,
-  { index }: ReplacementHints,
+  { index, mayRedirect }: ReplacementHints,
   partition: Partition,
 ): number | null {
-  if (index % 2 === 0) return null
+  if (!mayRedirect || index % 2 === 0) return null
   const absent = partition.isr.filter(
     (id) => id !== config.nodeId && !replicaSessions.isFollowing(id, partition.topicId, partition.index),
   )

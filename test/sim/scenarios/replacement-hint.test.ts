@@ -24,7 +24,7 @@ async function start() {
     if (preferredReadReplica >= 0) return `replica ${preferredReadReplica}`
     return records.length > 0 ? 'records' : errorByCode(errorCode).name
   }
-  return { cluster, others, loseQuorum, fetch }
+  return { cluster, others, loseQuorum, fetch, raw }
 }
 
 it('gives a hint only to a fetch that has waited and found nothing, of a partition that another broker could lead', async () => {
@@ -38,18 +38,34 @@ it('gives a hint only to a fetch that has waited and found nothing, of a partiti
   expect(await fetch()).toBe('NOT_LEADER_OR_FOLLOWER')
 })
 
-it('gives a connection one hint in each interval', async () => {
-  const { cluster, loseQuorum, fetch } = await start()
+const ERROR = 'NOT_LEADER_OR_FOLLOWER'
+
+async function listHints(clientSoftwareName, clientSoftwareVersion) {
+  const { cluster, loseQuorum, fetch, raw } = await start()
+  if (clientSoftwareName !== undefined)
+    await cluster.run(raw.call('ApiVersions', 3, { clientSoftwareName, clientSoftwareVersion }))
   await loseQuorum()
   const endMs = cluster.simulation.nowMs + 3.5 * HINT_INTERVAL_MS
   const results = []
   while (cluster.simulation.nowMs < endMs) results.push(await fetch())
-  expect(results.filter((name) => name !== 'NONE')).toEqual([
-    'NOT_LEADER_OR_FOLLOWER',
-    'replica 2',
-    'NOT_LEADER_OR_FOLLOWER',
-    'replica 3',
-  ])
+  return results.filter((name) => name !== 'NONE')
+}
+
+it('gives a connection one hint in each interval', async () => {
+  expect(await listHints()).toEqual([ERROR, ERROR, ERROR, ERROR])
+})
+
+it.each([
+  ['apache-kafka-java', '4.3.0'],
+  ['librdkafka', '2.16.0'],
+  ['confluent-kafka-javascript', '1.4.0'],
+  ['a-binding', '1.0.0-rdkafka-2.16.0'],
+])('redirects %s with every second hint, to each absent replica in turn', async (name, version) => {
+  expect(await listHints(name, version)).toEqual([ERROR, 'replica 2', ERROR, 'replica 3'])
+})
+
+it.each(['kgo', 'kafka-python', 'millrace'])('does not redirect %s', async (name) => {
+  expect(await listHints(name, '1.0.0')).toEqual([ERROR, ERROR, ERROR, ERROR])
 })
 
 it('gives a worker hints without taking its job', async () => {

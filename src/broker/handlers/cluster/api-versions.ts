@@ -9,6 +9,7 @@ import type { ApiVersionsRequest, ApiVersionsResponseInput } from '../../../prot
 import { derivedLevels, FEATURES } from '../../../metadata/features.ts'
 import { clientApiList } from '../../../protocol/apis.ts'
 import { errorCode } from '../../../protocol/errors.ts'
+import { recordClientSoftware } from '../../client-software.ts'
 import type { BrokerServices, RequestContext } from '../../services.ts'
 import { anyBroker, READ_ONLY } from '../api-declaration.ts'
 import { unrestricted } from '../rule.ts'
@@ -39,16 +40,6 @@ export const apiVersionsApi = anyBroker<'ApiVersions'>(unrestricted, handleApiVe
   ...READ_ONLY,
 })
 
-const ownClients = new WeakSet<object>()
-
-/**
- * Whether the client calls itself Millrace's. That is assumed for a forwarded request, which does not carry
- * that information.
- */
-export function isOwnClient({ channel, isForwarded }: RequestContext): boolean {
-  return isForwarded || ownClients.has(channel)
-}
-
 export function handleApiVersions(
   services: BrokerServices,
   request: ApiVersionsRequest,
@@ -65,7 +56,7 @@ export function handleApiVersions(
       finalizedFeatures: [],
     }
   }
-  if (request.clientSoftwareName === 'millrace') ownClients.add(context.channel)
+  recordClientSoftware(context, request)
   const image = services.image()
   const derived = derivedLevels(image)
   const supported = [

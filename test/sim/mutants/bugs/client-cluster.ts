@@ -121,6 +121,16 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     catcher: hints('gives a connection one hint in each interval'),
   },
   {
+    id: 'redirect-for-every-client',
+    file: 'src/broker/partitions/replacement-hint.ts',
+    find: '!mayRedirect || index % 2 === 0',
+    replace: 'index % 2 === 0',
+    what: 'a leader without a quorum sends franz-go to a follower, where it stays',
+    breaks: ['CL2'],
+    scenarios: [],
+    catcher: hints('does not redirect'),
+  },
+  {
     id: 'hint-instead-of-records',
     file: 'src/broker/handlers/records/fetch.ts',
     find: 'results.bytes === 0 && !results.hasError && request.maxWaitMs > 0 && !mayWait()',
