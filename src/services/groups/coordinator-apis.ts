@@ -30,6 +30,8 @@ import { groupItems, heartbeatItems, heartbeatFailure } from './group-limits.ts'
 const SYNC_MS = 300_000
 /** An offset that waits to be committed, apart from its bytes in the frame. */
 const COMMIT_ITEM_BYTES = 350
+/** Some classic members end at COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or SyncGroup, but all retry this error. */
+const CLASSIC_RETRY_ERROR = 'COORDINATOR_NOT_AVAILABLE'
 
 export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServices> = {
   OffsetCommit: {
@@ -54,7 +56,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
     handle: oneGroupHandlers.Heartbeat,
     pipelining: 'group-writes',
     limits: FIXED,
-    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    retryError: CLASSIC_RETRY_ERROR,
     isReadOnly: false,
     audit: 'application traffic',
     forwarding: toOneCoordinator('Heartbeat', oneGroup),
@@ -107,7 +109,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
         reject: groupError('SyncGroup', 'GROUP_MAX_SIZE_REACHED'),
       },
     },
-    retryError: 'COORDINATOR_LOAD_IN_PROGRESS',
+    retryError: CLASSIC_RETRY_ERROR,
     isReadOnly: false,
     audit: 'application traffic',
     forwarding: { ...toOneCoordinator('SyncGroup', oneGroup), maxWaitMs: () => SYNC_MS, isLongPoll: true },

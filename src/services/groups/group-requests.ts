@@ -10,6 +10,7 @@ import type { GroupClient, GroupShard } from './state/group-shard.ts'
 import { CoordinatorFailure } from '../../coordinator/shard-context.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
+import { isOwnClient } from '../../broker/client-software.ts'
 import type { Handler, RequestContext } from '../../broker/services.ts'
 import { refuseGroupRequest } from './group-refusals.ts'
 import type { GroupApi } from './group-refusals.ts'
@@ -44,7 +45,12 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupS
   return async ({ groups, authorizer, config }, request, context) => {
     // What is decoded can be encoded: both forms hold the same fields.
     const refuse = (error: ErrorName): ResponseInputOf<A> =>
-      refuseGroupRequest(api, request, error, context.apiVersion) as unknown as ResponseInputOf<A>
+      refuseGroupRequest(
+        api,
+        request,
+        expectedError(api, error, context),
+        context.apiVersion,
+      ) as unknown as ResponseInputOf<A>
     const isDisabled = config.enforcesRebalanceProtocols && !config.rebalanceProtocols.includes('consumer')
     if (isDisabled && api === 'ConsumerGroupHeartbeat') return refuse('UNSUPPORTED_VERSION')
     const shard = groups.findShard(request.groupId)
@@ -53,6 +59,17 @@ function askGroup<A extends OneGroupApi>(api: A, ask: Ask<A>): Handler<A, GroupS
       ? refuse(shard)
       : answerOr(ask(shard, request, clientOf(context, access)), refuse)
   }
+}
+
+/**
+ * Classic members do not expect COORDINATOR_LOAD_IN_PROGRESS from Heartbeat or SyncGroup, and aiokafka's consumer ends at it. As in
+ * Kafka, a loading coordinator therefore accepts their heartbeats. A member that syncs has to join again. Our client gets the true
+ * error, because it takes an accepted heartbeat as proof that it still owns its partitions.
+ */
+function expectedError(api: OneGroupApi, error: ErrorName, context: RequestContext): ErrorName {
+  if (error !== 'COORDINATOR_LOAD_IN_PROGRESS' || isOwnClient(context)) return error
+  if (api === 'Heartbeat') return 'NONE'
+  return api === 'SyncGroup' ? 'REBALANCE_IN_PROGRESS' : error
 }
 
 /** As `askGroup`, for a response that may be delayed. The wait ends when the connection does. */
