@@ -1,6 +1,5 @@
 /** Apache Kafka's own client in Java, in groups of both protocols. */
 import { testClient } from './support/capabilities.ts'
-import { javaClient } from './support/java-client.ts'
+import { javaClients } from './support/matrix-clients.ts'
 
-for (const protocol of ['classic', 'consumer'] as const)
-  testClient({ name: `Java client, group.protocol=${protocol}`, protocol, ...javaClient })
+for (const client of javaClients()) testClient(client)

@@ -1,11 +1,5 @@
 /** Kafka's command-line tools as a client. */
-import { KafkaToolsDriver } from './drivers/kafka-tools.ts'
-import { kafkaMissing } from './kafka/kafka.ts'
 import { testClient } from './support/capabilities.ts'
+import { kafkaTools } from './support/matrix-clients.ts'
 
-testClient({
-  name: 'Kafka command-line tools',
-  missing: kafkaMissing,
-  hasSlowCommands: true,
-  open: (settings) => new KafkaToolsDriver(settings),
-})
+testClient(kafkaTools())

@@ -1,11 +1,5 @@
 /** kcat of Debian: librdkafka in C, as people use it in a shell. */
-import { kcat } from '../support/programs.ts'
-import { KcatDriver } from './drivers/kcat.ts'
 import { testClient } from './support/capabilities.ts'
+import { kcatClient } from './support/matrix-clients.ts'
 
-testClient({
-  name: 'kcat',
-  missing: kcat().missing,
-  cannot: { admin: 'it has no command for topics' },
-  open: (settings) => new KcatDriver(settings),
-})
+testClient(kcatClient())

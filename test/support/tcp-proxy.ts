@@ -11,6 +11,7 @@
  *   vanish   one end of every connection is reset and the other is told nothing: half-open. New connections work. When it is
  *            healed the other end is reset, too, as whoever sends to a host that knows nothing of the connection
  */
+import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises'
@@ -31,6 +32,7 @@ interface Lane {
 }
 
 export class TcpProxy {
+  readonly port: number
   readonly #server: Server
   readonly #targetPort: number
   readonly #refused: string | null
@@ -44,6 +46,7 @@ export class TcpProxy {
   #held: (() => void)[] = []
 
   private constructor(server: Server, targetPort: number, refused: string | null) {
+    this.port = (server.address() as AddressInfo).port
     this.#server = server
     this.#targetPort = targetPort
     this.#refused = refused
@@ -64,8 +67,13 @@ export class TcpProxy {
     return proxy
   }
 
-  get port(): number {
-    return (this.#server.address() as AddressInfo).port
+  /** Refuses new connections, as the port of a stopped process does. Otherwise the proxy would accept them and then reset them. */
+  stopListening(): void {
+    this.#server.close()
+  }
+
+  async listenAgain(): Promise<void> {
+    await once(this.#server.listen(this.port, HOST), 'listening')
   }
 
   /** @param direction - Default both. */

@@ -84,9 +84,17 @@ def read(topic, partition, count, **place):
 
 def join(group, topic, count=None):
     global member
-    # A subscription that meets the client's very first metadata request is forgotten until they are this old (kafka-python 3.0).
-    own = {"auto_offset_reset": "earliest", "enable_auto_commit": False, "metadata_max_age_ms": 2000}
-    member = KafkaConsumer(topic, **COMMON, **own, group_id=group, heartbeat_interval_ms=500, session_timeout_ms=10_000)
+    own = {"auto_offset_reset": "earliest", "enable_auto_commit": False}
+    member = KafkaConsumer(**COMMON, **own, group_id=group, heartbeat_interval_ms=500, session_timeout_ms=10_000)
+    # kafka-python 3.0 forgets a subscription that is made during its first metadata request, so wait for that request.
+    member.topics()
+    member.subscribe([topic])
+
+
+def assign(topic, count):
+    global member
+    member = KafkaConsumer(**COMMON, auto_offset_reset="earliest")
+    member.assign([TopicPartition(topic, partition) for partition in range(count)])
 
 
 def poll(until, ms):
@@ -130,5 +138,5 @@ def close():
     admin.close()
 
 
-COMMANDS = (connect, create_topic, describe_topic, delete_topic, produce, read, join, owned, take, commit, leave)
+COMMANDS = (connect, create_topic, describe_topic, delete_topic, produce, read, assign, join, owned, take, commit, leave)
 serve({each.__name__: each for each in COMMANDS}, close)

@@ -64,7 +64,8 @@ export class KcatDriver extends LocalDriver {
       const options = own.flatMap((option) => ['-X', option])
       const end = count === undefined ? [] : ['-c', String(count)]
       this.#member = new LineProcess('kcat', [
-        ...['-b', this.#bootstrap, '-u', '-f', FORMAT, ...options, ...end],
+        // Without -E, kcat exits as soon as no broker is reachable.
+        ...['-b', this.#bootstrap, '-E', '-u', '-f', FORMAT, ...options, ...end],
         ...['-G', group, topic],
       ])
       return null

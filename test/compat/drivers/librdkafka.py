@@ -122,6 +122,12 @@ def join(group, topic, count=None):
     member.subscribe([topic])
 
 
+def assign(topic, count):
+    global member
+    member = Consumer({**COMMON, "group.id": "reader-unused", "enable.auto.commit": False})
+    member.assign([TopicPartition(topic, partition, 0) for partition in range(count)])
+
+
 waiting = []
 
 
@@ -217,5 +223,5 @@ def txn_copy(id, group, topic, target, count, commit):
 
 
 COMMANDS = (connect, create_topic, describe_topic, delete_topic, produce, read, join, owned, take, commit, leave)
-COMMANDS += (secure, txn_init, txn_send, txn_end, txn_copy)
+COMMANDS += (assign, secure, txn_init, txn_send, txn_end, txn_copy)
 serve({each.__name__: each for each in COMMANDS}, lambda: member and member.close())

@@ -52,8 +52,10 @@ export interface Security {
   readonly token?: string
 }
 
-/** Implemented by the drivers of transactions.test.ts, share-groups.test.ts and security.test.ts. */
+/** Implemented by the drivers of outages/, transactions.test.ts, share-groups.test.ts and security.test.ts. */
 export interface OptionalCommands {
+  /** Begins to read `count` partitions of a topic from their start, without a group. `take` returns the records. */
+  assign: [args: { readonly topic: string; readonly count: number }, answer: null]
   /** Joins a share group. With `implicit`, the client accepts records by itself. */
   share_join: [
     args: { readonly group: string; readonly topic: string; readonly implicit: boolean },

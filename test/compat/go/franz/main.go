@@ -91,6 +91,9 @@ func (d *driver) run(c *lines.Command) (any, error) {
 		return d.produce(ctx, c), nil
 	case "read":
 		return d.read(ctx, c)
+	case "assign":
+		d.member = d.client(kgo.ConsumeTopics(c.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+		return nil, nil
 	case "join":
 		d.join(c)
 		return nil, nil

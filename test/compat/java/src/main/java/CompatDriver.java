@@ -19,6 +19,7 @@ import java.util.Properties;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -99,6 +100,10 @@ public final class CompatDriver {
         return produce(topic, command);
       case "read":
         return read(new TopicPartition(topic, command.get("partition").getAsInt()), command);
+      case "assign":
+        member = consumer(null);
+        member.assign(IntStream.range(0, command.get("count").getAsInt()).mapToObj(index -> new TopicPartition(topic, index)).toList());
+        return null;
       case "join":
         member = consumer(command.get("group").getAsString());
         member.subscribe(List.of(topic));

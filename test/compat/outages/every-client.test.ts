@@ -1,0 +1,5 @@
+/** Every client of the matrix, through every kind of outage. */
+import { allClients } from '../support/matrix-clients.ts'
+import { OUTAGES, testOutages } from './outages.ts'
+
+testOutages(await allClients(), Object.keys(OUTAGES))
