@@ -1,22 +1,19 @@
 /**
- * kafkajs 2: producer and admin, over TCP and, by our socket factory, over WebSocket. Its consumers are in test/node and
- * test/compat. What it logs as warnings or errors is part of each check.
+ * kafkajs 2: producer and admin, over TCP and, by our socket factory, over WebSocket. The matrix in test/compat has its codecs,
+ * idempotence and consumers. What it logs as warnings or errors is part of each check.
  */
-import { CompressionTypes, ConfigResourceTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
+import { ConfigResourceTypes, Kafka, logLevel, Partitioners } from 'kafkajs'
 import type { Admin, LogEntry, Producer, ProducerConfig } from 'kafkajs'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { webSocketSocketFactory } from '../../src/kafkajs.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { readAll, readValues, textOf } from '../support/collect.ts'
-import { storedBatches, storedCodecs } from '../support/stored-batches.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 let broker: BrokerProcess
-let directory = ''
 
 beforeAll(async () => {
-  directory = temporaryDirectory('kafkajs')
-  broker = await BrokerProcess.start({ directory })
+  broker = await BrokerProcess.start({ directory: temporaryDirectory('kafkajs') })
 })
 afterAll(() => broker.kill())
 
@@ -98,22 +95,6 @@ describe.each(['TCP', 'WebSocket'] as const)('kafkajs over %s', (transport) => {
       expect(third!.timestamp).toBe(1_700_000_000_000)
     })
 
-    it('writes with gzip what is stored with gzip', async () => {
-      const topic = await createTopic('gzip')
-      const values = Array.from({ length: 1000 }, (_, index) => `value ${index}`)
-
-      await withProducer({}, (producer) =>
-        producer.send({
-          topic,
-          compression: CompressionTypes.GZIP,
-          messages: values.map((value) => ({ value })),
-        }),
-      )
-
-      expect(await readValues(broker.bootstrap, topic)).toEqual(values)
-      expect(await storedCodecs(directory, topic)).toEqual(['gzip'])
-    })
-
     it.each([1, -1])('writes with acks=%i', async (acks) => {
       const topic = await createTopic(`acks-${acks}`)
 
@@ -131,23 +112,6 @@ describe.each(['TCP', 'WebSocket'] as const)('kafkajs over %s', (transport) => {
       })
 
       expect(await readValues(broker.bootstrap, topic)).toEqual(['x', 'y'])
-    })
-
-    it('is idempotent: batches carry a producer id and ascending sequences', async () => {
-      const topic = await createTopic('idempotent', 2)
-
-      await withProducer({ idempotent: true, maxInFlightRequests: 1 }, async (producer) => {
-        for (let round = 0; round < 20; round++) {
-          const messages = [0, 1].map((partition) => ({ partition, value: `${round}` }))
-          await producer.send({ topic, messages })
-        }
-      })
-
-      const rounds = Array.from({ length: 20 }, (_, round) => `${round}`)
-      expect(await readValues(broker.bootstrap, topic)).toEqual([...rounds, ...rounds])
-      const headers = (await storedBatches(directory, topic)).map(({ header }) => header)
-      expect(headers[0]!.producerId).toBeGreaterThanOrEqual(0)
-      expect(headers.map(({ baseSequence }) => baseSequence)).toEqual(rounds.map(Number))
     })
 
     it('writes many records at a time, each once', async () => {

@@ -1,23 +1,19 @@
 /**
- * kcat (librdkafka in C) against a broker process: every way of producing, reading and asking that it has without groups
- * and transactions. What it prints on standard error is part of each check.
+ * kcat (librdkafka in C) against a broker process: the ways of producing, reading and querying that the matrix in test/compat
+ * does not cover. What it prints on standard error is part of each check.
  */
 import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client } from '../../src/index.ts'
-import { findApi } from '../../src/protocol/apis.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { run } from '../support/child-process.ts'
 import { readAll, readValues, textOf } from '../support/collect.ts'
 import { kcat as kcatProgram, skipUnless } from '../support/programs.ts'
-import { storedBatches, storedCodecs } from '../support/stored-batches.ts'
+import { storedBatches } from '../support/stored-batches.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
-const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
-/** Kafka's API key of FindCoordinator: librdkafka takes a broker without it for one too old for lz4. */
-const FIND_COORDINATOR = 10
 /** Default of `max.message.bytes`, in bytes of the whole batch. */
 const BATCH_BYTES_MAX = 1_048_588
 
@@ -82,30 +78,6 @@ skipUnless(kcatProgram())('kcat', () => {
     await using client = new Client({ bootstrap: broker.bootstrap })
     expect((await client.admin().listTopics()).map(({ name }) => name)).not.toContain('nobody-made-this')
   })
-
-  for (const codec of CODECS) {
-    it(`writes with ${codec} what our client reads, and reads with ${codec} what our client writes`, async () => {
-      const topic = `codec-${codec}`
-      const lines = Array.from({ length: 500 }, (_, index) => `line ${index} ${'abc'.repeat(index % 50)}`)
-      await createTopic(topic, 2)
-
-      // All at once: a batch of one line would not become smaller, and stay as it is.
-      await kcat(['-P', '-t', topic, '-p', '0', '-z', codec, '-X', 'linger.ms=500'], `${lines.join('\n')}\n`)
-      await using client = new Client({ bootstrap: broker.bootstrap })
-      await using producer = client.producer({ compression: codec })
-      await producer.sendAll(lines.map((value) => ({ topic, partition: 1, value })))
-
-      const records = await readAll(broker.bootstrap, topic)
-      for (const partition of [0, 1]) {
-        const values = records.filter((record) => record.partition === partition)
-        expect(values.map(({ value }) => textOf(value))).toEqual(lines)
-        expect(await read(topic, '-p', String(partition))).toBe(`${lines.join('\n')}\n`)
-      }
-      const isGated = codec === 'lz4' && findApi(FIND_COORDINATOR) === null
-      expect(await storedCodecs(directory, topic, 0)).toEqual([isGated ? 'none' : codec])
-      expect(await storedCodecs(directory, topic, 1)).toEqual([codec])
-    })
-  }
 
   it('carries keys, headers, null values and empty ones in both directions', async () => {
     const topic = 'fields'

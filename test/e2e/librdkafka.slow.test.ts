@@ -1,21 +1,18 @@
 /**
- * librdkafka, newest release, by its Python binding: producer, consumer without groups, and admin client. kcat.test.ts has
- * an older release of the same library. What it logs is part of the check.
+ * librdkafka, newest release, by its Python binding: what the matrix in test/compat does not cover of its producer, its consumer
+ * without groups, and its admin client. What it logs is part of the check.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { findApi } from '../../src/protocol/apis.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { readAll, textOf } from '../support/collect.ts'
 import { Librdkafka } from '../support/librdkafka.ts'
 import { confluentKafka, skipUnless } from '../support/programs.ts'
-import { storedBatches, storedCodecs } from '../support/stored-batches.ts'
+import { storedBatches } from '../support/stored-batches.ts'
 import { temporaryDirectory } from '../support/temp-directory.ts'
 
 /** Default of `max.message.bytes`, in bytes of the whole batch. */
 const BATCH_BYTES_MAX = 1_048_588
 const BEGINNING = -2
-/** Kafka's API key of FindCoordinator: librdkafka takes a broker without it for one too old for lz4. */
-const FIND_COORDINATOR = 10
 
 interface Report {
   readonly partition?: number
@@ -71,35 +68,6 @@ skipUnless(program)('librdkafka', () => {
     Array.from({ length: count }, (_, index) => `line ${index} ${'abc'.repeat(index % 50)}`)
 
   describe('producer and consumer', () => {
-    for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd']) {
-      it(`writes with ${codec}, is told each offset, and reads the same back`, async () => {
-        const lines = linesOf(1000)
-        const records = lines.map((value, index) => ({ partition: index % 2, value }))
-
-        const reports = await rdkafka.do<Report[]>(
-          'produce',
-          { topic, records },
-          { 'compression.type': codec, 'enable.idempotence': true, 'linger.ms': 5 },
-        )
-        const from = [0, 1].map((partition) => [partition, BEGINNING])
-        const read = await rdkafka.do<Read[]>('consume', { topic, from })
-
-        const places = lines.map((_, index) => ({ partition: index % 2, offset: index >> 1 }))
-        expect(reports).toMatchObject(places)
-        expect(
-          new Map(read.map(({ partition, offset, value }) => [`${partition} ${offset}`, value])),
-        ).toEqual(new Map(lines.map((line, index) => [`${index % 2} ${index >> 1}`, line])))
-        expect(read).toHaveLength(lines.length)
-        const ours = await readAll(broker.bootstrap, topic)
-        expect(ours.map(({ value }) => textOf(value))).toEqual([
-          ...lines.filter((_, index) => index % 2 === 0),
-          ...lines.filter((_, index) => index % 2 === 1),
-        ])
-        const isGated = codec === 'lz4' && findApi(FIND_COORDINATOR) === null
-        expect(await storedCodecs(directory, topic, 0)).toEqual([isGated ? 'none' : codec])
-      })
-    }
-
     it('carries keys, headers, timestamps, null values and empty ones', async () => {
       const records = [
         {

@@ -25,6 +25,8 @@ export interface CompatClient {
   readonly protocol?: Settings['protocol']
   /** Each command starts a JVM, so the tests send fewer of them. */
   readonly hasSlowCommands?: boolean
+  /** Whether the driver has the command `assign`. */
+  readonly canAssign?: boolean
   open(settings: Settings): Driver
 }
 
@@ -159,20 +161,33 @@ export function testClient(client: CompatClient): void {
     for (const codec of CODECS) {
       capability(`produce: ${codec}`, async () => {
         const driver = openDriver()
-        const topic = await createTopic(2)
+        const topic = await createTopic(3)
         // Each long enough to become smaller: librdkafka sends a batch of one short record as it is.
         const values = valuesOf(300).map((value) => value + 'abc'.repeat(100))
-        const records = values.map((value) => ({ partition: 1, value }))
+        const recordsOf = (partition: number) => values.map((value) => ({ partition, value }))
+        const storedIn = (partition: number) => values.map((value, offset) => ({ partition, offset, value }))
 
-        const offsets = await driver.do('produce', { topic, codec, idempotent: false, records })
+        // The client writes partition 0 without idempotence and partition 1 with it. Our client writes partition 2.
+        for (const partition of [0, 1]) {
+          const idempotent = partition === 1 && client.cannot?.idempotence === undefined
+          const offsets = await driver.do('produce', {
+            topic,
+            codec,
+            idempotent,
+            records: recordsOf(partition),
+          })
+          expect(offsets).toEqual(values.map((_, offset) => (offsets[0] === -1 ? -1 : offset)))
+        }
+        await using producer = ours.producer({ compression: codec })
+        await producer.sendAll(recordsOf(2).map((record) => ({ topic, ...record })))
 
-        const wanted = values.map((value, offset) => ({ partition: 1, offset, value }))
-        expect(offsets).toEqual(values.map((_, offset) => (offsets[0] === -1 ? -1 : offset)))
-        expect(await readAll(topic)).toEqual(wanted)
-        expect(await driver.do('read', { topic, partition: 1, from: { offset: 0 }, count: 300 })).toEqual(
-          wanted,
-        )
-        expect(await storedCodecs(dataOf(1), topic, 1)).toEqual([codec])
+        expect(await readAll(topic)).toEqual([0, 1, 2].flatMap(storedIn))
+        for (const partition of [0, 1, 2]) {
+          const read = await driver.do('read', { topic, partition, from: { offset: 0 }, count: 300 })
+          expect(read).toEqual(storedIn(partition))
+          expect(await storedCodecs(dataOf(1), topic, partition)).toEqual([codec])
+        }
+        expect(cluster.errors).toEqual([])
       })
     }
 
@@ -187,8 +202,12 @@ export function testClient(client: CompatClient): void {
       }
 
       expect((await readAll(topic)).map(({ value }) => value)).toEqual(values)
-      for (const { header } of await storedBatches(dataOf(1), topic))
-        expect([header.producerId >= 0, header.baseSequence >= 0]).toEqual([true, true])
+      const recordCounts = new Map<number, number>()
+      for (const { header } of await storedBatches(dataOf(1), topic)) {
+        const earlier = recordCounts.get(header.producerId) ?? 0
+        expect([header.producerId >= 0, header.baseSequence]).toEqual([true, earlier])
+        recordCounts.set(header.producerId, earlier + header.recordCount)
+      }
     })
 
     capability('assignment', async () => {
