@@ -4,11 +4,12 @@
 JOBS=(compat kafka outbox chaos mutants sweeps package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([compat]=3 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 # What a release must pass on one commit (CONTRIBUTING.md). `sweeps-10` has 500 seeds, none of which `commit` runs.
-RELEASE=(commit compat-1 kafka-1 chaos-1 sweeps-10 package kubernetes-2 nodes-1 systems)
+RELEASE=(commit compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 package kubernetes-2 nodes-1 systems)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
+OUTAGES=test/compat/outages/every-client.test.ts
 TEST_NODE=test/e2e/kubernetes/node
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
 
@@ -20,11 +21,12 @@ shards_of() {
 
 job_compat() {
   case $1 in
-    1 | 2) compat_step "compat-$1" "other clients and Kafka's tools: $1 of 2" --exclude "$DIFFERENTIAL" --shard "$1/2" ;;
+    1 | 2) compat_step "compat-$1" "other clients and Kafka's tools: $1 of 2" --exclude "$DIFFERENTIAL" --exclude "$OUTAGES" --shard "$1/2" ;;
     3)
       compat_step differential 'comparison with Kafka' "$DIFFERENTIAL"
       DIFFERENTIAL_ONE_DOWN=1 compat_step one-down 'comparison with Kafka, with a broker down' "$DIFFERENTIAL"
       ;;
+    4) compat_step outages 'every client through every kind of outage' "$OUTAGES" ;;
   esac
 }
 
@@ -106,8 +108,8 @@ job_package() {
       ;;
     2)
       vitest_step package-2 5400 'the systemd unit' --project long test/e2e/deploy
-      ALL_RELEASES=yes vitest_step all-releases 2400 'types and commands of every release' "${SLOW[@]}" \
-        test/package/declarations.slow.test.ts test/package/compare/{types,commands}.slow.test.ts
+      ALL_RELEASES=yes vitest_step all-releases 3600 'rolls, types and commands of every release' "${SLOW[@]}" \
+        test/e2e/rolling-upgrade.slow.test.ts test/package/declarations.slow.test.ts test/package/compare/{types,commands}.slow.test.ts
       ;;
   esac
 }

@@ -1,10 +1,10 @@
 /**
- * A cluster of each earlier release is rolled to this one under load, rolled back, rolled forward and finalized. Segments
+ * A cluster of an earlier release is rolled to this one under load, rolled back, rolled forward and finalized. Segments
  * roll, logs are compacted and metadata snapshots are written throughout, so each release opens the other's files.
  */
 import { readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { silentLogger } from '../../src/env/logger.ts'
 import { Client, verifyDataDirectory } from '../../src/index.ts'
 import { LATEST_VERSION_LEVEL } from '../../src/metadata/features.ts'
@@ -12,7 +12,7 @@ import { BrokerProcess, MAIN } from '../support/broker-process.ts'
 import { ClusterLoad } from '../support/cluster-load.ts'
 import { ClusterProcesses, until } from '../support/cluster-processes.ts'
 import { inSync } from '../support/every-broker.ts'
-import { buildPreviousRelease, RELEASE_LEVELS } from '../support/previous-release.ts'
+import { buildPreviousRelease, ROLLED_LEVELS } from '../support/previous-release.ts'
 import { compareReplicas } from '../support/replica-files.ts'
 import { runCommand } from '../support/run-command.ts'
 import { seedFromEnv } from '../support/seed.ts'
@@ -32,15 +32,10 @@ const SETTINGS = {
   'offsets.topic.num.partitions': '3',
 }
 
-const releases = {}
-beforeAll(async () => {
-  for (const level of RELEASE_LEVELS) releases[level] = await buildPreviousRelease(level)
-}, 600_000)
-
-it.each(RELEASE_LEVELS)(
+it.each(ROLLED_LEVELS)(
   'F-UPG: a rolling upgrade from level %i, rollback and finalization under load lose nothing',
   async (level) => {
-    const previous = releases[level]
+    const previous = await buildPreviousRelease(level)
     // Until this checkout adds a level, the last release has nothing to finalize, and can always return.
     const addsLevel = level < LATEST_VERSION_LEVEL
     const directory = temporaryDirectory('rolling-upgrade')
@@ -186,7 +181,7 @@ it.each(RELEASE_LEVELS)(
 )
 
 it('the previous release rejects a directory whose journal needs replay, and this one replays it', async () => {
-  const previous = releases[1]
+  const previous = await buildPreviousRelease(1)
   const directory = temporaryDirectory('journal-upgrade')
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
   const broker = await BrokerProcess.forTest({ directory, settings, main: previous })
@@ -250,7 +245,7 @@ it('keeps a user topic that has the name of a level 3 topic, and finalizes once 
   const name = '__millrace_keys'
   const broker = await BrokerProcess.forTest({
     directory: temporaryDirectory('taken-name'),
-    main: releases[2],
+    main: await buildPreviousRelease(2),
   })
   const millrace = (...args) => runCommand([...args, '-b', String(broker.bootstrap)])
   await using client = new Client({ bootstrap: broker.bootstrap, ...CLIENT })

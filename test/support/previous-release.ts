@@ -35,6 +35,10 @@ export const RELEASES = {
 export type ReleaseLevel = keyof typeof RELEASES
 export const RELEASE_LEVELS = Object.keys(RELEASES).map(Number) as ReleaseLevel[]
 export const LAST_RELEASE = RELEASES[RELEASE_LEVELS.at(-1)!]
+/** Every commit rolls from the oldest release and the two newest, and the job `package` from all. */
+export const ROLLED_LEVELS = process.env['ALL_RELEASES']
+  ? RELEASE_LEVELS
+  : [RELEASE_LEVELS[0]!, ...RELEASE_LEVELS.slice(-2)]
 /** Types and commands are compared with the last release on every commit, and with all in the job `package`. */
 export const COMPARED_LEVELS = process.env['ALL_RELEASES'] ? RELEASE_LEVELS : RELEASE_LEVELS.slice(-1)
 
