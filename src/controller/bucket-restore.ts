@@ -29,7 +29,13 @@ import { METADATA_BATCH_BYTES_MAX } from '../raft/metadata-quorum.ts'
 import { entityKey } from '../security/quota.ts'
 import { outcomeOf, Rejection, SUCCESS } from './operation.ts'
 import type { DecisionContext, Operation, Outcome } from './operation.ts'
-import { getCandidates, LeaderTally, newPartitionRecord, placeReplicas } from './placement.ts'
+import {
+  getCandidates,
+  LoadTally,
+  minInsyncReplicasOf,
+  newPartitionRecord,
+  placeReplicas,
+} from './placement.ts'
 import { PARTITION_EPOCH_STEP, skippedProducerIds } from './recovered-image.ts'
 import { Eras } from './remote-logs.ts'
 import { TopicNames } from './topic-names.ts'
@@ -110,7 +116,7 @@ function checkSize(records: readonly MetadataRecordInput[]): void {
 function* topicRecords(request: BucketRestore, context: DecisionContext): Iterable<MetadataRecordInput> {
   const { image, random, settings } = context
   const names = new TopicNames(image, settings.isCaseInsensitive ?? false)
-  const leaders = new LeaderTally(image)
+  const tally = new LoadTally(image)
   const total = request.topics.reduce((sum, { logs }) => sum + logs.length, image.partitionCount)
   if (total > PARTITIONS_TOTAL_MAX)
     throw new Rejection(
@@ -139,10 +145,18 @@ function* topicRecords(request: BucketRestore, context: DecisionContext): Iterab
     yield { kind: 'topic', name, topicId }
     for (const [key, value] of Object.entries(topic.configs))
       yield { kind: 'config', resourceType: TOPIC_RESOURCE, resourceName: name, name: key, value }
-    const start = leaders.pickLeast(live, random)
-    const layout = { start, firstIndex: 0, partitionCount: logs.length, replicationFactor }
+    const start = tally.pickLeader(live, random)
+    const minInsyncReplicas = minInsyncReplicasOf(name, new Map(Object.entries(topic.configs)), context)
+    const layout = {
+      start,
+      firstIndex: 0,
+      partitionCount: logs.length,
+      replicationFactor,
+      minInsyncReplicas,
+      tally,
+    }
     const assignments = placeReplicas(live, layout, offline)
-    leaders.add(assignments)
+    tally.add(assignments)
     for (const [partitionId, log] of logs.entries()) {
       const leaderEpoch = saved.partitions[partitionId]!.leaderEpoch + PARTITION_EPOCH_STEP
       yield newPartitionRecord(image, topicId, partitionId, assignments[partitionId]!, leaderEpoch)

@@ -8,14 +8,13 @@
 import type { BrokerImage } from '../metadata/cluster-image.ts'
 
 /** From the best location for another replica to the worst; see `FailureDomains.overlap`. */
-export const OVERLAPS = [0, 1, 2, 3] as const
-export type Overlap = (typeof OVERLAPS)[number]
+export type Overlap = 0 | 1 | 2 | 3
 
 /** A replica there would add no protection against the loss of a machine. */
 export const FULL_OVERLAP: Overlap = 3
 
 export class FailureDomains {
-  readonly #racks = new Set<string>()
+  readonly #countByRack = new Map<string, number>()
   readonly #machines = new Set<string>()
 
   constructor(brokers: Iterable<BrokerImage>) {
@@ -23,14 +22,18 @@ export class FailureDomains {
   }
 
   add(broker: BrokerImage): void {
-    this.#racks.add(rackOf(broker))
+    this.#countByRack.set(rackOf(broker), this.countInRackOf(broker) + 1)
     this.#machines.add(machineOf(broker))
+  }
+
+  countInRackOf(broker: BrokerImage): number {
+    return this.#countByRack.get(rackOf(broker)) ?? 0
   }
 
   /** What the broker shares with the existing replicas: 0 nothing, 1 a machine, 2 a rack, 3 both. */
   overlap(broker: BrokerImage): Overlap {
     const sharesMachine = this.#machines.has(machineOf(broker))
-    if (this.#racks.has(rackOf(broker))) return sharesMachine ? 3 : 2
+    if (this.countInRackOf(broker) > 0) return sharesMachine ? 3 : 2
     return sharesMachine ? 1 : 0
   }
 }

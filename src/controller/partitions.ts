@@ -11,10 +11,12 @@ import { isInternalIn } from '../metadata/topic-name.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { outcomeOf, Rejection, repeated, SUCCESS } from './operation.ts'
 import type { Operation, DecisionContext } from './operation.ts'
+import { electionRules } from './elections.ts'
 import {
   checkAssignment,
   checkedGrowth,
   getCandidates,
+  LoadTally,
   newPartitionRecord,
   placeReplicas,
 } from './placement.ts'
@@ -30,6 +32,7 @@ export const createPartitions: Operation<CreatePartitionsRequest, CreatePartitio
     const records: MetadataRecordInput[] = []
     const duplicates = repeated(request.topics.map((topic) => topic.name))
     let addedCount = 0
+    const tally = new LoadTally(context.image)
     const distinct = new Map(request.topics.map((topic) => [topic.name, topic]))
     const results = Array.from(distinct.values(), (topic) => {
       try {
@@ -41,7 +44,7 @@ export const createPartitions: Operation<CreatePartitionsRequest, CreatePartitio
         }
         if (duplicates.has(topic.name))
           throw new Rejection('INVALID_REQUEST', 'Duplicate topic name in the request')
-        const added = grow(topic, context, addedCount)
+        const added = grow(topic, context, addedCount, tally)
         addedCount += added.length
         if (!request.validateOnly) for (const record of added) records.push(record)
         return { name: topic.name, ...SUCCESS }
@@ -59,7 +62,12 @@ export const createPartitions: Operation<CreatePartitionsRequest, CreatePartitio
   },
 }
 
-function grow(request: TopicRequest, context: DecisionContext, addedCount: number): MetadataRecordInput[] {
+function grow(
+  request: TopicRequest,
+  context: DecisionContext,
+  addedCount: number,
+  tally: LoadTally,
+): MetadataRecordInput[] {
   const { image } = context
   const topic = image.topicsByName.get(request.name)
   if (topic === undefined)
@@ -91,8 +99,9 @@ function grow(request: TopicRequest, context: DecisionContext, addedCount: numbe
   checkedGrowth(image, addedCount, requested - currentCount)
   const assignments =
     request.assignments === null
-      ? placedAssignments(topic, requested, context)
+      ? placedAssignments(topic, requested, context, tally)
       : givenAssignments(topic, request, context)
+  tally.add(assignments)
   return assignments.map((replicas, index) =>
     newPartitionRecord(image, topic.id, currentCount + index, replicas),
   )
@@ -145,8 +154,10 @@ function targetFactorOf({ partitions }: TopicImage): number {
 function placedAssignments(
   topic: TopicImage,
   count: number,
-  { image }: DecisionContext,
+  context: DecisionContext,
+  tally: LoadTally,
 ): readonly (readonly number[])[] {
+  const { image } = context
   const replicationFactor = targetFactorOf(topic)
   const { live, offline } = getCandidates(
     image,
@@ -158,9 +169,10 @@ function placedAssignments(
     live.findIndex((broker) => broker.id === topic.partitions[0]!.replicas[0]),
   )
   const firstIndex = topic.partitions.length
+  const { minInsyncReplicas } = electionRules(context)(topic)
   return placeReplicas(
     live,
-    { start, firstIndex, partitionCount: count - firstIndex, replicationFactor },
+    { start, firstIndex, partitionCount: count - firstIndex, replicationFactor, minInsyncReplicas, tally },
     offline,
   )
 }

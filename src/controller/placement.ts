@@ -2,7 +2,8 @@
  * Replica placement. Leaders are assigned round-robin over the live brokers, starting at one with the fewest preferred
  * leaderships, so that many small topics spread evenly. Followers come after the leader, shifted by one in each round,
  * so that a failed broker's load spreads over all others. Two replicas of a partition share a rack only if no rack is
- * without one, and likewise for machines. A machine that is down counts: its replica starts out of sync and catches up.
+ * without one, and likewise for machines. A rack or machine that is down counts: its replica starts out of sync and
+ * catches up. The exception is a partition that would then have too few live replicas to take writes.
  */
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
@@ -18,15 +19,20 @@ import {
 import { isVersionFinalized, VersionLevel } from '../metadata/features.ts'
 import type { MetadataRecordInput } from '../metadata/records.ts'
 import { Rejection } from './operation.ts'
-import type { Overlap } from './failure-domains.ts'
-import { isAvailable } from './elections.ts'
-import { FailureDomains, FULL_OVERLAP, OVERLAPS } from './failure-domains.ts'
+import type { DecisionContext } from './operation.ts'
+import { electionRules, isAvailable } from './elections.ts'
+import { FailureDomains } from './failure-domains.ts'
 import { firstLeaderEpoch } from './recovered-image.ts'
 
-/** Counts each broker's preferred leaderships, including those that the current request adds. */
-export class LeaderTally {
+interface Load {
+  leaderships: number
+  replicas: number
+}
+
+/** Counts each broker's preferred leaderships and replicas, including those that the current request adds. */
+export class LoadTally {
   readonly #image: ClusterImage
-  #counts: Map<number, number> | null = null
+  #loads: Map<number, Load> | null = null
 
   constructor(image: ClusterImage) {
     this.#image = image
@@ -36,27 +42,36 @@ export class LeaderTally {
     for (const replicas of assignments) addTo(this.#known(), replicas)
   }
 
-  /** @returns The index of a broker with the lowest count; ties are broken at random. */
-  pickLeast(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
-    const counts = brokers.map(({ id }) => this.#known().get(id) ?? 0)
+  replicaCountOf(brokerId: number): number {
+    return this.#known().get(brokerId)?.replicas ?? 0
+  }
+
+  /** @returns The index of a broker with the fewest preferred leaderships; ties are broken at random. */
+  pickLeader(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
+    const counts = brokers.map(({ id }) => this.#known().get(id)?.leaderships ?? 0)
     const least = Math.min(...counts)
     const indexes = [...counts.keys()].filter((index) => counts[index] === least)
     return indexes[random.below(indexes.length)]!
   }
 
   /** Computed on first use, because it scans every partition. */
-  #known(): Map<number, number> {
-    if (this.#counts !== null) return this.#counts
-    const counts = new Map<number, number>()
+  #known(): Map<number, Load> {
+    if (this.#loads !== null) return this.#loads
+    const loads = new Map<number, Load>()
     for (const { partitions } of this.#image.topicsById.values())
-      for (const { replicas } of partitions) addTo(counts, replicas)
-    this.#counts = counts
-    return counts
+      for (const { replicas } of partitions) addTo(loads, replicas)
+    this.#loads = loads
+    return loads
   }
 }
 
-function addTo(counts: Map<number, number>, [leader]: readonly number[]): void {
-  if (leader !== undefined) counts.set(leader, (counts.get(leader) ?? 0) + 1)
+function addTo(loads: Map<number, Load>, replicas: readonly number[]): void {
+  for (const id of replicas) {
+    let load = loads.get(id)
+    if (load === undefined) loads.set(id, (load = { leaderships: 0, replicas: 0 }))
+    load.replicas++
+    if (id === replicas[0]) load.leaderships++
+  }
 }
 
 export interface Candidates {
@@ -91,36 +106,73 @@ export function getCandidates(
   throw new Rejection('INVALID_REPLICATION_FACTOR', describe(cause))
 }
 
+/** The `min.insync.replicas` of a topic that is being created with `config`. */
+export function minInsyncReplicasOf(
+  name: string,
+  config: ReadonlyMap<string, string>,
+  context: DecisionContext,
+): number {
+  const own = config.get('min.insync.replicas')
+  return own === undefined ? electionRules(context)({ name }).minInsyncReplicas : Number(own)
+}
+
+export interface PlacementOptions {
+  /** The index of the broker that leads partition 0. */
+  readonly start: number
+  /** The index of the first partition to place. */
+  readonly firstIndex: number
+  readonly partitionCount: number
+  readonly replicationFactor: number
+  /** So many replicas of each partition are on live brokers, if that many are alive. Default: 1. */
+  readonly minInsyncReplicas?: number
+  /** The load of the other topics. Default: none. */
+  readonly tally?: Pick<LoadTally, 'replicaCountOf'>
+}
+
 /**
- * @param brokers - The candidates, ordered by ID.
- * @param start - The index of the broker that leads partition 0.
- * @param firstIndex - The index of the first partition to place.
- * @param offline - Used instead of a second replica on one machine, and if there are too few candidates.
+ * @param brokers - The live candidates, ordered by ID.
+ * @param offline - Used instead of a second replica in one rack or on one machine, and if there are too few candidates.
  * @returns The replicas of each partition, the leader first.
  */
 export function placeReplicas(
   brokers: readonly BrokerImage[],
-  options: { start: number; firstIndex: number; partitionCount: number; replicationFactor: number },
+  options: PlacementOptions,
   offline: readonly BrokerImage[] = [],
 ): number[][] {
-  const { start, firstIndex, partitionCount, replicationFactor } = options
+  const { start, firstIndex, partitionCount, replicationFactor, minInsyncReplicas = 1, tally } = options
   assert(
     replicationFactor >= 1 && replicationFactor <= brokers.length + offline.length,
     'The replication factor must not exceed the number of brokers',
   )
+  const neededCount = Math.min(minInsyncReplicas, replicationFactor)
+  // If no placement can take writes now, a worse spread would gain nothing.
+  const offlineMax = neededCount > brokers.length ? replicationFactor : replicationFactor - neededCount
   const positions = Array.from({ length: partitionCount }, (_, index) => start + firstIndex + index)
-  // Rotation alone is uneven with racks: a broker gets the turns of all that are skipped before it.
-  const loads = brokers.some(({ rack }) => rack !== null) ? new Map<number, number>() : null
-  const addLoad = (id: number): void => void loads?.set(id, (loads.get(id) ?? 0) + 1)
+  const loads = new Map<number, number>()
+  const addLoad = (id: number): void => void loads.set(id, (loads.get(id) ?? 0) + 1)
   for (const position of positions) addLoad(brokers[position % brokers.length]!.id)
-  const placed: number[][] = []
-  for (const position of positions) {
-    const round = Math.floor(position / brokers.length)
-    const replicas = pickFrom(brokers, offline, position % brokers.length, round, replicationFactor, loads)
-    for (const id of replicas.slice(1)) addLoad(id)
-    placed.push(replicas)
-  }
-  return placed
+  const byTopicLoad = (a: BrokerImage, b: BrokerImage): number =>
+    (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0)
+  const byClusterLoad = (a: BrokerImage, b: BrokerImage): number =>
+    tally === undefined ? 0 : tally.replicaCountOf(a.id) - tally.replicaCountOf(b.id)
+  // Other topics decide only about the last round. Their fixed order would give all of a broker's partitions the same followers.
+  const lastRoundStart = partitionCount - brokers.length
+  const hasChoice = replicationFactor > 1 && replicationFactor < brokers.length + offline.length
+  return positions.map((position, index) => {
+    const leader = brokers[position % brokers.length]!
+    const rotation = [...followersAt(brokers, position), ...rotated(offline, position)]
+    let followers = rotation.slice(0, replicationFactor - 1)
+    if (hasChoice) {
+      // Rotation alone is uneven: a broker would get the turns of all that are skipped before it.
+      const preferred = rotation.toSorted(
+        (a, b) => byTopicLoad(a, b) || (index < lastRoundStart ? 0 : byClusterLoad(a, b)),
+      )
+      const picked = pickFollowers(leader, preferred, replicationFactor - 1, offline, offlineMax)
+      followers = rotation.filter((broker) => picked.has(broker))
+    }
+    for (const { id } of followers) addLoad(id)
+    return [leader, ...followers].map(({ id }) => id)
+  })
 }
 
 /** The registered brokers that are fenced or shutting down, ordered by ID. */
@@ -128,38 +180,54 @@ export function offlineBrokers(image: ClusterImage): readonly BrokerImage[] {
   return [...image.brokers.values()].filter(({ id }) => !isAvailable(image, id)).sort((a, b) => a.id - b.id)
 }
 
-/** @param loads - Replicas by broker ID. If given, the least loaded followers are preferred. */
-function pickFrom(
-  brokers: readonly BrokerImage[],
-  offline: readonly BrokerImage[],
-  leaderIndex: number,
-  round: number,
+/** The brokers after the leader, rotated by one more position in each round. */
+function followersAt(brokers: readonly BrokerImage[], position: number): BrokerImage[] {
+  const others = rotated(brokers, position).slice(1)
+  return rotated(others, Math.floor(position / brokers.length))
+}
+
+function rotated<T>(items: readonly T[], shift: number): T[] {
+  const first = shift % Math.max(1, items.length)
+  return items.slice(first).concat(items.slice(0, first))
+}
+
+/** Takes the broker that adds the most protection, `count` times. Among equals it takes the first of `candidates`. */
+function pickFollowers(
+  leader: BrokerImage,
+  candidates: readonly BrokerImage[],
   count: number,
-  loads: ReadonlyMap<number, number> | null,
-): number[] {
-  const leader = brokers[leaderIndex]!
-  // The brokers after the leader, rotated by one more position in each round.
-  const others = Array.from({ length: brokers.length - 1 }, (_, step) => {
-    const distance = 1 + ((step + round) % (brokers.length - 1))
-    return brokers[(leaderIndex + distance) % brokers.length]!
-  })
-  if (loads !== null) others.sort((a, b) => (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0))
-  const picked = [leader]
-  const domains = new FailureDomains(picked)
-  const pick = (candidates: readonly BrokerImage[], overlapMax: Overlap): void => {
+  offline: readonly BrokerImage[],
+  offlineMax: number,
+): Set<BrokerImage> {
+  const picked = new Set<BrokerImage>()
+  const domains = new FailureDomains([leader])
+  let offlineCount = 0
+  while (picked.size < count) {
+    let best: { readonly broker: BrokerImage; readonly rank: readonly number[] } | null = null
     for (const broker of candidates) {
-      if (picked.length === count) return
-      if (picked.includes(broker) || domains.overlap(broker) > overlapMax) continue
-      picked.push(broker)
-      domains.add(broker)
+      const isOffline = offline.includes(broker)
+      if (picked.has(broker) || (isOffline && offlineCount >= offlineMax)) continue
+      const rank = rankOf(broker, isOffline, domains)
+      if (best === null || isBefore(rank, best.rank)) best = { broker, rank }
     }
+    assert(best !== null, 'There must be a broker for each replica')
+    picked.add(best.broker)
+    domains.add(best.broker)
+    if (offline.includes(best.broker)) offlineCount++
   }
-  const shift = round * brokers.length + leaderIndex
-  const rotated = offline.map((_, index) => offline[(index + shift) % offline.length]!)
-  for (const candidates of [others, rotated])
-    for (const overlapMax of OVERLAPS) if (overlapMax < FULL_OVERLAP) pick(candidates, overlapMax)
-  pick([...others, ...rotated], FULL_OVERLAP)
-  return picked.map((broker) => broker.id)
+  return picked
+}
+
+/** A new rack comes first, and a live broker there if possible. Then comes a new machine, in the least used rack. */
+function rankOf(broker: BrokerImage, isOffline: boolean, domains: FailureDomains): readonly number[] {
+  const inRackCount = domains.countInRackOf(broker)
+  const overlap = domains.overlap(broker)
+  return inRackCount === 0 ? [0, Number(isOffline), overlap] : [overlap, inRackCount, Number(isOffline)]
+}
+
+function isBefore(rank: readonly number[], other: readonly number[]): boolean {
+  const index = rank.findIndex((value, at) => value !== other[at])
+  return index >= 0 && rank[index]! < other[index]!
 }
 
 /**

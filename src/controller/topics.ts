@@ -34,8 +34,9 @@ import {
   checkAssignment,
   checkedGrowth,
   getCandidates,
-  LeaderTally,
+  LoadTally,
   newPartitionRecord,
+  minInsyncReplicasOf,
   placeReplicas,
 } from './placement.ts'
 import { TopicNames } from './topic-names.ts'
@@ -56,7 +57,7 @@ export const createTopics: Operation<CreateTopicsRequest, CreateTopicsResponse> 
     const batch: CreationBatch = {
       names: new TopicNames(context.image, context.settings.isCaseInsensitive ?? false),
       partitionCount: 0,
-      leaders: new LeaderTally(context.image),
+      tally: new LoadTally(context.image),
     }
     const results = firstOfEachName(request.topics).map((topic) =>
       attempt(topic.name, () => {
@@ -106,11 +107,11 @@ function withBrokerDefaults(
   }
 }
 
-/** The names, partitions and leaderships that earlier topics of the same request have taken. */
+/** The names, partitions and replicas that earlier topics of the same request have taken. */
 interface CreationBatch {
   readonly names: TopicNames
   partitionCount: number
-  readonly leaders: LeaderTally
+  readonly tally: LoadTally
 }
 
 function create(
@@ -125,10 +126,10 @@ function create(
   const assignments =
     topic.assignments.length > 0
       ? givenAssignments(topic, image)
-      : placedAssignments(topic, context, batch.leaders)
+      : placedAssignments(topic, config, context, batch.tally)
   batch.partitionCount += checkedGrowth(image, batch.partitionCount, assignments.length)
   batch.names.add(topic.name)
-  batch.leaders.add(assignments)
+  batch.tally.add(assignments)
   let topicId = random.uuid()
   while (image.topicsById.has(topicId)) topicId = random.uuid()
   const topicRecords: MetadataRecordInput[] = [
@@ -211,9 +212,11 @@ function givenAssignments(topic: CreatableTopic, image: ClusterImage): readonly 
 
 function placedAssignments(
   topic: CreatableTopic,
-  { image, random, settings }: DecisionContext,
-  leaders: LeaderTally,
+  config: ReadonlyMap<string, string>,
+  context: DecisionContext,
+  tally: LoadTally,
 ): readonly (readonly number[])[] {
+  const { image, random, settings } = context
   const { numPartitions, defaultReplicationFactor } = settings.cluster
   const partitionCount = topic.numPartitions === USE_DEFAULT ? numPartitions : topic.numPartitions
   const replicationFactor =
@@ -241,8 +244,10 @@ function placedAssignments(
     replicationFactor,
     (cause) => `Replication factor is ${replicationFactor}, but ${cause}`,
   )
-  const start = leaders.pickLeast(live, random)
-  return placeReplicas(live, { start, firstIndex: 0, partitionCount, replicationFactor }, offline)
+  const start = tally.pickLeader(live, random)
+  const minInsyncReplicas = minInsyncReplicasOf(topic.name, config, context)
+  const options = { start, firstIndex: 0, partitionCount, replicationFactor, minInsyncReplicas, tally }
+  return placeReplicas(live, options, offline)
 }
 
 function tooManyPartitions(count: number): Rejection {

@@ -1,6 +1,7 @@
 /** Warns of what the loss of one broker, machine or rack would take down. These notes do not change the status. */
 import { humanCount } from '../base/human-count.ts'
 import type { BrokerDescription, QuorumDescription } from '../client.ts'
+import { Layout, overlap } from '../placement/layout.ts'
 import type { Finding } from './finding.ts'
 
 type Note = Omit<Finding, 'status' | 'name'>
@@ -39,6 +40,11 @@ export function findSingleFailures(
   const growable = single.filter(({ hasUnacceptedLoss }) => hasUnacceptedLoss !== true)
   const exposed = new Set([...single, ...tight])
   const safe = partitions.filter((partition) => !exposed.has(partition))
+  const shared = [
+    ...sharedDomains('rack', ({ rack }) => rack, brokers, safe, voterIds),
+    ...sharedDomains('machine', ({ host }) => host, brokers, safe, voterIds),
+  ]
+  const named = new Set(shared.flatMap((each) => each.partitions))
   return [
     ...fewVoters(voterIds, brokers, grow),
     ...note(
@@ -56,9 +62,37 @@ export function findSingleFailures(
       'no more replicas than min.insync.replicas: if one broker fails, acks=all is rejected',
       'Add a replica with `millrace cluster balance --replication-factor N --run`, or lower min.insync.replicas',
     ),
-    ...sharedDomains('rack', ({ rack }) => rack, brokers, safe, voterIds),
-    ...sharedDomains('machine', ({ host }) => host, brokers, safe, voterIds),
+    ...shared,
+    ...note(
+      findPoorlySpread(brokers, partitions).filter(({ name }) => !named.has(name)),
+      'replicas that share a rack or machine, although another has none of them',
+      'To spread them, run `millrace cluster balance --run`',
+    ),
   ]
+}
+
+/** The partitions that would span more racks or machines if one replica moved to a live broker. */
+function findPoorlySpread(
+  brokers: readonly BrokerDescription[],
+  partitions: readonly ExposedPartition[],
+): ExposedPartition[] {
+  const { nodes, slots } = new Layout(
+    brokers,
+    partitions.map(({ topic, replicas }) => ({
+      topic,
+      replicas,
+      replicationFactor: replicas.length,
+      sizeBytes: 0,
+    })),
+  )
+  const live = nodes.filter((_, index) => !brokers[index]!.isFenced)
+  return partitions.filter((_, index) => {
+    const slot = slots[index]!
+    return slot.nodes.some((from) => {
+      const shared = overlap(slot, from, from)
+      return shared > 0 && live.some((to) => !slot.nodes.includes(to) && overlap(slot, to, from) < shared)
+    })
+  })
 }
 
 function fewVoters(voterIds: readonly number[], brokers: readonly BrokerDescription[], grow: string): Note[] {

@@ -254,6 +254,28 @@ describe('what one failure would take down', () => {
     expect(notesOf(facts({}, { quorum }))).toEqual(['healthy', expect.stringMatching(/one voter/)])
   })
 
+  it.each([1, 3])('includes a partition that misses a rack, with min.insync.replicas=%i', (minIsr) => {
+    const notesWith = (racks, down = []) => {
+      const brokers = [...racks].map((rack, at) => ({
+        id: at + 1,
+        host: `h${at}`,
+        port: 1,
+        rack,
+        isFenced: down.includes(at + 1),
+      }))
+      const { status, notes } = assessHealth(
+        facts({}, { cluster: { ...facts().cluster, brokers }, minInsyncReplicas: new Map([['t', minIsr]]) }),
+      )
+      if (down.length === 0) expect(status).toBe('healthy')
+      return notes.filter(({ message }) => message.includes('although another has none'))
+    }
+
+    expect(notesWith('aabc')).toMatchObject([{ partitions: ['t-0'] }])
+    expect(notesWith('aabb')).toEqual([])
+    expect(notesWith('abca')).toEqual([])
+    expect(notesWith('aabc', [4])).toEqual([])
+  })
+
   it('includes a rack that holds too many replicas or voters', () => {
     const { cluster } = facts()
     const brokers = cluster.brokers.map((broker) => ({ ...broker, rack: broker.id === 3 ? 'b' : 'a' }))
