@@ -57,6 +57,13 @@ export interface Connection {
   pause(): void
   resume(): void
 
+  /**
+   * While set, reading stops at the start of a message above `SHORT_MESSAGE_BYTES`, which then holds none of the listener's
+   * memory. One that has already asked for memory is completed. Absent if messages share no such memory.
+   * @internal
+   */
+  deferLargeMessages?(isDeferring: boolean): void
+
   /** Replaces bounds that the connection was opened with, from the next message on. */
   setBounds(bounds: ConnectionBounds): void
 

@@ -13,6 +13,8 @@
  * - Reading pauses while `inFlightMax` requests lack a response, while the shared request budget is exhausted, or while
  *   more than `sendHighWaterBytes` of responses are unsent (docs/development/faults.md X19, X20). Further requests from
  *   a chunk that was already received wait here, unstarted.
+ * - A muted connection holds no large write in the shared budgets, where it would stall other clients until the mute ends.
+ *   Further ones stay in the socket. Those that were already being received start, and lengthen the client's delay.
  */
 import { BufferLease, type BufferPool } from '../base/buffer-pool.ts'
 import { Deque } from '../base/deque.ts'
@@ -114,6 +116,8 @@ export class ServerChannel {
   #inFlightMax: number
   #requestBytes = 0
   #writeBytes = 0
+  /** The part of `#writeBytes` that is in `#waiting`. */
+  #waitingWriteBytes = 0
   /** This connection's share of `responseBudget`; 0 unless it is congested. */
   #congestedBytes = 0
   #account: WaitingAccount | null = null
@@ -210,7 +214,7 @@ export class ServerChannel {
     this.#endWatchers.delete(watcher)
   }
 
-  /** Starts no request for `durationMs`, because the client has exceeded a quota. Responses are still sent. */
+  /** Starts no further request for `durationMs`, because the client has exceeded a quota. Responses are still sent. */
   mute(clock: Clock, durationMs: number): void {
     const untilMs = clock.monotonicMs() + durationMs
     if (this.isEnding || (this.#muted !== null && this.#muted.untilMs >= untilMs)) return
@@ -218,9 +222,21 @@ export class ServerChannel {
     const cancel = clock.after(durationMs, () => {
       this.#muted = null
       this.#startWaiting()
+      if (!this.#isMuted) this.connection.deferLargeMessages?.(false)
     })
     this.#muted = { untilMs, cancel }
+    this.connection.deferLargeMessages?.(true)
+    if (this.#waitingWriteBytes > 0) this.#startWaiting()
     this.#regulate()
+  }
+
+  get #isMuted(): boolean {
+    return this.#muted !== null
+  }
+
+  /** Without `deferLargeMessages`, only the waiting request keeps a client from sending more. */
+  get #startsDespiteMute(): boolean {
+    return this.#waitingWriteBytes > 0 && this.connection.deferLargeMessages !== undefined
   }
 
   /** Closes because the peer misbehaved. */
@@ -240,7 +256,10 @@ export class ServerChannel {
   #receive(frame: Uint8Array): void {
     if (this.#isDraining) return
     const exchange = new Exchange(this, frame, this.#options.overlapOf(frame))
-    if (this.#account === null) this.#take(exchange)
+    if (this.#account === null) {
+      this.#take(exchange)
+      this.#waitingWriteBytes += exchange.writeBytes
+    }
     this.#waiting.push(exchange)
     if (!this.#isStarting) this.#startWaiting()
     if (exchange.chargedTo === null && !this.#isClosed) this.#park(exchange)
@@ -280,14 +299,15 @@ export class ServerChannel {
     this.#isStarting = true
     try {
       for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
-        if (this.#isCongested() || this.#muted !== null) break
+        if (this.#isCongested() || (this.#isMuted && !this.#startsDespiteMute)) break
         // All requests in progress have the same kind.
         const first = this.#started.peek()
         if (first !== undefined && (next.overlap === null || next.overlap !== first.overlap)) break
         if (!this.#takeTurn(next)) break
         this.#waiting.shift()
         this.#started.push(next)
-        if (next.chargedTo !== 'budgets') this.#unpark(next)
+        if (next.chargedTo === 'budgets') this.#waitingWriteBytes -= next.writeBytes
+        else this.#unpark(next)
         this.#options.onRequest(next)
       }
     } finally {
@@ -386,8 +406,7 @@ export class ServerChannel {
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)
     // An idle muted connection is still read, so that its end is noticed.
-    const isHeldBack =
-      (this.#muted !== null && this.#waiting.count > 0) || this.#accountBytes > SHORT_MESSAGE_BYTES
+    const isHeldBack = (this.#isMuted && this.#waiting.count > 0) || this.#accountBytes > SHORT_MESSAGE_BYTES
     if (isHeldBack || overBudget || this.inFlight >= this.#inFlightMax || this.#isCongested()) this.#pause()
     else if (this.#isPaused) {
       this.#isPaused = false

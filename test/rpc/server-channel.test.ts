@@ -30,6 +30,31 @@ function open(options: Partial<ServerChannelOptions> = {}) {
 }
 
 describe('ServerChannel', () => {
+  it('leaves no large write in the shared budgets while it is muted, and defers further ones', () => {
+    const writeBudget = new ByteBudget(1e6)
+    const { connection, channel, receive, names, answer } = open({
+      writeBudget,
+      requestBudget: new ByteBudget(1e6),
+    })
+    const [deferrals, timers] = [[], []]
+    connection.deferLargeMessages = (isDeferring) => deferrals.push(isDeferring)
+
+    channel.mute({ monotonicMs: () => 0, after: (_, task) => (timers.push(task), () => undefined) }, 1000)
+    receive(100)
+    expect(names()).toEqual([])
+    connection.onMessage(new Uint8Array(100_000).fill(101))
+    answer(0)
+    answer(1)
+    receive(102)
+    expect([names(), writeBudget.usedBytes, deferrals]).toEqual([[100, 101], 0, [true]])
+
+    timers[0]()
+    expect([names(), deferrals]).toEqual([
+      [100, 101, 102],
+      [true, false],
+    ])
+  })
+
   it('starts a request only when the one before it was answered', () => {
     const { receive, names, answer } = open()
     receive(1, 2)

@@ -18,6 +18,7 @@ import type { TlsPeer } from '../tls.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import { BulkReads } from './bulk-reads.ts'
 import type { Deadlines, Watched } from './deadlines.ts'
+import type { Descriptors } from './descriptors.ts'
 import type { DirectReads } from './direct-reads.ts'
 import type { WriteHeader } from './socket-writer.ts'
 import { SocketWriter } from './socket-writer.ts'
@@ -98,6 +99,8 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   #isResting = false
   /** Not read until there is memory for its message. */
   #isWaiting = false
+  /** See `deferLargeMessages`. `stopped`: a large message has begun, and is not read. */
+  #deferral: 'none' | 'set' | 'stopped' = 'none'
   /** The tracker of unfinished messages in which the message being received is counted. */
   #unfinished: UnfinishedMessages | null = null
   #bytesSinceRest = 0
@@ -169,6 +172,10 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     return tlsPeerOf(this.socket)
   }
 
+  countIn(descriptors: Descriptors): void {
+    if (this.state !== 'closed') descriptors.add(this.socket)
+  }
+
   get bufferedBytes(): number {
     return this.state === 'closed' ? 0 : this.writer.bufferedBytes
   }
@@ -200,7 +207,28 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   resume(): void {
     if (!this.#isPaused) return
     this.#isPaused = false
-    // The silence was ours.
+    this.#endSilence()
+  }
+
+  deferLargeMessages(isDeferring: boolean): void {
+    if (isDeferring) {
+      if (this.#deferral === 'none') this.#deferral = 'set'
+      return
+    }
+    const wasStopped = this.#deferral === 'stopped'
+    this.#deferral = 'none'
+    if (!wasStopped || this.state !== 'open') return
+    this.#account(this.#input!.parser)
+    this.#endSilence()
+  }
+
+  /** The owner has stopped the reading. */
+  get #isStopped(): boolean {
+    return this.#isPaused || this.#deferral === 'stopped'
+  }
+
+  /** The silence was ours, so the peer's deadlines start again. */
+  #endSilence(): void {
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs
     if (this.#messageBegunMs !== null) this.#messageBegunMs = nowMs
@@ -215,7 +243,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
 
   /** Unless there is another reason not to. */
   #readOn(): void {
-    const isHeld = this.#isPaused || this.#isResting || this.#isWaiting
+    const isHeld = this.#isStopped || this.#isResting || this.#isWaiting
     if (!isHeld && this.#isStarted && this.state !== 'closed') this.startReading()
   }
 
@@ -258,7 +286,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     if (!this.#hasHadMessage && !this.#isPaused && nowMs >= firstMessageByMs) unused?.mark()
     if (this.writer.isStalled(nowMs, sendStallMs)) {
       this.close(`read no data for ${sendStallMs} ms`)
-    } else if (this.#isPaused) {
+    } else if (this.#isStopped) {
       // The peer's silence cannot be held against it now, and its pings are not read.
       this.#showLife(nowMs)
     } else if (this.#isWaiting && this.#unfinished?.isBackpressured === true) {
@@ -304,7 +332,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     reads?.start({
       push,
       room: () => {
-        if (this.#isWaiting || this.#isPaused) return null
+        if (this.#isWaiting || this.#isStopped) return null
         try {
           const room = parser.room(this.#unfinished?.spareBytes ?? Infinity)
           if (room !== null) this.#account(parser)
@@ -331,6 +359,12 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
   }
 
   #account({ bufferedBytes, announcedBytes }: MessageParser): void {
+    const isNewAndLarge = this.#unfinished === null && announcedBytes > SHORT_MESSAGE_BYTES
+    if (isNewAndLarge && this.#deferral !== 'none' && this.state === 'open') {
+      this.#deferral = 'stopped'
+      this.stopReading()
+      return
+    }
     this.#unfinished ??= this.limits.unfinished?.find(announcedBytes) ?? null
     const nextBytes = Math.min(announcedBytes, bufferedBytes * GROWTH)
     this.#unfinished?.hold(this, nextBytes, bufferedBytes < announcedBytes)
@@ -344,7 +378,7 @@ export abstract class SocketConnection implements Connection, Watched, Receiver 
     this.#isInLargeMessage = parser.announcedBytes > SHORT_MESSAGE_BYTES
     const isBulk = wasInLargeMessage || this.#isInLargeMessage
     if (!isBulk || !this.#bulkReads.take(count)) this.#bytesSinceRest += count
-    const isRead = this.state === 'open' && !this.#isResting && !this.#isPaused
+    const isRead = this.state === 'open' && !this.#isResting && !this.#isStopped
     if (isRead && this.#bytesSinceRest >= BYTES_BETWEEN_RESTS) this.#rest()
     const nowMs = this.clock.monotonicMs()
     this.#lastReceivedMs = nowMs

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest'
 import { Deadlines } from '../../../src/env/node/deadlines.ts'
 import { NodeClock } from '../../../src/env/node/node-clock.ts'
 import { TcpConnection } from '../../../src/env/node/tcp-connection.ts'
+import { UnfinishedByLength } from '../../../src/env/node/unfinished-messages.ts'
 
 /** What one read of a socket brings at most. */
 const READ_BYTES = 64 * 1024
@@ -21,10 +22,10 @@ class TurnClock extends NodeClock {
   }
 }
 
-function connect(clock = new TurnClock()) {
+function connect(clock = new TurnClock(), more = {}) {
   const socket = new Socket()
   const forever = { idleMs: 1e9, messageMs: 1e9, sendStallMs: 1e9, firstMessageByMs: Infinity }
-  const limits = { messageBytesMax: 2 ** 20, sendHighWaterBytes: 2 ** 20, ...forever }
+  const limits = { messageBytesMax: 2 ** 20, sendHighWaterBytes: 2 ** 20, ...forever, ...more }
   const connection = new TcpConnection(socket, clock, limits, new Deadlines(clock, 1e9), null, null)
   const received: number[] = []
   connection.onMessage = (message) => received.push(message.length)
@@ -90,4 +91,30 @@ test('S1: connections share 8 MiB a turn for large messages, and then each has i
   first.clock.endTurn()
   expect([messagesUntilRest(second), messagesUntilRest(first)]).toEqual([9, 1])
   for (const { connection } of [first, second]) connection.close('end of test')
+})
+
+test('a deferred large message holds no shared memory until it is read, and one that is admitted completes', () => {
+  const clock = new TurnClock()
+  const unfinished = new UnfinishedByLength(clock, 2 ** 22)
+  const { connection, socket, received } = connect(clock, { unfinished })
+  const spareBytes = () => unfinished.find(READ_BYTES).spareBytes
+  const [allBytes, head, tail] = [
+    spareBytes(),
+    () => fullRead().subarray(0, 100),
+    () => fullRead().subarray(100),
+  ]
+
+  socket.emit('data', head())
+  connection.deferLargeMessages(true)
+  expect(socket.isPaused()).toBe(false)
+  socket.emit('data', Buffer.concat([tail(), Buffer.of(0, 0, 0, 1, 7), head()]))
+  expect([received, socket.isPaused(), spareBytes()]).toEqual([[READ_BYTES - 4, 1], true, allBytes])
+
+  connection.checkDeadlines(clock.monotonicMs() + 2e9)
+  connection.deferLargeMessages(false)
+  expect(socket.isPaused()).toBe(false)
+  expect(spareBytes()).toBeLessThan(allBytes)
+  socket.emit('data', tail())
+  expect(received).toHaveLength(3)
+  socket.destroy()
 })
