@@ -69,6 +69,9 @@ export interface FileSystem {
   /** The limit on the process's file descriptors, sockets included. Undefined or Infinity: no known limit. */
   readonly openFilesMax?: number | undefined
 
+  /** The part of `openFilesMax` that sockets leave to files at the moment. Undefined: not known. @internal */
+  readonly descriptorsLeft?: (() => number) | undefined
+
   /**
    * Opens a file.
    *

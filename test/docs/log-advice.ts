@@ -288,6 +288,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
   'network.accept_failed':
     'New clients may fail to connect. If `error` is `EMFILE` or `ENFILE`, raise the limit on open files.',
   'network.connection_failed': `Only this connection is affected. ${BUG}`,
+  'network.descriptors_reserved':
+    'New clients are refused; connected ones are served. Find the client that leaks connections, or raise the limit on open files.',
   'network.invalid_request':
     "The peer at `remote` sent something that is not a valid request. Check `reason`, and that client's protocol and security settings. A port scanner causes this warning too.",
   'network.ipv6_loopback_in_use':
@@ -363,6 +365,8 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The replica fetches the whole log again, and is out of sync meanwhile. Run `millrace cluster health` afterwards, which reports [set-aside records](../operations/salvage.md) that no replica has.',
   'replication.log_reset':
     'The leader has deleted the records that this replica would fetch next, usually by retention while the replica was down. The replica catches up by itself.',
+  'replication.batch_too_large':
+    "Followers of this partition stop at `offset`; others are not affected. Set the topic's `min.insync.replicas` to 1, read the batch if you need it, and trim the partition past it. Then restore the setting.",
   'replication.log_start_failed':
     'The next checkpoint saves the offset. Nothing is needed unless this repeats; then check `error` and the disk.',
   'replication.mark_complete_failed':

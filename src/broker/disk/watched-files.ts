@@ -8,6 +8,7 @@ export function watchFiles(files: FileSystem, watch: Watch): FileSystem {
   return {
     unsyncedBytesMax: files.unsyncedBytesMax,
     openFilesMax: files.openFilesMax,
+    descriptorsLeft: files.descriptorsLeft,
     open: async (path, mode) => new WatchedFile(await watch(files.open(path, mode), path), path, watch),
     stat: (path) => watch(files.stat(path), path),
     list: (directory) => watch(files.list(directory), directory),

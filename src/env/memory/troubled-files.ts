@@ -164,6 +164,7 @@ export function troubledFiles(files: FileSystem, trouble: DiskTrouble): FileSyst
   return {
     unsyncedBytesMax: files.unsyncedBytesMax,
     openFilesMax: files.openFilesMax,
+    descriptorsLeft: files.descriptorsLeft,
     open: async (path, mode) =>
       new TroubledFile(
         await perform(mode === 'read' ? 'read' : 'write', path, () => files.open(path, mode)),

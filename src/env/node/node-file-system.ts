@@ -26,6 +26,7 @@ import { errnoOf, toFileError, toReadError, toSyncError } from './file-errors.ts
 import { HeldDirectories } from './held-directories.ts'
 import { InlineLookups } from './inline-lookups.ts'
 import { NodeFile } from './node-file.ts'
+import { processDescriptors } from './descriptors.ts'
 import { openFileLimit } from './file-limit.ts'
 import { timedSync } from './timed-sync.ts'
 import { volumeSpace } from './volume-space.ts'
@@ -74,6 +75,9 @@ export class NodeFileSystem implements FileSystem {
   get openFilesMax(): number {
     return openFileLimit()
   }
+
+  /** @internal */
+  readonly descriptorsLeft = (): number => processDescriptors.filesMax
 
   whileNotServing<T>(task: () => Promise<T>): Promise<T> {
     return this.#lookups.during(task)

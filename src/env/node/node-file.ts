@@ -14,6 +14,7 @@ import { promisify } from 'node:util'
 import type { DurationHistogram } from '../../base/duration-histogram.ts'
 import type { File, OpenMode } from '../files.ts'
 import { FileError } from '../files.ts'
+import { processDescriptors } from './descriptors.ts'
 import { readIntoBuffers } from './broker-heap.ts'
 import type { DiskGauge } from './disk-gauge.ts'
 import { toFileError, toReadError, toSyncError } from './file-errors.ts'
@@ -73,6 +74,7 @@ export class NodeFile implements File {
     this.#mode = mode
     this.#endPosition = size
     this.#gauges = gauges
+    processDescriptors.fileCount++
   }
 
   async read(position: number, length: number, memory?: Uint8Array): Promise<Uint8Array> {
@@ -179,6 +181,8 @@ export class NodeFile implements File {
       )
     } catch (error) {
       throw toFileError(error, 'Cannot close', this.#path)
+    } finally {
+      processDescriptors.fileCount--
     }
   }
 

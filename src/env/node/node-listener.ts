@@ -10,7 +10,7 @@
  * Connections are counted from their first moment, also those that have not sent a byte, in all and by
  * address; one over a bound is closed before anything is spent on it. A connection that has not sent a whole
  * message in `handshakeMs` is closed, on whatever path it got stuck (faults.md X1, X18). See
- * `keepsUnusedConnections` for the exception.
+ * `keepsUnusedConnections` for the exception. Clients are also refused when file descriptors run short (descriptors.ts).
  */
 import { createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
@@ -22,8 +22,10 @@ import type { Connection, Listener, ListenOptions } from '../network.ts'
 import { NetworkError } from '../network.ts'
 import { Deadlines } from './deadlines.ts'
 import type { Watched } from './deadlines.ts'
+import { processDescriptors } from './descriptors.ts'
 import { DirectReads } from './direct-reads.ts'
 import { errnoOf } from './file-errors.ts'
+import { openFileLimit } from './file-limit.ts'
 import { openHttpDoor } from './http-door.ts'
 import type { HttpDoor } from './http-door.ts'
 import type { ConnectionLimits } from './socket-connection.ts'
@@ -237,7 +239,10 @@ export class NodeListener implements Listener {
       this.#countByAddress.get(address)! >= connectionsPerAddressMax - reservedConnections
     )
       this.#closeOldest(this.#unused.get(address))
-    while (this.#unused.size > 0 && this.#counted.size >= connectionsMax - reservedConnections)
+    while (
+      this.#unused.size > 0 &&
+      (this.#counted.size >= connectionsMax - reservedConnections || processDescriptors.isShort)
+    )
       this.#closeOldest(this.#unused.values().next().value)
     const ofAddress = this.#countByAddress.get(address) ?? 0
     const isCrowded = this.#counted.size >= connectionsMax || ofAddress >= connectionsPerAddressMax
@@ -255,6 +260,7 @@ export class NodeListener implements Listener {
     const socket = reads?.socket ?? accepted
     if (ipv4LoopbackAliases.has(accepted)) ipv4LoopbackAliases.add(socket)
     if (this.#isUnreferenced) socket.unref()
+    processDescriptors.accept(socket)
     if (++this.#connectionCount === 1) this.#deadlines.add(this.#unfinished)
     this.#countByAddress.set(address, ofAddress + 1)
     this.#counted.set(socket, address)
@@ -349,6 +355,7 @@ export class NodeListener implements Listener {
     const [socket] = unused ?? []
     if (socket === undefined) return
     this.#uncount(socket)
+    processDescriptors.remove(socket)
     socket.destroy()
   }
 
@@ -394,6 +401,7 @@ export class NodeListener implements Listener {
       this.#door.accept(socket)
       socket.resume()
     } else if (!isLetter && first !== TLS_HANDSHAKE_RECORD && this.#options.protocols.includes('kafka')) {
+      if (!this.#admitClient(socket)) return
       const { limits, reads } = this.#admit(socket)
       this.#accept(new TcpConnection(socket, this.#clock, limits, this.#deadlines, chunk, reads))
     } else {
@@ -426,6 +434,7 @@ export class NodeListener implements Listener {
   }
 
   #onWebSocket(webSocket: WebSocket, socket: Socket, isProxied: boolean): void {
+    if (webSocket.protocol !== 'millrace-peer' && !this.#admitClient(socket)) return
     const { limits, reads } = this.#admit(socket)
     const address = addressOf(socket)
     const mayStay = this.#options.keepsUnusedConnections === true && webSocket.protocol !== 'millrace-peer'
@@ -448,13 +457,27 @@ export class NodeListener implements Listener {
     )
   }
 
+  /** Closes the socket instead if its descriptor is needed for logs and peers. */
+  #admitClient(socket: Socket): boolean {
+    if (processDescriptors.admitClient(this.#newcomers.get(socket)?.raw ?? socket)) return true
+    this.#logger[this.#levelOf('descriptors')](
+      'Cannot accept a client: the remaining file descriptors are reserved for logs and other nodes. Close unused connections, or raise the limit on open files (ulimit -n)',
+      { event: 'network.descriptors_reserved', remote: remoteOf(socket), limit: openFileLimit() },
+    )
+    socket.destroy()
+    return false
+  }
+
   /** A newcomer becomes a connection, whose own deadline takes over. */
   #admit(socket: Socket): { limits: ConnectionLimits; reads: DirectReads | null } {
     const { firstMessageByMs = 0, reads = null, raw = socket } = this.#newcomers.get(socket) ?? {}
     this.#forgetNewcomer(socket)
     // Not the whole object, which can be the broker's config with hundreds of fields.
     const { messageBytesMax, sendHighWaterBytes, idleMs, messageMs, sendStallMs } = this.#options.limits
-    const onTrusted = (): void => this.#uncount(raw)
+    const onTrusted = (): void => {
+      this.#uncount(raw)
+      processDescriptors.keep(raw)
+    }
     return {
       limits: {
         firstMessageByMs,

@@ -2,7 +2,9 @@
 import type { Clock } from '../clock.ts'
 import type { Logger } from '../logger.ts'
 import type { Connection, ConnectOptions, Listener, ListenOptions, Network } from '../network.ts'
+import { processDescriptors } from './descriptors.ts'
 import { nodeDialer } from './node-dialer.ts'
+import { SocketConnection } from './socket-connection.ts'
 import { unexpectedErrorLog } from './unexpected-error.ts'
 
 export class NodeNetwork implements Network {
@@ -28,7 +30,9 @@ export class NodeNetwork implements Network {
     return listener
   }
 
-  connect(url: string, options: ConnectOptions): Promise<Connection> {
-    return this.#connect(url, options)
+  async connect(url: string, options: ConnectOptions): Promise<Connection> {
+    const connection = await this.#connect(url, options)
+    if (connection instanceof SocketConnection) connection.countIn(processDescriptors)
+    return connection
   }
 }

@@ -8,7 +8,7 @@ import type { File, FileError, FileStat, FileSystem, OpenMode } from '../../env/
 import { DescriptorBudget } from './descriptor-budget.ts'
 import { ReopeningFile, type ReopeningHost } from './reopening-file.ts'
 
-/** Logs get half of the process's descriptors, less this many for the runtime and the metadata log. Sockets get the rest. */
+/** Logs get up to half of the process's descriptors, less this many for the runtime and the metadata log. */
 const RESERVED_DESCRIPTORS = 32
 const DESCRIPTORS_MIN = 4
 
@@ -26,7 +26,9 @@ export class BoundedFileSystem implements FileSystem {
     this.unsyncedBytesMax = files.unsyncedBytesMax
     const share = Math.floor((files.openFilesMax ?? Infinity) / 2) - RESERVED_DESCRIPTORS
     this.#host = {
-      budget: new DescriptorBudget(Math.max(DESCRIPTORS_MIN, share)),
+      budget: new DescriptorBudget(() =>
+        Math.max(DESCRIPTORS_MIN, Math.min(share, files.descriptorsLeft?.() ?? Infinity)),
+      ),
       open: (path, mode) => files.open(path, mode),
       pendingRename: (path) => this.#renames.get(path) ?? this.#renames.get(directoryOf(path)),
       evictionFailed,

@@ -17,7 +17,7 @@ export interface Evictable {
 export class DescriptorBudget {
   /** Holders add themselves once their descriptor is open, and remove themselves when they start to close it. */
   readonly evictable = new Set<Evictable>()
-  readonly #countMax: number
+  readonly #countMax: () => number
   readonly #waiting = new Deque<() => void>()
   /** The holders at the last sort, oldest last. Any that was used or added since is newer than the rest. */
   #sorted: { readonly holder: Evictable; readonly lastUse: number }[] = []
@@ -25,7 +25,8 @@ export class DescriptorBudget {
   #evictingCount = 0
   #ticks = 0
 
-  constructor(countMax: number) {
+  /** @param countMax - If it falls below the number that are open, no more are added. */
+  constructor(countMax: () => number) {
     this.#countMax = countMax
   }
 
@@ -34,7 +35,7 @@ export class DescriptorBudget {
   }
 
   async acquire(): Promise<void> {
-    if (this.#count < this.#countMax) {
+    if (this.#count < this.#countMax()) {
       this.#count++
       return
     }
@@ -51,7 +52,7 @@ export class DescriptorBudget {
   }
 
   evictForWaiters(): void {
-    while (this.#evictingCount < Math.min(this.#waiting.count, this.#countMax * EVICTING_SHARE)) {
+    while (this.#evictingCount < Math.min(this.#waiting.count, this.#countMax() * EVICTING_SHARE)) {
       const oldest = this.#takeOldest()
       if (oldest === null) return
       this.#evictingCount++

@@ -59,6 +59,7 @@ export function withReserve(
     get openFilesMax() {
       return files.openFilesMax
     },
+    descriptorsLeft: files.descriptorsLeft,
     open: (path, mode) => {
       const priority = mode === 'read' ? null : priorityOf(path)
       if (priority === null) return files.open(path, mode)

@@ -106,3 +106,16 @@ it.each([Infinity, 8])(
     expect(f.manager.failure).toBeNull()
   },
 )
+
+it('keeps to the descriptors that connections leave', async () => {
+  const { simulation, env } = simulate('few descriptors left')
+  env.files.descriptorsLeft = () => 6
+  const files = new BoundedFileSystem(env.files, (error) => expect.unreachable(error.message))
+  const openAll = async () => {
+    for (let index = 0; index < 20; index++) await files.open(`/data/f${index}`, 'create')
+  }
+
+  await simulation.runUntil(openAll())
+
+  expect(simulation.node('a').openFiles).toHaveLength(6)
+})
