@@ -163,6 +163,11 @@ export class LeaderState {
     return this.#isr.committed
   }
 
+  /** Also those that are out of sync, or are being added. @internal */
+  get hasFollowers(): boolean {
+    return this.#positions.size > 0
+  }
+
   /** The replicas that the high watermark waits for. */
   get maximalIsr(): readonly number[] {
     return this.#isr.maximal

@@ -98,6 +98,7 @@ export class Partition {
   /** The truncation or log restart in progress; never rejects. */
   #truncation: Promise<void> | null = null
   readonly #waiters: PartitionWaiters
+  #oversized: { readonly offset: number; readonly leaderEpoch: number } | null = null
   #remoteLog: RemoteLogImage | null = null
   #mirror: MirrorRules | null = null
   #followedEpoch = NO_EPOCH
@@ -510,6 +511,26 @@ export class Partition {
     lease?: BufferLease,
   ): LogSlice | Promise<LogSlice> {
     return this.log.read(offset, Infinity, bytesMax, atLeastOneBatch, lease)
+  }
+
+  /** Whether the batch at `offset` is known to be too large for a follower. @internal */
+  isOversizedAt(offset: number): boolean {
+    return this.#oversized?.offset === offset && this.#oversized.leaderEpoch === this.#leaderEpoch
+  }
+
+  /** Remembers such a batch, so that the followers' retries do not read it again. @internal */
+  noteOversized(offset: number, sizeBytes: number): void {
+    if (this.isOversizedAt(offset)) return
+    this.#oversized = { offset, leaderEpoch: this.#leaderEpoch }
+    this.#ports.logger.error(
+      'Cannot replicate a partition: a stored batch is larger than a message between brokers',
+      {
+        event: 'replication.batch_too_large',
+        partition: `${this.topic}-${this.index}`,
+        offset,
+        sizeBytes,
+      },
+    )
   }
 
   /**

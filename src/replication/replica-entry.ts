@@ -164,6 +164,10 @@ export class ReplicaEntry implements ReplicaWatcher {
   /** Reads the records that the follower lacks; null if there are none or it accepts none now. */
   read(bytesMax: number, atLeastOneBatch: boolean, lease?: BufferLease): LogSlice | Promise<LogSlice> | null {
     if (this.error !== null || this.verdict !== null || !this.hasRecords) return null
+    if (this.partition!.isOversizedAt(this.nextOffset)) {
+      this.error = 'MESSAGE_TOO_LARGE'
+      return null
+    }
     let readBytesMax = Math.min(this.bytesMax, bytesMax)
     const throttle = this.partition!.leaderThrottle
     if (throttle !== null && !this.#isInSync()) {

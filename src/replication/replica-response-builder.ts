@@ -2,7 +2,11 @@
 import type { BufferLease } from '../base/buffer-pool.ts'
 import type { ResponseInputOf } from '../protocol/apis.ts'
 import { errorCode } from '../protocol/errors.ts'
+import { REPLICATED_BATCH_BYTES_MAX } from './batch-limit.ts'
 import type { PartitionResponse } from './replica-entry.ts'
+
+/** An upper bound on the encoded size of a partition and its topic, without records. */
+const PARTITION_OVERHEAD_BYTES = 128
 
 export class ReplicaResponseBuilder {
   readonly #sessionId: number
@@ -10,6 +14,7 @@ export class ReplicaResponseBuilder {
   /** Holds the buffers of the records until the response is sent. */
   readonly lease: BufferLease | undefined
   bytes = 0
+  #partitionCount = 0
 
   constructor(sessionId: number, lease?: BufferLease) {
     this.lease = lease
@@ -21,6 +26,12 @@ export class ReplicaResponseBuilder {
     if (last?.topicId === topicId) last.partitions.push(response)
     else this.#topics.push({ topic: '', topicId, partitions: [response] })
     this.bytes += bytes
+    this.#partitionCount++
+  }
+
+  /** Whether the response would still fit one message with so many more bytes of records. */
+  hasRoomFor(bytes: number): boolean {
+    return this.bytes + bytes + this.#partitionCount * PARTITION_OVERHEAD_BYTES <= REPLICATED_BATCH_BYTES_MAX
   }
 
   get response(): ResponseInputOf<'Fetch'> {

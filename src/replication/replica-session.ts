@@ -48,6 +48,7 @@ import { LogError } from '../log/log-error.ts'
 import type { LogSlice } from '../log/log-slice.ts'
 import type { RequestOf, ResponseInputOf } from '../protocol/apis.ts'
 import type { ErrorName } from '../protocol/errors.ts'
+import { REPLICATED_BATCH_BYTES_MAX } from './batch-limit.ts'
 import type { ReplicaIdentity } from './leader-state.ts'
 import type { Partition } from './partition.ts'
 import { ReplicaResponseBuilder } from './replica-response-builder.ts'
@@ -431,7 +432,13 @@ export class ReplicaSession implements ReplicaEntryHost {
     return reading
   }
 
-  #add(builder: ReplicaResponseBuilder, entry: ReplicaEntry, slice: LogSlice | null): void {
+  #add(builder: ReplicaResponseBuilder, entry: ReplicaEntry, read: LogSlice | null): void {
+    // A response above the message limit would close the connection, which all partitions of the follower share.
+    const slice = read !== null && builder.hasRoomFor(read.bytes) ? read : null
+    if (read !== null && read.bytes > REPLICATED_BATCH_BYTES_MAX) {
+      entry.partition?.noteOversized(entry.nextOffset, read.bytes)
+      entry.error = 'MESSAGE_TOO_LARGE'
+    }
     builder.add(entry.topicId, entry.buildResponse(slice), slice?.bytes ?? 0)
     if (entry.error === null && entry.verdict === null && entry.hasRecords) this.enqueue(entry, true)
   }

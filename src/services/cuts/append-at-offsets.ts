@@ -25,6 +25,7 @@ import { fitWindows } from '../../records/compression/zstd-frames.ts'
 import { splitBatches } from '../../records/fetched-batches.ts'
 import { finishBatch } from '../../records/produced-header.ts'
 import { withFillers } from '../../records/restored-batches.ts'
+import { checkReplicable } from '../../replication/batch-limit.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { AckFailure } from '../../replication/waiting-acks.ts'
 import type { BrokerServices, RequestContext } from '../../broker/services.ts'
@@ -57,6 +58,10 @@ export async function appendAtOffsets(
   const { logEndOffset } = log
   const batches = withFillers(request.records, startOffset, endOffset, partition.mirror)
   if (typeof batches === 'string') return outcomeOf('INVALID_RECORD', batches)
+  for (const batch of batches) {
+    const oversized = checkReplicable(partition.leaderState, batch.length)
+    if (oversized !== null) return outcomeOf(oversized.error, oversized.message)
+  }
   const otherCrcs = new Map<Uint8Array, number>()
   const invalid = await validate(services, topic, batches, writer, otherCrcs)
   if (invalid !== null) return invalid

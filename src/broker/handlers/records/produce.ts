@@ -15,13 +15,15 @@ import type { PartitionData, Preparation } from '../../produce/append-checks.ts'
 import type { RequestOf, ResponseInputOf, ResponseOf } from '../../../protocol/apis.ts'
 import { errorByCode, errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
-import { isTransactional, readBatchHeader } from '../../../records/batch-header.ts'
+import { BATCH_HEADER_BYTES, isTransactional, readBatchHeader } from '../../../records/batch-header.ts'
 import { upgradeRequired, VersionLevel } from '../../../metadata/features.ts'
 import { isInternalIn } from '../../../metadata/topic-name.ts'
 import { RECORD_ERRORS_MAX } from '../../../records/produce-rejection.ts'
 import type { Rejection } from '../../../records/produce-rejection.ts'
 import { checkFraming, checkHeader, finishBatch } from '../../../records/produced-header.ts'
 import type { RecordsJob, RecordsResult } from '../../../records/produced-records.ts'
+import type { ValidRecords } from '../../../records/produced-records.ts'
+import { checkReplicable } from '../../../replication/batch-limit.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import { PendingProduce } from '../../produce/pending-produce.ts'
 import type { PartitionResponse } from '../../produce/pending-produce.ts'
@@ -291,6 +293,13 @@ function conclude(
     call.pending.batchDone(growthBytes)
     return
   }
+  const oversized =
+    records.kind === 'invalid' ? null : checkReplicable(partition.leaderState, storedBytesOf(job, records))
+  if (oversized !== null) {
+    write.responses[write.index] = rejected(call, partition, oversized)
+    call.pending.batchDone(growthBytes)
+    return
+  }
   const { appendChecks } = call.services
   const failure =
     records.kind === 'invalid'
@@ -310,6 +319,10 @@ function conclude(
   write.responses[write.index] = response
   if (response.errorCode !== 0) call.pending.batchDone(growthBytes)
   else call.pending.awaitAck(partition, endOffset, response, job.batch.length + growthBytes, growthBytes)
+}
+
+function storedBytesOf({ batch }: RecordsJob, { recompressed }: ValidRecords): number {
+  return recompressed === null ? batch.length : BATCH_HEADER_BYTES + recompressed.block.length
 }
 
 interface AppendOutcome {
