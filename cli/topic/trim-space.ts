@@ -76,7 +76,7 @@ export function describeTrimSpace(
   const pending = known.filter(({ pendingBytes }) => pendingBytes > 0)
   if (pending.length > 0)
     lines.push(
-      `${humanBytes(sum('pendingBytes'))} on ${brokersOf(pending)} are not freed yet. If that lasts, see the broker's log`,
+      `${humanBytes(sum('pendingBytes'))} on ${brokersOf(pending)} are not freed yet. Segments under 1 MiB are freed gradually unless the disk is nearly full; for larger ones, see the broker's log`,
     )
   const kept = known.filter(({ keptBytes }) => keptBytes > 0)
   if (kept.length === 0) return lines

@@ -17,6 +17,7 @@ import { SerialQueue } from '../base/serial-queue.ts'
 import type { FileError } from '../env/index.ts'
 import type { BatchHeader } from '../records/batch-header.ts'
 import { isDeviceFailure, isResourceExhausted, isUnreadable } from './fs/atomic-file.ts'
+import type { LogSpace } from './space/log-space.ts'
 import { EpochStore } from './state/epoch-store.ts'
 import type { LogConfig } from './log-config.ts'
 import { closedError, LogError } from './log-error.ts'
@@ -76,6 +77,8 @@ export class LogCore {
   readonly snapshots: SnapshotStore
   readonly cache: TailCache
   readonly writer: LogWriter
+  /** @internal */
+  readonly space: LogSpace | undefined
   /** See `LogExport`. */
   copiedEndOffset = 0
   /** The leader's log start offset, which a follower learns together with the batches that follow it. @internal */
@@ -102,6 +105,7 @@ export class LogCore {
   ) {
     this.ports = ports
     this.#events = events
+    this.space = options.space
     this.checkpoints = options.checkpoints ?? NO_CHECKPOINTS
     this.#config = options.config
     this.segments = new SegmentList(recovered.segments)
@@ -295,7 +299,7 @@ export class LogCore {
 
   /**
    * Whether a trim has reached into the active segment. The next batch then starts a new one: otherwise every append would keep the
-   * deleted records on disk, and no trim of a busy partition could free them.
+   * deleted records on disk, and no trim of a busy partition could free them. Rolls of small segments are rationed: see `SmallRolls`.
    * @internal
    */
   isActiveSegmentTrimmed(): boolean {
@@ -304,7 +308,8 @@ export class LogCore {
     if (start <= baseOffset && this.leaderStartOffset <= baseOffset) return false
     // The metadata log has neither policy. A replica that was down can learn of a trim after `delete` has left the policy again.
     if (sizeBytes === 0 || !(this.#config.deletesOldSegments || this.#config.isCompacted)) return false
-    if (start === end || this.leaderStartOffset === end) return true
+    if (start === end || this.leaderStartOffset === end)
+      return sizeBytes >= TRIMMED_ROLL_BYTES_MIN || (this.space?.admitsSmallRoll(baseOffset) ?? true)
     return start > baseOffset && sizeBytes >= TRIMMED_ROLL_BYTES_MIN
   }
 

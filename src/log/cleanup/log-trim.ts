@@ -3,6 +3,8 @@
  *
  *   save the start offset ─► roll, if no record is left ─► snapshot the producers ─► delete the segments
  *
+ * The roll of a small segment may be put off (space/small-rolls.ts).
+ *
  * Invariants:
  * - A segment is deleted only after a snapshot has the producer state of its batches (docs/development/faults.md TX-5).
  * - A log that a crash or a full disk has left between two steps `isUnfinished`, and `finish` continues from there.
@@ -101,6 +103,7 @@ export class LogTrim {
       // As in retention, a full disk must not prevent the deletion that frees it.
       if (!isResourceExhausted(error)) throw error
       isSaved = false
+      this.#core.space?.diskWasFull()
     }
     this.#isStartUnsaved = !isSaved
     this.#deletableOffset = startOffset

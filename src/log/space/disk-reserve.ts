@@ -14,6 +14,7 @@ import type { FileError } from '../../env/index.ts'
 import { isDeviceFailure } from '../fs/atomic-file.ts'
 import type { LogPorts } from '../log-config.ts'
 import { ReserveFile } from './reserve-file.ts'
+import { SmallRolls } from './small-rolls.ts'
 
 /** The reserve is at most this share of the volume: 1 MiB of 8 MiB. */
 const VOLUME_SHARE_MAX = 1 / 8
@@ -40,6 +41,8 @@ export interface DiskSpace {
 
 export class DiskReserve {
   readonly file: ReserveFile
+  /** @internal */
+  readonly smallRolls: SmallRolls
   /** Called when the state becomes `full`. */
   onFull: () => void = () => undefined
   readonly #ports: LogPorts
@@ -64,6 +67,7 @@ export class DiskReserve {
     this.#directory = directory
     this.#bytesMax = bytesMax
     this.file = new ReserveFile(ports, directory)
+    this.smallRolls = new SmallRolls(ports.clock)
   }
 
   get state(): SpaceState {

@@ -16,6 +16,8 @@ export class LogSpace {
   #handoverAtMs = -Infinity
   /** A batch was rejected or rolled back, and none was written since. */
   #hasFailed = false
+  /** The base offset of the last segment for which `admitsSmallRoll` was true. */
+  #smallRollOffset: number | null = null
 
   constructor(clock: Clock, reserve: DiskReserve, isInternal: boolean) {
     this.#clock = clock
@@ -46,6 +48,19 @@ export class LogSpace {
     return isDue
   }
 
+  /** Whether a small segment that a trim has emptied may be rolled now. Once true for a segment, it stays true. @internal */
+  admitsSmallRoll(baseOffset: number): boolean {
+    if (this.#smallRollOffset === baseOffset) return true
+    if (this.#reserve.state === 'ok' && !this.#reserve.smallRolls.take()) return false
+    this.#smallRollOffset = baseOffset
+    return true
+  }
+
+  /** A write of any kind has found the disk full. @internal */
+  diskWasFull(): void {
+    this.#reserve.smallRolls.diskWasFull()
+  }
+
   /** Call before each write to a segment. @throws {FileError} `FILE_NO_SPACE` if the write would take the reserve. */
   claim(path: string, bytes: number): void {
     this.#hasFailed = !this.#reserve.claim(bytes, this.#isInternal)
@@ -56,6 +71,7 @@ export class LogSpace {
   /** A write has found the disk full. A coordinator's next attempt gets space from the reserve file. */
   writeFailed(bytes: number, onFailed: (error: unknown) => void): void {
     this.#hasFailed = true
+    this.diskWasFull()
     this.#reserve.measureSoon()
     if (this.#isInternal) this.#reserve.file.release(bytes, false).catch(onFailed)
   }

@@ -215,3 +215,35 @@ describe('A trim of part of the last segment', () => {
     expect(segmentFiles(fixture)).toEqual([0])
   })
 })
+
+describe('Trims of many small partitions to their end', () => {
+  async function trimAll({ isFull = false, valueBytes = 10 } = {}) {
+    const fixture = await start()
+    const logs = []
+    for (let partition = 0; partition < 20; partition++) {
+      await fixture.create('many', partition)
+      logs.push(fixture.manager.get('many', partition))
+      logs.at(-1).startEpoch(0, 0)
+      append(logs.at(-1), { valueBytes })
+    }
+    await fixture.pass(1000)
+    await fixture.run(fixture.manager.maintenance.checkpoint())
+    if (isFull) fixture.node.disk.freeBytes = 0
+    await fixture.run(Promise.allSettled(logs.map((log) => log.deleteRecordsBefore(log.logEndOffset))))
+    expect(logs.filter((log) => log.logStartOffset < log.logEndOffset)).toEqual([])
+    return { fixture, keptCount: () => logs.filter((log) => log.firstSegment.sizeBytes > 0).length }
+  }
+
+  it('roll only some at once, and the others later', async () => {
+    const { fixture, keptCount } = await trimAll()
+    expect(keptCount()).toBe(4)
+    await retryTrims(fixture)
+    await fixture.pass(5 * RETRY_MS)
+    expect(keptCount()).toBe(0)
+  })
+
+  it('ST-8: free all at once on a full disk', async () => {
+    const { keptCount } = await trimAll({ isFull: true, valueBytes: 10_000 })
+    expect(keptCount()).toBe(0)
+  })
+})
