@@ -23,6 +23,16 @@ export interface TimedView extends BucketView {
   readonly startMs: number
 }
 
+export interface MetadataSource {
+  readonly image: () => ClusterImage
+  /** As `syncMetadata`. */
+  readonly sync: () => Promise<boolean>
+  readonly onDefect: (error: Error) => void
+}
+
+/** An image that lacks the cluster's latest heartbeats or claim gives these standings too. */
+const AMBIGUOUS: ReadonlySet<Standing> = new Set(['behind', 'displaced', 'foreign'])
+
 export class Bucket {
   /** Writes to it need no ownership. */
   readonly unguarded: ObjectStore
@@ -30,8 +40,9 @@ export class Bucket {
   readonly manifests: Manifests
   readonly periodMs: number
   readonly #env: Env
-  readonly #image: () => ClusterImage
   readonly #problems: RemoteProblems
+  readonly #metadata: MetadataSource
+  #isSyncing = false
   #view: BucketView = { owner: null, heartbeat: null }
   #readAtMs = -Infinity
   /** The newest run when a read last showed that the bucket is this cluster's. */
@@ -42,11 +53,11 @@ export class Bucket {
     env: Env,
     settings: RemoteSettings,
     directory: string,
-    image: () => ClusterImage,
+    metadata: MetadataSource,
     problems: RemoteProblems,
   ) {
     this.#env = env
-    this.#image = image
+    this.#metadata = metadata
     this.#problems = problems
     this.periodMs = Math.min(PERIOD_MS.max, Math.max(PERIOD_MS.min, settings.remoteUploadDelayMs))
     this.unguarded = openStore(env, settings, directory)
@@ -67,10 +78,14 @@ export class Bucket {
 
   /** As of the last read that succeeded. */
   get standing(): Standing {
-    const claim = this.#image().bucketClaim
+    return this.#standingIn(this.#view)
+  }
+
+  #standingIn(view: BucketView): Standing {
+    const claim = this.#metadata.image().bucketClaim
     // A heartbeat can arrive here before its tick does. In a copy of the cluster, a run of its own soon follows this one.
     const isConfirmed = this.#confirmedRunId !== undefined && claim?.runs?.at(-1)?.id === this.#confirmedRunId
-    return standingOf(this.#view, isConfirmed ? { ...claim, tick: Infinity } : claim)
+    return standingOf(view, isConfirmed ? { ...claim, tick: Infinity } : claim)
   }
 
   /** Reads the owner object and the heartbeat. @throws {ObjectStoreError} */
@@ -79,10 +94,11 @@ export class Bucket {
     try {
       const [owner, heartbeat] = await Promise.all([readOwner(this.unguarded), readHeartbeat(this.unguarded)])
       if (startMs >= this.#readAtMs) [this.#view, this.#readAtMs] = [{ owner, heartbeat }, startMs]
-      if (this.standing === 'owner') this.#confirmedRunId = this.#image().bucketClaim!.runs?.at(-1)?.id
-      const problem = this.findProblem()
-      if (problem === null) this.#problems.clear('bucket', '')
-      else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
+      if (this.standing === 'owner')
+        this.#confirmedRunId = this.#metadata.image().bucketClaim!.runs?.at(-1)?.id
+      if (AMBIGUOUS.has(this.standing) && this.findProblem() !== null)
+        this.#reportAfterSync(this.#view).catch(this.#metadata.onDefect)
+      else this.#report()
       return { owner, heartbeat, startMs }
     } catch (error) {
       if (error instanceof ObjectStoreError) this.#problems.report('bucket', '', error.message)
@@ -90,9 +106,23 @@ export class Bucket {
     }
   }
 
+  #report(): void {
+    const problem = this.findProblem()
+    if (problem === null) this.#problems.clear('bucket', '')
+    else this.#problems.report('bucket', '', problem, () => this.isOwned || this.standing === 'rehearsal')
+  }
+
+  /** Blames another cluster only if `view` is still not explained by all that this one had committed when it was read. */
+  async #reportAfterSync(view: BucketView): Promise<void> {
+    if (this.#isSyncing) return
+    this.#isSyncing = true
+    const isSynced = await this.#metadata.sync().finally(() => (this.#isSyncing = false))
+    if (isSynced && AMBIGUOUS.has(this.#standingIn(view))) this.#report()
+  }
+
   /** Why this cluster may not write, as of the last read. */
   findProblem(): string | null {
-    const image = this.#image()
+    const image = this.#metadata.image()
     const { owner } = this.#view
     const hasOwned = (image.bucketClaim?.generation ?? 0) > 0
     const claim = 'run "millrace cluster claim-bucket"'

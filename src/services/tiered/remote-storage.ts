@@ -1,4 +1,5 @@
 /** Tiered storage on one broker: connects its parts and runs their periodic work. See docs/development/tiered-storage-design.md. */
+import { syncMetadata } from '../../broker/cluster/sync-metadata.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { POLL_UPLOADS } from './calls.ts'
 import type { Controller } from '../../controller/controller.ts'
@@ -67,7 +68,8 @@ export class RemoteStorage {
     const { clock, logger } = env
     const image = (): typeof follower.image => follower.image
     const problems = new RemoteProblems(env)
-    const bucket = new Bucket(env, config, logs.directory, image, problems)
+    const sync = (): Promise<boolean> => syncMetadata(gateway, follower)
+    const bucket = new Bucket(env, config, logs.directory, { image, sync, onDefect }, problems)
     this.#env = env
     this.#parts = parts
     this.#commits = { clock, nodeId: config.nodeId, gateway, follower }

@@ -305,13 +305,17 @@ export class Uploads {
 
   async #run(task: Task, step: () => Promise<void>, isBacklog: boolean): Promise<void> {
     const { clock, random } = this.#env
-    const { topic, index } = task.uploader.partition
-    const name = `${topic}-${index}`
+    const { partition } = task.uploader
+    const name = `${partition.topic}-${partition.index}`
+    const startOffset = partition.startOffset
     task.isActive = true
     this.#activeCount++
     this.#backlogCount += Number(isBacklog)
     try {
-      await step()
+      await step().catch((error: unknown) => {
+        // A trim has overtaken the step. The next one continues from the new start offset.
+        if (partition.startOffset === startOffset || !isEffectOfTrim(error)) throw error
+      })
       task.failure = null
       this.#parts.problems.clear('upload', name)
     } catch (error) {
@@ -365,6 +369,13 @@ export class Uploads {
     await store.put(logKey(names.directory, name), [bytes])
     return { ...segment, name }
   }
+}
+
+/** The records or their file are gone, or the controller has a later end offset of the copy. */
+function isEffectOfTrim(error: unknown): boolean {
+  if (error instanceof CommitError) return error.error === 'INVALID_UPDATE_VERSION'
+  if (error instanceof FileError) return error.code === 'FILE_NOT_FOUND' || error.code === 'FILE_CLOSED'
+  return error instanceof LogError && (error.code === 'LOG_OFFSET_OUT_OF_RANGE' || error.code === 'LOG_BUSY')
 }
 
 function hasMissedCut(task: Task | undefined): boolean {
