@@ -168,6 +168,8 @@ skipUnless(tool('helm', 'version'))('the Helm chart', () => {
     })
     const { template, ...fixed } = find('StatefulSet').spec
     expect({ ...(await render())('StatefulSet').spec, template: undefined }).toEqual(fixed)
+    // The API server adds these two, so Argo CD's server-side diff needs them.
+    expect(fixed.volumeClaimTemplates).toMatchObject([{ apiVersion: 'v1', kind: 'PersistentVolumeClaim' }])
     expect(template.metadata.labels).toEqual({ ...fixed.selector.matchLabels, team: 'a', tier: 'log' })
     const { initContainers, containers } = template.spec
     expect([...initContainers, ...containers].map(({ name }) => name)).toEqual(['first', 'broker', 'beside'])

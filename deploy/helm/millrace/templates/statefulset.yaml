@@ -25,7 +25,10 @@ spec:
   template:
     {{- include "millrace.podTemplate" . | nindent 4 }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server returns apiVersion and kind, so a server-side diff needs them. It ignores both in an update.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
