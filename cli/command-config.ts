@@ -26,6 +26,8 @@ const READ_KEY = /^(security\.protocol$|sasl\.|ssl\.)/
 const ADDRESS_KEY = /bootstrap.?(server|controller)|broker.?list|brokers\W*$/i
 /** Such as `kafka.hosts`, or kcat's flag. It names brokers if its value has a port and is no web address. */
 const VAGUE_ADDRESS_KEY = /bootstrap|broker|server|host|^-b\b/i
+const ZERO_WIDTH = /[\u00ad\u200b\u2060\ufeff]/g
+const KEY_AND_SEPARATOR = /^[^\S\r\n]*[\w.\u00ad\u200b\u2060-]*[^\S\r\n]*/gm
 const SECTION_LINE = /^\s*\[.+\]\s*$/m
 const ADDRESS_LINES = /^\s*(?:bootstrap\.servers|metadata\.broker\.list)\s*[=:](.*)/gm
 const LIBRDKAFKA_LINE =
@@ -42,7 +44,7 @@ const JAVA_LINE =
 export async function readCommandConfig(path: string, hasAddress = false): Promise<CommandConfig> {
   const invalid = (cause: string): CommandError =>
     new CommandError(EXIT.usage, `Cannot use ${path}: ${cause}`)
-  const text = await readSecretFile('client properties', path)
+  const text = withPlainKeys(await readSecretFile('client properties', path))
   const entries = parseEntries(text)
   if (entries === null) throw invalid('it has a malformed escape. Write each backslash twice')
   const bootstrap = entries.get('bootstrap.servers')
@@ -57,6 +59,9 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
   const addresses = new Set(Array.from(text.matchAll(ADDRESS_LINES), ([, value]) => value!.trim()))
   if (!hasAddress && addresses.size > 1 && SECTION_LINE.test(text))
     throw invalid('its sections name different brokers. Use a file for each cluster, or pass --bootstrap')
+  // The default would be a connection without TLS.
+  if (!entries.has('security.protocol') && [...entries.keys()].some(isDamagedProtocolKey))
+    throw invalid('the line for security.protocol has a character that is not ASCII. Type that line again')
   const protocol = entries.get('security.protocol')?.toUpperCase() ?? 'PLAINTEXT'
   if (!PROTOCOLS.includes(protocol)) throw invalid(`security.protocol must be one of ${PROTOCOLS.join(', ')}`)
   const tlsOptions = protocol.endsWith('SSL')
@@ -75,11 +80,22 @@ export async function readCommandConfig(path: string, hasAddress = false): Promi
     if (entries.has(`sasl.${name}`) || jaas === '') return entries.get(`sasl.${name}`)
     // Java requires the final semicolon, which is easy to forget.
     const entry = parseJaasEntry(jaas) ?? parseJaasEntry(`${jaas}\n;`)
+    if (entry === undefined && jaas.includes('\u00a0'))
+      throw invalid('sasl.jaas.config has a no-break space. Replace it with a normal space')
     if (entry === undefined)
       throw invalid('sasl.jaas.config must have the form MODULE required username="…" password="…";')
     return entry.options.get(name)
   }
   return { ...common, saslMechanism, username: credential('username'), password: credential('password') }
+}
+
+/** A line from a web page may have no-break or zero-width spaces around its key, which would become part of the key. */
+function withPlainKeys(text: string): string {
+  return text.replace(KEY_AND_SEPARATOR, (start) => start.replace(ZERO_WIDTH, '').replace(/\s/g, ' '))
+}
+
+function isDamagedProtocolKey(key: string): boolean {
+  return /[^ -~]/.test(key) && key.replace(/[^a-z]/g, '').startsWith('securityprotocol')
 }
 
 function seemsToNameBrokers([key, value]: readonly [string, string]): boolean {

@@ -1,5 +1,7 @@
 /** Turns the TLS and SASL flags, a profile and the environment into client options. */
+import { X509Certificate } from 'node:crypto'
 import { resolve } from 'node:path'
+import { findPemBlocks } from '../src/base/pem.ts'
 import type { ClientOptions, SaslOptions } from '../src/index.ts'
 import type { Context } from './context.ts'
 import { CommandError } from './errors.ts'
@@ -71,9 +73,30 @@ export function checkSecurity({
 async function tlsOptions({ tls, tlsCa, tlsCert, tlsKey }: ProfileSecurity): Promise<ClientOptions['tls']> {
   if (tlsCa === undefined && tlsCert === undefined) return tls
   return {
-    ca: tlsCa && (await readSecretFile('CA', tlsCa)),
-    cert: tlsCert && (await readSecretFile('certificate', tlsCert)),
-    key: tlsKey && (await readSecretFile('key', tlsKey)),
+    ca: tlsCa && (await readPemFile('CA', tlsCa)),
+    cert: tlsCert && (await readPemFile('certificate', tlsCert)),
+    key: tlsKey && (await readPemFile('key', tlsKey)),
+  }
+}
+
+/** Node ignores a CA file that it cannot read, and the broker's certificate would then be blamed. */
+async function readPemFile(what: 'CA' | 'certificate' | 'key', path: string): Promise<string> {
+  const blocks = findPemBlocks(await readSecretFile(what, path))
+  if (blocks.some(what === 'key' ? (block) => block.includes('PRIVATE KEY-----') : isCertificate))
+    return blocks.join('')
+  const wanted = what === 'key' ? 'private key' : 'certificate'
+  throw new CommandError(
+    EXIT.usage,
+    `Cannot use the ${what} file ${path}: it has no complete ${wanted} in PEM format`,
+    'Copy it again with its BEGIN and END lines, or convert it to PEM',
+  )
+}
+
+function isCertificate(block: string): boolean {
+  try {
+    return new X509Certificate(block).raw.length > 0
+  } catch {
+    return false // The caller reports a file without any certificate.
   }
 }
 

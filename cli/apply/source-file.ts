@@ -4,7 +4,7 @@ import { isAlias, isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } f
 import type { Document } from 'yaml'
 import type { Path } from '../../src/transfer/apply/declaration.ts'
 import type { Context } from '../context.ts'
-import { decodeText } from '../decode-text.ts'
+import { decodeText } from '../../src/base/decode-text.ts'
 import { CommandError, describeError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import type { ExitCode } from '../exit-codes.ts'

@@ -1,11 +1,12 @@
 /** `millrace restore --from-bucket`: asks the cluster to restore from its bucket, and reports what each partition has. */
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { BucketRestoreResult, ClientError } from '../../src/index.ts'
 import { withClient } from '../connect.ts'
 import type { OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
-import { counted, humanBytes, isoTime, shellWord } from '../terminal/format.ts'
+import { counted, humanBytes, isoTime } from '../terminal/format.ts'
 import { formatJson, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
@@ -144,6 +145,5 @@ function seekCommand({
   partition,
   offset,
 }: BucketRestoreResult['positions'][number]): string {
-  const group = `${groupId.startsWith('-') ? '-- ' : ''}${shellWord(groupId)}`
-  return `millrace group seek --create --topic=${topic}:${partition} --to-offset ${offset} ${group}`
+  return millraceCommand(`group seek --create --topic=${topic}:${partition} --to-offset ${offset}`, groupId)
 }

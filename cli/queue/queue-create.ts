@@ -1,5 +1,6 @@
 /** `millrace queue create`: a queue with its topics and safe settings. */
 import { Command } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client } from '../../src/index.ts'
 import { parseCount, parseDuration } from '../arguments.ts'
 import { addConnectOptions, TELL_TIMEOUT_MS, withClient } from '../connect.ts'
@@ -62,6 +63,6 @@ async function warnOfRetention({ err }: Context, client: Client, topic: string):
   if (limits.length === 0) return
   const flags = limits.map(({ name }) => `--config ${name}=-1`).join(' ')
   await err.note(
-    `Topic ${topic} has limited retention, so dead letters expire. To keep them, run \`millrace topic alter ${topic} ${flags}\``,
+    `Topic ${topic} has limited retention, so dead letters expire. To keep them, run \`${millraceCommand('topic alter', topic, flags)}\``,
   )
 }

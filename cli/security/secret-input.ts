@@ -1,9 +1,8 @@
 /** Reads secrets from files, stdin or a prompt. No flag takes a secret, because other users can see command lines. */
 import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline/promises'
-import { buffer } from 'node:stream/consumers'
 import type { Context } from '../context.ts'
-import { decodeText } from '../decode-text.ts'
+import { decodeText } from '../../src/base/decode-text.ts'
 import { codeOf, CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
 import { readAtMost } from '../read-at-most.ts'
@@ -29,7 +28,10 @@ export async function readSecretFile(what: string, path: string): Promise<string
 }
 
 export async function readPasswordFromStdin({ input }: Context): Promise<string> {
-  const password = secretOf('password from stdin', await buffer(input))
+  const bytes = await readAtMost(input, SECRET_BYTES_MAX)
+  if (bytes === null)
+    throw new CommandError(EXIT.usage, 'Cannot read the password from stdin: it has more than 16 MiB')
+  const password = secretOf('password from stdin', bytes)
   if (/[\r\n]/.test(password))
     throw new CommandError(EXIT.usage, 'Cannot use the password from stdin: it has more than one line')
   return password

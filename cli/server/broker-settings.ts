@@ -3,15 +3,16 @@
  * way, so that what is explained is what would run.
  */
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
 import { hostname } from 'node:os'
 import { Option } from 'commander'
 import type { Command } from 'commander'
 import type { BrokerConfig, ConfigSources } from '../../src/index.ts'
 import { parsePort, parseSetting } from '../arguments.ts'
-import { decodeText } from '../decode-text.ts'
+import { decodeText } from '../../src/base/decode-text.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
+import { readAtMost } from '../read-at-most.ts'
 import { formatListeners, loopbackSettings } from './listener-flags.ts'
 import { localFiles } from './local-files.ts'
 
@@ -127,9 +128,8 @@ function setListeners(flags: Flags, options: BrokerOptions, config: BrokerConfig
 
 async function readSettingsFile(path: string): Promise<{ readonly path: string; readonly text: string }> {
   try {
-    const content = await readFile(path)
-    if (content.length > CONFIG_FILE_BYTES_MAX)
-      throw new Error(`it has ${content.length} bytes, and the limit is ${CONFIG_FILE_BYTES_MAX}`)
+    const content = await readAtMost(createReadStream(path), CONFIG_FILE_BYTES_MAX)
+    if (content === null) throw new Error(`it is larger than the limit of ${CONFIG_FILE_BYTES_MAX} bytes`)
     return { path, text: decodeText(content) }
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT'

@@ -3,11 +3,11 @@
  * what to try next.
  */
 import { resolve } from 'node:path'
+import { shellWord } from '../../src/base/shell-command.ts'
 import type { Broker, BrokerConfig, ConfigSources } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import type { Place } from '../../src/env/node/launch/place.ts'
 import type { ClientAccess } from './start-secure.ts'
-import { shellWord } from '../terminal/format.ts'
 import { packageVersion } from '../version.ts'
 
 /** Testcontainers and similar tools wait for one of these phrases. */
@@ -104,7 +104,7 @@ function securityRows(access: ClientAccess | undefined, bootstrap: string): (rea
 }
 
 function profileFlag(access: ClientAccess | undefined): string | null {
-  return typeof access?.profile === 'string' ? ` --profile ${access.profile}` : null
+  return typeof access?.profile === 'string' ? ` --profile ${shellWord(access.profile)}` : null
 }
 
 /** Prints the processes of one machine. Clients find the others through the first. */

@@ -52,8 +52,3 @@ export function isoTime(timestampMs: number): string {
   if (timestampMs < 0) return '-'
   return timestampMs <= DATE_MS_MAX ? new Date(timestampMs).toISOString() : String(timestampMs)
 }
-
-/** Quotes text for a POSIX shell, if it needs that. */
-export function shellWord(text: string): string {
-  return /^[\w./:,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
-}

@@ -1,4 +1,5 @@
 /** Warns of a `retention.bytes` that the topic's segments are too large for, when either is set. */
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import { adviseSegment, SEGMENT_BYTES_MIN } from '../../src/base/segment-advice.ts'
 import type { Admin } from '../../src/index.ts'
 import type { Context } from '../context.ts'
@@ -20,8 +21,9 @@ export async function noteSizeLimit(
     Number(described?.configs.find(({ name }) => name === key)?.value ?? -1)
   const [limit, segmentBytes] = [valueOf('retention.bytes'), valueOf('segment.bytes')]
   if (limit < 0 || segmentBytes <= Math.max(limit, SEGMENT_BYTES_MIN)) return
+  const flags = `--config segment.bytes=${adviseSegment('bytes', limit)}`
   await err.note(
     `retention.bytes never deletes the newest segment, which can grow to ${segmentBytes} bytes. ` +
-      `Use \`millrace topic alter ${topic} --config segment.bytes=${adviseSegment('bytes', limit)}\``,
+      `Use \`${millraceCommand('topic alter', topic, flags)}\``,
   )
 }

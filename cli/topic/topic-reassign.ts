@@ -3,6 +3,7 @@
  * until the new ones are in sync, so an acknowledgement never means less meanwhile.
  */
 import { Command, Option } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, Reassignment, TopicDescription } from '../../src/index.ts'
 import { parseBrokerIds, parsePartitions, parseReplicationFactor } from '../arguments.ts'
 import { getBroker, viewCluster } from '../cluster/cluster-view.ts'
@@ -112,7 +113,7 @@ function chosen({ name, partitions }: TopicDescription, options: ReassignOptions
     throw new CommandError(
       EXIT.notFound,
       `Cannot find partition ${missing}: ${name} has ${counted(partitions.length, 'partition')}`,
-      `See them with \`millrace topic describe ${name}\``,
+      `See them with \`${millraceCommand('topic describe', name)}\``,
     )
   }
   return partitions.filter(({ partition }) => options.partitions?.includes(partition) ?? true)

@@ -3,6 +3,7 @@
  * confirmation prompt, so records that arrive later are kept.
  */
 import { Command } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Admin, Client } from '../../src/index.ts'
 import { parseFrom, parsePartitions } from '../arguments.ts'
 import type { Position } from '../arguments.ts'
@@ -93,7 +94,7 @@ async function findPolicyRefusal(admin: Admin, topic: string): Promise<string | 
     .catch(noneIfFailed)
   const policy = described?.configs[0]?.value
   if (typeof policy !== 'string' || policy.includes('delete')) return null
-  const compact = `. To remove its superseded records, use \`millrace topic alter ${topic} --config max.compaction.lag.ms=1m\``
+  const compact = `. To remove its superseded records, use \`${millraceCommand('topic alter', topic, '--config max.compaction.lag.ms=1m')}\``
   return `Cannot trim ${topic}: its cleanup.policy lacks delete${policy.includes('compact') ? compact : ''}`
 }
 

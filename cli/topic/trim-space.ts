@@ -1,4 +1,5 @@
 /** How much disk space `millrace topic trim` frees, by the word of each replica, and what would free more. */
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import { groupBy } from '../../src/base/group-by.ts'
 import type { Admin, LogDirDescription, RecordDeletion } from '../../src/index.ts'
 import { codeOf } from '../errors.ts'
@@ -80,31 +81,34 @@ export function describeTrimSpace(
     )
   const kept = known.filter(({ keptBytes }) => keptBytes > 0)
   if (kept.length === 0) return lines
-  return [
-    ...lines,
-    `${humanBytes(sum('keptBytes'))} stay in the oldest remaining segments. A segment is freed only when all its records are deleted:`,
-    ...commandsToFree(topic, kept),
-  ]
+  const trims = trimsToFree(kept)
+  const named = trims.slice(0, NAMED_MAX)
+  // The sizes are not comments after the commands, because an interactive zsh would pass those as arguments.
+  const sizes = named.map(({ bytes }) => humanBytes(bytes)).join(', ')
+  lines.push(
+    `${humanBytes(sum('keptBytes'))} stay in the oldest remaining segments. A segment is freed only when all its records are deleted. To free ${sizes}:`,
+  )
+  for (const { partition, offset } of named)
+    lines.push(`  ${millraceCommand('topic trim', topic, `--partitions ${partition} --before ${offset}`)}`)
+  if (trims.length > NAMED_MAX)
+    lines.push(
+      `  and ${counted(trims.length - NAMED_MAX, 'more partition')}; --before latest deletes every record`,
+    )
+  return lines
 }
 
 /** The partitions with the most space first. Replicas roll at different offsets, so the highest one counts. */
-function commandsToFree(topic: string, kept: readonly (ReplicaSpace & Effect)[]): string[] {
-  const commands = Array.from(
+function trimsToFree(
+  kept: readonly (ReplicaSpace & Effect)[],
+): { partition: number; offset: number; bytes: number }[] {
+  return Array.from(
     groupBy(kept, ({ partition }) => partition),
     ([partition, same]) => ({
       partition,
       offset: Math.max(...same.map(({ keptEndOffset }) => keptEndOffset)),
       bytes: same.reduce((sum, { keptBytes }) => sum + keptBytes, 0),
     }),
-  )
-    .sort((a, b) => b.bytes - a.bytes || a.partition - b.partition)
-    .map(
-      ({ partition, offset, bytes }) =>
-        `  millrace topic trim ${topic} --partitions ${partition} --before ${offset}  # ${humanBytes(bytes)}`,
-    )
-  if (commands.length <= NAMED_MAX) return commands
-  const more = counted(commands.length - NAMED_MAX, 'more partition')
-  return [...commands.slice(0, NAMED_MAX), `  and ${more}; --before latest deletes every record`]
+  ).sort((a, b) => b.bytes - a.bytes || a.partition - b.partition)
 }
 
 function keyOf({ brokerId, partition }: ReplicaSpace): string {

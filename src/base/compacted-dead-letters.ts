@@ -1,4 +1,5 @@
 /** The warning about a compacted dead-letter topic, which the client and the health rules share. */
+import { millraceCommand } from './shell-command.ts'
 
 /** Compaction keeps one record for each key, and a dead letter has the key of its job. */
 export function describeCompaction(topic: string): { readonly message: string; readonly advice: string } {
@@ -6,6 +7,6 @@ export function describeCompaction(topic: string): { readonly message: string; r
   const flags = '--config cleanup.policy=delete --config retention.ms=-1 --config retention.bytes=-1'
   return {
     message: `Dead-letter topic ${topic} is compacted, so it keeps only the last dead letter of each key`,
-    advice: `Choose another topic, or run \`millrace topic alter ${topic.startsWith('-') ? `${flags} -- ${topic}` : `${topic} ${flags}`}\``,
+    advice: `Choose another topic, or run \`${millraceCommand('topic alter', topic, flags)}\``,
   }
 }

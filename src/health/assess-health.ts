@@ -4,6 +4,7 @@
  *   unavailable   a partition has no leader or rejects acks=all, or no controller is active
  *   degraded      everything works, with fewer copies or votes than there should be; or a transaction is stuck or a segment corrupt
  */
+import { millraceCommand } from '../base/shell-command.ts'
 import type {
   BrokerDescription,
   ClusterDescription,
@@ -242,7 +243,7 @@ function noLeader(partitions: readonly Placed[], cluster: ClusterDescription): r
   const last = idsOf(found.flatMap(({ lastKnownEligibleLeaders }) => lastKnownEligibleLeaders))
   const absent = last.filter((id) => found.some(({ offlineReplicas }) => offlineReplicas.includes(id)))
   const topics = [...new Set(found.map(({ topic }) => topic))]
-  const elect = `\`millrace topic elect ${topics.length === 1 ? topics[0]! : '--all-topics'} --unclean\``
+  const elect = `\`${topics.length === 1 ? millraceCommand('topic elect', topics, '--unclean') : 'millrace topic elect --all-topics --unclean'}\``
   const advice =
     complete.length > 0
       ? `${adviceToStart(found, complete, 'or')} to restore all committed records; as the last resort, ${elect}`
@@ -370,7 +371,7 @@ function adviceToJoin(found: readonly Placed[], ids: readonly number[]): string 
   const areDown = ids.every((id) => found.some(({ offlineReplicas }) => offlineReplicas.includes(id)))
   return areDown
     ? `${adviceToStart(found, ids, 'and')}; replicas join again when they have caught up`
-    : `Wait for ${brokers(ids, 'and')} to catch up: see LAG in \`millrace topic describe ${found[0]!.topic}\``
+    : `Wait for ${brokers(ids, 'and')} to catch up: see LAG in \`${millraceCommand('topic describe', found[0]!.topic)}\``
 }
 
 function adviceToStart(found: readonly Placed[], ids: readonly number[], word: 'and' | 'or'): string {

@@ -1,4 +1,5 @@
 /** The health findings about records that are lost, or that an unclean election could lose. */
+import { millraceCommand } from '../base/shell-command.ts'
 import type { BrokerDescription, PartitionDescription, TopicDescription } from '../client.ts'
 import type { Finding } from './finding.ts'
 
@@ -19,8 +20,7 @@ export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
   const more = partitions.length > NAMED_MAX ? ` and ${partitions.length - NAMED_MAX} more` : ''
   // `--all-topics` would also elect leaders uncleanly in other topics.
   const names = [...new Set(lost.map(({ topic }) => topic))]
-  const listed = names.slice(0, ARGUMENTS_MAX).join(' ')
-  const words = names.some((name) => name.startsWith('-')) ? `--unclean -- ${listed}` : `${listed} --unclean`
+  const elect = millraceCommand('topic elect', names.slice(0, ARGUMENTS_MAX), '--unclean')
   const rest =
     names.length > ARGUMENTS_MAX
       ? `, and check the health again for ${names.length - ARGUMENTS_MAX} more`
@@ -30,7 +30,7 @@ export function findLostLogs(topics: readonly TopicDescription[]): Finding[] {
       status: 'degraded',
       name: 'lost-log',
       message: `The only replica of ${partitions.slice(0, NAMED_MAX).join(', ')}${more} started without its log: acknowledged records may be lost, and their offsets issued again`,
-      advice: `If the volume was not mounted, stop the broker, keep a copy of its new data directory and start it with the volume. Check the consumers' offsets, then accept the loss with \`millrace topic elect ${words}\`${rest}`,
+      advice: `If the volume was not mounted, stop the broker, keep a copy of its new data directory and start it with the volume. Check the consumers' offsets, then accept the loss with \`${elect}\`${rest}`,
       partitions,
     },
   ]

@@ -1,4 +1,5 @@
 /** Health findings about the mirrors that copy into a cluster. */
+import { millraceCommand } from '../base/shell-command.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { Finding } from './finding.ts'
 import { isStale, MIRROR_STATUS_PREFIX } from './mirror-status.ts'
@@ -24,7 +25,7 @@ export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] 
           status: 'degraded',
           name: 'mirror-inactive',
           message: `Mirror ${status.name} has no active instance: its last status is ${humanCount(Math.round((nowMs - status.updatedMs) / 1000))} s old`,
-          advice: `Start \`millrace mirror run ${name}\`. If it has ended for good, run \`millrace kv delete ${MIRROR_STATUS_PREFIX}${name}\``,
+          advice: `Start \`millrace mirror run ${name}\`. If it has ended for good, run \`${millraceCommand('kv delete', MIRROR_STATUS_PREFIX + name)}\``,
           partitions: [],
         },
       ]
@@ -36,7 +37,7 @@ export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] 
         status: 'degraded',
         name: 'mirror-errors',
         message: `Mirror ${status.name} does not copy everything: ${errors[0]?.message ?? 'some partitions are stuck'}${more}`,
-        advice: `Run \`millrace mirror status ${name}\`, which names each cause and its remedy`,
+        advice: `Run \`${millraceCommand('mirror status', name)}\`, which names each cause and its remedy`,
         partitions: stuck.map(({ topic, partition }) => `${topic}-${partition}`),
       },
     ]

@@ -1,4 +1,5 @@
 /** Health findings about queues. */
+import { millraceCommand } from '../base/shell-command.ts'
 import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
 import type { Finding } from './finding.ts'
@@ -53,7 +54,7 @@ function lossNotes({ groupId, partitions }: QueueDescription, nowMs: number): No
     const affected = recent.filter((partition) => (partition[kind] ?? 0) > 0)
     if (affected.length === 0) return []
     const jobs = countJobs(partitions.reduce((sum, partition) => sum + (partition[kind] ?? 0), 0))
-    const remedy = `Run \`millrace queue create ${argumentOf(groupId)} --topic ${affected[0]!.topic}\``
+    const remedy = `Run \`${millraceCommand('queue create', argumentOf(groupId), `--topic ${affected[0]!.topic}`)}\``
     const [message, advice] =
       kind === 'dropped'
         ? [
@@ -74,7 +75,7 @@ function pauseNotes({ groupId, settings, depth }: QueueDescription): Note[] {
   return [
     {
       message,
-      advice: `Run \`millrace queue resume ${argumentOf(groupId)}\` to deliver its jobs again`,
+      advice: `Run \`${millraceCommand('queue resume', argumentOf(groupId))}\` to deliver its jobs again`,
       partitions: [],
     },
   ]
@@ -86,7 +87,7 @@ function hotKeyNotes({ groupId, partitions }: QueueDescription): Note[] {
       ? []
       : {
           message: `Queue ${groupId} has a hot key with ${countJobs(hotKey.count)} in line, from job ${topic}:${partition}:${hotKey.offset} on, which can stall the other keys of its partition`,
-          advice: `See that job with \`millrace queue jobs ${argumentOf(groupId)}\`, and cancel it if it keeps failing. Otherwise use finer keys`,
+          advice: `See that job with \`${millraceCommand('queue jobs', argumentOf(groupId))}\`, and cancel it if it keeps failing. Otherwise use finer keys`,
           partitions: [`${topic}-${partition}`],
         },
   )
@@ -96,7 +97,7 @@ function countJobs(count: number): string {
   return count === 1 ? '1 job' : `${humanCount(count)} jobs`
 }
 
-/** Any client can choose a group ID, and an operator may paste the advice into a shell. */
+/** Any client can choose a group ID. One that could end the quoted command, or that a terminal would not show, is left out. */
 function argumentOf(groupId: string): string {
-  return /^\w[\w.-]*$/.test(groupId) ? groupId : 'NAME'
+  return /^[\p{L}\p{N}_ ./:,@+=-]+$/u.test(groupId) ? groupId : 'NAME'
 }

@@ -1,4 +1,5 @@
 /** What frees a disk, for the findings `disk-low` and `disk-full`. It depends on the topic that takes most of the space. */
+import { millraceCommand } from '../base/shell-command.ts'
 import { groupBy } from '../base/group-by.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { LogDirDescription, TopicDescription } from '../client.ts'
@@ -31,8 +32,9 @@ export function adviseOnSpace(
 }
 
 function remedyFor(topic: string, configs: ReadonlyMap<string, string | null> | undefined): string {
-  const trim = `\`millrace topic trim ${topic} --before 1d --dry-run\` shows what deleting its old records would free`
-  const alter = (config: string): string => `\`millrace topic alter ${topic} --config ${config}\``
+  const trim = `\`${millraceCommand('topic trim', topic, '--before 1d --dry-run')}\` shows what deleting its old records would free`
+  const alter = (config: string): string =>
+    `\`${millraceCommand('topic alter', topic, `--config ${config}`)}\``
   const compact = `${alter('max.compaction.lag.ms=1m')} removes its superseded records; reset that setting afterwards`
   const policy = configs?.get('cleanup.policy')
   if (typeof policy !== 'string') return `${trim}. If it is compacted, ${compact}`

@@ -162,12 +162,14 @@ export function doubleConfig(options: Options & { min: number; max: number }): C
   })
 }
 
-/** One word out of `words`. */
+/** One word out of `words`. A static setting takes any letter case; the text of another is stored, and earlier releases must read it. */
 export function wordConfig<const W extends string>(
   options: Options & { words: readonly W[] },
 ): ConfigDefinition<W> {
   return defineConfig(options, 'string', oneOf(options.words), (text) =>
-    options.words.find((word) => word === text),
+    options.words.find((word) =>
+      options.update === 'read-only' ? word.toLowerCase() === text.toLowerCase() : word === text,
+    ),
   )
 }
 

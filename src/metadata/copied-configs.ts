@@ -1,4 +1,5 @@
 /** Which configs the copy of a topic gets, by the rules in topic-config.ts. Backups, bucket restores and mirrors all decide here. Pure. */
+import { millraceCommand } from '../base/shell-command.ts'
 import { explainConfig } from './config-resolution.ts'
 import type { ConfigLayer } from './config-resolution.ts'
 import { isValidConfig } from './config-table.ts'
@@ -124,7 +125,7 @@ export function liftRetention(
     ),
     notes: exceeded.map(
       (key) =>
-        `${topic} ${isDryRun ? 'would have' : 'has'} ${key}=-1, because its limit would delete restored records. To apply the limit: millrace topic alter ${topic} --config ${key}=${configs[key]}`,
+        `${topic} ${isDryRun ? 'would have' : 'has'} ${key}=-1, because its limit would delete restored records. To apply the limit: ${millraceCommand('topic alter', topic, `--config ${key}=${configs[key]}`)}`,
     ),
   }
 }

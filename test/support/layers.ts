@@ -288,7 +288,7 @@ export const LAYERS: readonly Layer[] = [
     level: 11,
     folders: ['health'],
     purpose: 'the rules that assess a cluster, shared by the command and the console',
-    mayImport: ['client.ts', 'base'],
+    mayImport: ['client.ts', 'placement', 'base'],
   },
   {
     level: 12,

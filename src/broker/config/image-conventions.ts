@@ -2,6 +2,7 @@
  * What the start scripts of Kafka's container images (Apache, Confluent, Bitnami, wurstmeister) derive from variables and
  * volumes. A convention only fills a gap: an explicit setting takes precedence.
  */
+import { shellWord } from '../../base/shell-command.ts'
 import { parseJaasFile } from '../../base/jaas.ts'
 import { readText } from './given-setting.ts'
 import type { ConfigReport, GivenSetting, GivenSettings, LocalFiles } from './given-setting.ts'
@@ -81,7 +82,7 @@ export function reportMountedSettings(
 ): void {
   for (const path of ['/mnt/shared/config', ...BITNAMI_CONFIG].map((each) => `${each}/server.properties`))
     if (path !== usedPath && readText(files, path) !== null)
-      report.advise(`Ignoring ${path}: to apply it, add --config ${path}`)
+      report.advise(`Ignoring ${path}: to apply it, add --config ${shellWord(path)}`)
 }
 
 function* listeners({ given }: Container): Generator<GivenSetting> {

@@ -2,6 +2,7 @@
  * The health notes about retention limits that a large segment defeats. Retention deletes whole segments, and by size never the
  * active one. Control plane.
  */
+import { millraceCommand } from '../../base/shell-command.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { humanCount } from '../../base/human-count.ts'
 import { adviseSegment, SEGMENT_BYTES_MIN } from '../../base/segment-advice.ts'
@@ -62,9 +63,9 @@ function describe({ limit, partition: { topic, log } }: Excess): Pick<RetentionN
   const setting = `${keepsUncopied === true ? 'local.' : ''}retention.${limit}=${value}`
   const cause =
     limit === 'bytes' ? `has ${humanCount(log.firstSegment.sizeBytes)} bytes` : 'also has newer records'
-  const alter = `Use smaller segments: \`millrace topic alter ${topic} --config segment.${limit}=${advised}\`. `
+  const alter = `Use smaller segments: \`${millraceCommand('topic alter', topic, `--config segment.${limit}=${advised}`)}\`. `
   // A trim would also delete the records in the bucket.
-  const trim = `, or at once with \`millrace topic trim ${topic} --before latest\`, which deletes every record`
+  const trim = `, or at once with \`${millraceCommand('topic trim', topic, '--before latest')}\`, which deletes every record`
   return {
     message: `${topic} exceeds ${setting}: retention deletes whole segments, and the oldest ${cause}`,
     advice: `${current > advised ? alter : ''}The present segment goes after further writes${keepsUncopied === true ? '' : trim}`,

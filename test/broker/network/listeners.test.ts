@@ -158,6 +158,7 @@ describe('Listeners', () => {
 it.each([
   [{}, [true]],
   [{ 'listeners.ipv6.loopback.enable': 'false' }, [false]],
+  [{ 'listeners.ipv6.loopback.enable': 'False' }, [false]],
   [{ listeners: 'any://127.0.0.1:9092' }, [false]],
   [
     {

@@ -60,3 +60,17 @@ it('topic trim claims no space that a late record keeps, or that a replica has y
     expect.stringContaining('500 B on broker 3 are not freed yet'),
   ])
 })
+
+it.each(['pasted', '-pasted'])(
+  'the command that topic trim advises for %s runs as printed',
+  async (topic) => {
+    await millrace(`topic create -- ${topic}`)
+    await millrace(`produce -- ${topic}`, 'a\nb\n')
+    const { err } = await millrace(`topic trim --before 1 -- ${topic}`)
+
+    const advised = await millrace(/^ +millrace (.*)$/m.exec(err)[1])
+
+    expect(advised.code).toBe(0)
+    expect(advised.err).toMatch(/Freed [1-9]/)
+  },
+)

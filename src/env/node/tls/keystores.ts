@@ -3,6 +3,8 @@ import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
+import { decodeText } from '../../../base/decode-text.ts'
+import { findPemBlocks } from '../../../base/pem.ts'
 import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
 import { errnoOf } from '../file-errors.ts'
 import { checkValidity, contextOptions } from './context.ts'
@@ -11,7 +13,6 @@ import { LEGACY_KEY_HINT, tlsCause } from './errors.ts'
 const STORE_BYTES_MAX = 4 * 1024 * 1024
 const JKS_MAGIC = /^(feedfeed|cececece)/
 const DER_SEQUENCE = 0x30
-const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
 
 /** The DER object identifiers of the PKCS#8 encryptions that need OpenSSL's legacy provider. */
 const LEGACY_ALGORITHMS = {
@@ -89,20 +90,26 @@ async function read(store: Keystore): Promise<Buffer> {
 async function pemBlocks(store: Keystore, bytes: Buffer): Promise<string[]> {
   if (JKS_MAGIC.test(bytes.toString('hex', 0, 4)))
     throw new Error('JKS is not supported; convert it with keytool -importkeystore -deststoretype PKCS12')
-  const text = bytes.toString('latin1')
-  const begunCount = text.split('-----BEGIN').length - 1
-  if (begunCount === 0 && bytes[0] === DER_SEQUENCE && 'path' in store) {
+  const isDer = bytes[0] === DER_SEQUENCE && !bytes.includes('-----BEGIN')
+  if (isDer && 'path' in store) {
     const { pkcs12ToPem } = await import('./pkcs12.ts')
     return pkcs12ToPem(bytes, store.password)
   }
-  // PEM in a properties file or a variable has often lost its line breaks.
-  const blocks = [...text.matchAll(PEM_BLOCK)].map(([block, label = '', body = '']) => {
-    if (body.includes('Proc-Type:')) return block
-    const lines = body.replace(/\s|\\n/g, '').replace(/.{1,64}/g, '$&\n')
-    return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
-  })
+  const text = textOf(bytes)
+  const begunCount = text.split('-----BEGIN').length - 1
+  if (begunCount === 0 && /^(fffe|feff)/.test(bytes.toString('hex', 0, 2)))
+    throw new Error('it is UTF-16 text without PEM. If it was PKCS#12, copy it again as a binary file')
+  const blocks = findPemBlocks(text)
   if (blocks.length < begunCount) throw new Error('a PEM block is incomplete')
   return blocks
+}
+
+function textOf(bytes: Buffer): string {
+  try {
+    return decodeText(bytes)
+  } catch (error) {
+    throw new Error('it starts like UTF-16 but is not valid UTF-16. Save it as UTF-8', { cause: error })
+  }
 }
 
 function certificatesOf(blocks: readonly string[]): X509Certificate[] {

@@ -1,0 +1,14 @@
+/** Restores PEM that was pasted from YAML, a web page, a properties file or a variable. OpenSSL silently skips such blocks. */
+
+const PEM_BLOCK = /-----BEGIN ([A-Z\d ]+)-----(.*?)-----END \1-----/gs
+
+/** The complete blocks, each without indentation and with its line breaks. */
+export function findPemBlocks(text: string): string[] {
+  const plain = text.replace(/[\u200b-\u200d\u2060\ufeff]/g, '').replace(/[^\S\r\n]/g, ' ')
+  return Array.from(plain.matchAll(PEM_BLOCK), ([block, label = '', body = '']) => {
+    // The headers of a traditional encrypted key need their own lines.
+    if (body.includes('Proc-Type:')) return `${block.replace(/^ +/gm, '')}\n`
+    const lines = body.replace(/\s|\\[rn]/g, '').replace(/.{1,64}/g, '$&\n')
+    return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
+  })
+}
