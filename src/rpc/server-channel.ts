@@ -134,6 +134,8 @@ export class ServerChannel {
   /** Set by `close`. */
   #isRejected = false
   #muted: { readonly untilMs: number; readonly cancel: Cancel } | null = null
+  #wasMuted = false
+  #isDeferring = false
   readonly #endWatchers = new SmallSet<() => void>()
   readonly #resume = (): void => this.#startWaiting()
 
@@ -222,10 +224,9 @@ export class ServerChannel {
     const cancel = clock.after(durationMs, () => {
       this.#muted = null
       this.#startWaiting()
-      if (!this.#isMuted) this.connection.deferLargeMessages?.(false)
     })
     this.#muted = { untilMs, cancel }
-    this.connection.deferLargeMessages?.(true)
+    this.#wasMuted = true
     if (this.#waitingWriteBytes > 0) this.#startWaiting()
     this.#regulate()
   }
@@ -401,7 +402,16 @@ export class ServerChannel {
     this.#congestedBytes = bytes
   }
 
+  /** A client that was muted before is not read ahead of a write that awaits its turn, because that write may mute it again. */
+  #regulateLargeMessages(): void {
+    const isDeferring = this.#isMuted || (this.#wasMuted && this.#waitingWriteBytes > 0)
+    if (isDeferring === this.#isDeferring) return
+    this.#isDeferring = isDeferring
+    this.connection.deferLargeMessages?.(isDeferring)
+  }
+
   #regulate(): void {
+    this.#regulateLargeMessages()
     const { requestBudget } = this.#options
     const overBudget = requestBudget.isExhausted && this.#requestBytes > 0
     if (overBudget) requestBudget.whenAvailable(this.#resume)

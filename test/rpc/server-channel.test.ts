@@ -53,6 +53,10 @@ describe('ServerChannel', () => {
       [100, 101, 102],
       [true, false],
     ])
+
+    receive(1)
+    connection.onMessage(new Uint8Array(100_000).fill(103))
+    expect(deferrals, 'it is not read ahead of a write that may mute it again').toEqual([true, false, true])
   })
 
   it('starts a request only when the one before it was answered', () => {
