@@ -26,7 +26,7 @@ import { decodeUtf8Anew } from '../bytes/utf8.ts'
  */
 export type Payload = Uint8Array | string | null | undefined
 
-/** Converts a key or value for sending. It is not called for null or undefined. */
+/** Converts a key or value for sending. It is not called for null or undefined, and may reuse the buffer that it returns. */
 export type Serializer<T> = (value: T) => Payload
 /** Converts a consumed key or value. `bytes` is a view of the fetch response: copy it to keep it for long. */
 export type Deserializer<T> = (bytes: RecordBytes | null) => T

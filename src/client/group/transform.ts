@@ -10,7 +10,7 @@
  *
  * Output is normally sent as soon as the handler returns it. The broker's transaction timeout starts at the first send,
  * so a slow handler later in the round can make the transaction time out. After a slow round (one that took at least
- * half of `transactionTimeoutMs`), output is therefore held back in memory and sent at the end of each round.
+ * half of `transactionTimeoutMs`), output is therefore serialized, held back in memory and sent at the end of each round.
  */
 import { backoffMs } from '../../base/backoff.ts'
 import { onAbort } from '../../base/on-abort.ts'
@@ -26,6 +26,7 @@ import type { SendableRecord } from '../producer/producer-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { TransactionError } from '../producer/transaction/transaction-error.ts'
 import type { Transaction } from '../producer/transaction/transaction.ts'
+import type { Payload } from '../serde.ts'
 import { describeUncommitted } from './auto-commit.ts'
 import { notAMember } from './offsets.ts'
 import type { OwnedOffset } from './offsets.ts'
@@ -102,11 +103,11 @@ const HOLD_BACK_MS = 600_000
 /** A round ends early when its held-back output reaches this estimated size, in bytes. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024
 /**
- * Size estimates for held-back output, in bytes. `RECORD_BYTES` is a record's overhead besides its value.
- * `OBJECT_BYTES` stands for a value that is neither a string nor bytes, whose size is unknown until it is serialized.
+ * Size estimates for held-back output, in bytes. `RECORD_BYTES` is a record's overhead besides its key and value.
+ * `UNKNOWN_BYTES` stands for a value that an asynchronous schema is still validating.
  */
 const RECORD_BYTES = 1024
-const OBJECT_BYTES = 16 * 1024
+const UNKNOWN_BYTES = 16 * 1024
 
 export class TransformLoop<K, V, OutK, OutV> {
   readonly #ports: TransformPorts<K, V>
@@ -250,8 +251,10 @@ export class TransformLoop<K, V, OutK, OutV> {
         if (held === null) lastSend = isList(output) ? transaction.sendAll(output) : transaction.send(output)
         else
           for (const one of isList(output) ? output : [output]) {
-            held.push(one)
-            heldBytes += estimateBytes(one)
+            const captured = this.#producer.holdBack(one)
+            held.push(captured ?? one)
+            heldBytes += RECORD_BYTES + sizeOf(captured?.keyPayload) + sizeOf(captured?.valuePayload)
+            if (captured?.validation) heldBytes += UNKNOWN_BYTES
           }
       },
     )
@@ -415,13 +418,10 @@ function isAbortOf(signal: AbortSignal, error: unknown): boolean {
   )
 }
 
-/**
- * Estimates the size of an output record. It tolerates any input, because the producer validates the record only later.
- */
-function estimateBytes(record: { readonly value?: unknown } | null): number {
-  const value = record?.value
-  if (typeof value === 'string') return RECORD_BYTES + value.length
-  return RECORD_BYTES + (ArrayBuffer.isView(value) ? value.byteLength : OBJECT_BYTES)
+/** A serializer may return anything, and the producer checks that only later. */
+function sizeOf(payload: Payload): number {
+  if (typeof payload === 'string') return payload.length
+  return ArrayBuffer.isView(payload) ? payload.byteLength : 0
 }
 
 function isList<T>(output: T | readonly T[]): output is readonly T[] {

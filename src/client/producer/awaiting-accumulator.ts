@@ -4,12 +4,11 @@
  *
  * Invariant: sends enter the accumulator in the order of their calls, however long each validation takes.
  */
-import { findAsyncTwin, isPending } from '../async-serde.ts'
-import type { AsyncSerializer } from '../async-serde.ts'
+import { findAsyncTwin } from '../async-serde.ts'
 import { abortable } from '../backoff.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { Payload, Serializer } from '../serde.ts'
+import { CapturedRecord } from './captured-record.ts'
 import type { DeliveredRange, Delivery, ProducerConfig, SendableRecord } from './producer-options.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import { noteFailure } from './send-conditions.ts'
@@ -23,32 +22,18 @@ export function createAccumulator<K, V>(
   return mayWait ? new AwaitingAccumulator(cluster, config) : new RecordAccumulator(cluster, config)
 }
 
-/** A key or value that is serialized already. A failure is thrown when the record is encoded, like that of any serializer. */
-class Serialized {
-  outcome: { readonly value: Payload } | { readonly thrown: unknown } | null = null
-}
-
 class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   readonly #cluster: Cluster
-  readonly #timeoutMs: number
-  readonly #keyTwin: AsyncSerializer<K> | null
-  readonly #valueTwin: AsyncSerializer<V> | null
+  readonly #config: ProducerConfig<K, V>
   /** Rejects the sends that wait for a validation, their own or an earlier one. The values count their records. */
   readonly #waiting = new Map<(error: Error) => void, number>()
   /** Resolves when the last of them has entered the accumulator or has failed. */
   #tail: Promise<unknown> = Promise.resolve()
 
   constructor(cluster: Cluster, config: ProducerConfig<K, V>) {
-    const { serializeKey, serializeValue } = config
-    super(cluster, {
-      ...config,
-      serializeKey: unwrapping(serializeKey),
-      serializeValue: unwrapping(serializeValue),
-    })
+    super(cluster, config)
     this.#cluster = cluster
-    this.#timeoutMs = config.lineTimeoutMs
-    this.#keyTwin = findAsyncTwin(serializeKey)
-    this.#valueTwin = findAsyncTwin(serializeValue)
+    this.#config = config
   }
 
   override get isIdle(): boolean {
@@ -96,9 +81,11 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
     enter: (records: readonly SendableRecord<K, V>[]) => Promise<T>,
   ): Promise<T> {
     const pending: Promise<unknown>[] = []
-    const records = given.map(({ topic, partition, key, value, headers, timestamp }) => {
-      const parts = { key: start(this.#keyTwin, key, pending), value: start(this.#valueTwin, value, pending) }
-      return { topic, partition, headers, timestamp, ...parts } as SendableRecord<K, V>
+    const records = given.map((one) => {
+      const record = CapturedRecord.of(one)
+      record.serialize(this.#config)
+      if (record.validation !== null) pending.push(record.validation)
+      return record
     })
     if (pending.length === 0 && this.#waiting.size === 0) return enter(records)
     const previous = this.#tail
@@ -116,8 +103,9 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
         noteFailure(conditions, error)
         reject(error)
       }
-      const cancelTimer = this.#cluster.ports.clock.after(this.#timeoutMs, () => {
-        const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${this.#timeoutMs} ms)`
+      const { lineTimeoutMs } = this.#config
+      const cancelTimer = this.#cluster.ports.clock.after(lineTimeoutMs, () => {
+        const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${lineTimeoutMs} ms)`
         fail(new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
       })
       this.#waiting.set(fail, records.length)
@@ -127,33 +115,5 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
       })
     })
     return abortable(sent, 'Cannot confirm a send', signal)
-  }
-}
-
-/** Returns what stands for `value` in the record. Adds a promise that never rejects to `pending` if its outcome comes later. */
-function start<T>(
-  twin: AsyncSerializer<T> | null,
-  value: T | undefined,
-  pending: Promise<unknown>[],
-): unknown {
-  if (twin === null || value === undefined || value === null) return value
-  const serialized = new Serialized()
-  const failed = (thrown: unknown): void => void (serialized.outcome = { thrown })
-  try {
-    const result = twin(value)
-    if (isPending(result))
-      pending.push(result.then((payload) => (serialized.outcome = { value: payload }), failed))
-    else serialized.outcome = { value: result }
-  } catch (thrown) {
-    failed(thrown)
-  }
-  return serialized
-}
-
-function unwrapping<T>(serialize: Serializer<T>): Serializer<T> {
-  return (value) => {
-    if (!(value instanceof Serialized)) return serialize(value)
-    if ('thrown' in value.outcome!) throw value.outcome.thrown
-    return value.outcome!.value
   }
 }

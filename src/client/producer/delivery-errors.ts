@@ -1,7 +1,7 @@
 /**
  * The errors for a record or batch that was not delivered. Each message states whether the record may be in the log.
  */
-import { ClientError, errorAt, locationOf } from '../client-error.ts'
+import { ClientError, errorAt, locationOf, toError } from '../client-error.ts'
 import type { OutageLog } from '../outage-log.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerBatch } from './producer-batch.ts'
@@ -74,6 +74,11 @@ export function lineTimedOut(
     : 'its metadata is not available'
   const message = `Cannot send to '${topic}' within ${lineTimeoutMs} ms (lineTimeoutMs): ${reason}; it was not sent`
   return new ClientError('CLIENT_TIMED_OUT', message, { retriable: true, topic })
+}
+
+export function serializerError(part: 'key' | 'value', topic: string, thrown: unknown): ClientError {
+  const message = `Cannot serialize the ${part} of a record to '${topic}': ${toError(thrown).message}`
+  return new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
 }
 
 /** What came in the way of a record before it was in a batch, in the client's words. */

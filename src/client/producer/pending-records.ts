@@ -89,13 +89,12 @@ export class WaitingLine<K, V> {
   }
 }
 
-/** What has not entered a batch, in order within each topic. */
-export function recordsByTopic<K, V>({
-  records,
-  nextIndex,
-}: Waiting<K, V>): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
+/** Keeps the order within each topic. */
+export function recordsByTopic<K, V>(
+  records: readonly SendableRecord<K, V>[],
+): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
   const byTopic = new Map<string, SendableRecord<K, V>[]>()
-  for (const record of records.slice(nextIndex)) {
+  for (const record of records) {
     const own = byTopic.get(record.topic)
     if (own === undefined) byTopic.set(record.topic, [record])
     else own.push(record)

@@ -13,7 +13,7 @@ import { bytes } from '../serde.ts'
 /** Headers as an object, or as `[key, value]` pairs. An array of pairs may repeat a key. */
 export type HeadersInput = Readonly<Record<string, Payload>> | Iterable<readonly [string, Payload]>
 
-/** A record to send. Do not modify its bytes until the send has settled. */
+/** A record to send. It is read and serialized during the call, but do not modify a `Uint8Array` in it until the send has settled. */
 export interface ProducerRecord<K = Payload, V = Payload> {
   readonly topic: string
   /** Default: chosen by the partitioner. */

@@ -17,6 +17,7 @@ import type {
 import { producerConfig } from './producer-options.ts'
 import type { Payload } from '../serde.ts'
 import { createAccumulator } from './awaiting-accumulator.ts'
+import { CapturedRecord } from './captured-record.ts'
 import { closedError } from './record-accumulator.ts'
 import type { RecordAccumulator } from './record-accumulator.ts'
 import { isSendTraced, traceSend } from './send-tracing.ts'
@@ -82,6 +83,20 @@ export class Producer<K = Payload, V = Payload> {
   /** @hidden Null without a `transactionalId`. */
   get transactionTimeoutMs(): number | null {
     return this.#config.transactions?.timeoutMs ?? null
+  }
+
+  /**
+   * Serializes a record now, for a send that comes later.
+   *
+   * @returns Null if it is no record. Sending it gives the error.
+   * @internal
+   */
+  holdBack(record: SendableRecord<K, V>): CapturedRecord<K, V> | null {
+    if (recordFault(record, null) !== null) return null
+    this.#fields.check(record)
+    const captured = CapturedRecord.of(record)
+    captured.holdBack(this.#config)
+    return captured
   }
 
   /**

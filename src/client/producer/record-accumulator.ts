@@ -8,6 +8,7 @@
  * Invariants:
  * - Records of one topic enter their partitions in the order of the calls. Records that must wait for metadata or
  *   buffer space wait in line, and later records wait behind them.
+ * - A record is read and serialized during its call. One that waits in line is a `CapturedRecord`.
  * - Bytes in batches stay within `bufferBytesMax`, except for a single record that is larger than that by itself.
  */
 import { logGetterWarnings } from '../../base/stored-getters.ts'
@@ -17,6 +18,7 @@ import type { Codec } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { abortable } from '../backoff.ts'
 import { BuilderPool } from './builder-pool.ts'
+import { CapturedRecord } from './captured-record.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { lineTimedOut, partitionGone, sendError } from './delivery-errors.ts'
@@ -142,8 +144,9 @@ export class RecordAccumulator<K, V> {
     const reject = conditions === null ? capturedReject : notingFailure(conditions, capturedReject)
     const slot = this.#slot(record.topic)
     if (this.#mustWait(slot) || slot.lacks(record.partition)) {
+      const records = [CapturedRecord.of(record)]
       const waiting: Waiting<K, V> = {
-        records: [record],
+        records,
         nextIndex: 0,
         group: null,
         resolve,
@@ -153,6 +156,7 @@ export class RecordAccumulator<K, V> {
         deadlineMs: this.#lineDeadlineMs(),
       }
       this.#queueUp(slot, waiting, signal)
+      this.#serialize(records)
     } else {
       const nowMs = this.#cluster.ports.clock.wallTimeMs()
       this.#append(slot, record, nowMs, null, resolve, reject, conditions)
@@ -256,9 +260,19 @@ export class RecordAccumulator<K, V> {
   }
 
   #queueUpByTopic(waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
-    for (const [topic, records] of recordsByTopic(waiting))
+    const rest = waiting.records.slice(waiting.nextIndex).map((record) => CapturedRecord.of(record))
+    for (const [topic, records] of recordsByTopic(rest))
       this.#queueUp(this.#slot(topic), { ...waiting, records, nextIndex: 0 }, signal)
+    this.#serialize(rest)
     this.#admit() // Admit the records whose topics need not wait.
+  }
+
+  /** The records are in line already, so that a serializer that sends others or closes the producer finds them there. */
+  #serialize(records: readonly CapturedRecord<K, V>[]): void {
+    const free = this.#encoder
+    this.#encoder = null
+    for (const record of records) record.serialize(this.#config)
+    this.#encoder = free
   }
 
   #queueUp(slot: TopicSlot<K, V>, waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {

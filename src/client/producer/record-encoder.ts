@@ -5,10 +5,12 @@
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
-import { show, isDate } from '../check-options.ts'
-import { ClientError, toError } from '../client-error.ts'
-import { isConsumedCondition } from '../consumed-conditions.ts'
-import type { ForwardedRecord, HeadersInput, ProducerConfig, SendableRecord } from './producer-options.ts'
+import { isDate } from '../check-options.ts'
+import { ClientError } from '../client-error.ts'
+import { CapturedRecord } from './captured-record.ts'
+import { serializerError } from './delivery-errors.ts'
+import { headerPairs } from './header-pairs.ts'
+import type { ProducerConfig, SendableRecord } from './producer-options.ts'
 import type { Payload, Serializer } from '../serde.ts'
 
 /** The initial size of an encoder's text buffer, in bytes. It grows with the largest text seen. */
@@ -30,8 +32,8 @@ interface MutableInput {
 export class RecordEncoder<K, V> {
   readonly #serializeKey: Serializer<K>
   readonly #serializeValue: Serializer<V>
-  readonly #keyText = new TextScratch()
-  readonly #valueText = new TextScratch()
+  readonly #keyText = new Scratch()
+  readonly #valueText = new Scratch()
   readonly #input: MutableInput = { key: null, value: null, timestamp: 0, headers: undefined }
   /** Bytes that the last encoded record takes in a batch, at most. */
   sizeMax = 0
@@ -49,48 +51,57 @@ export class RecordEncoder<K, V> {
    * @throws {ClientError} `CLIENT_BAD_FORMAT`, `CLIENT_BAD_ARGUMENT`.
    */
   encode(record: SendableRecord<K, V>, nowMs: number): RecordInput {
-    const input = this.#input
-    const { key, value, headers, timestamp } = record
-    const keyBytes =
-      key === undefined || key === null
-        ? null
-        : this.#bytes(record, 'key', this.#serializeKey, key, this.#keyText)
+    if (record instanceof CapturedRecord) return this.#encodeCaptured(record as CapturedRecord<K, V>, nowMs)
+    const { topic, key, value, headers, timestamp } = record
+    const keyBytes = key === undefined || key === null ? null : this.#keyBytes(topic, key)
     const valueBytes =
       value === undefined || value === null
         ? null
-        : this.#bytes(record, 'value', this.#serializeValue, value, this.#valueText)
-    input.key = keyBytes
-    input.value = valueBytes
-    input.timestamp =
+        : payloadBytes(
+            serialized('value', topic, this.#serializeValue, value),
+            'value',
+            topic,
+            this.#valueText,
+          )
+    const timeMs =
       typeof timestamp === 'object' && isDate(timestamp) ? timestamp.getTime() : (timestamp ?? nowMs)
-    this.sizeMax = FRAMING_BYTES_MAX + (keyBytes?.length ?? 0) + (valueBytes?.length ?? 0)
-    input.headers = headers === undefined ? undefined : this.#headers(record, headers)
+    const input = this.#fill(keyBytes, valueBytes, timeMs)
+    if (headers !== undefined) input.headers = this.#headers(topic, headerPairs(headers, topic))
     return input
   }
 
-  #bytes<T>(
-    record: SendableRecord<K, V>,
-    part: string,
-    serialize: Serializer<T>,
-    value: T,
-    scratch: TextScratch,
-  ): Uint8Array | null {
-    let payload: Payload
-    try {
-      payload = serialize(value)
-    } catch (thrown) {
-      const message = `Cannot serialize the ${part} of a record to '${record.topic}': ${toError(thrown).message}`
-      throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: thrown })
-    }
-    return payloadBytes(payload, part, record.topic, scratch)
+  #encodeCaptured(record: CapturedRecord<K, V>, nowMs: number): RecordInput {
+    const { topic, headers, failure } = record
+    if (failure !== null) throw failure
+    const input = this.#fill(
+      payloadBytes(record.keyPayload, 'key', topic, this.#keyText),
+      payloadBytes(record.valuePayload, 'value', topic, this.#valueText),
+      record.timestamp ?? nowMs,
+    )
+    if (headers !== undefined) input.headers = this.#headers(topic, headers)
+    return input
   }
 
-  #headers(
-    record: SendableRecord<K, V>,
-    headers: HeadersInput | ForwardedRecord['headers'],
-  ): readonly RecordHeader[] {
-    return headerPairs(headers, record.topic).map(([key, payload]) => {
-      const value = payloadBytes(payload, `header '${key}'`, record.topic, new TextScratch())
+  #keyBytes(topic: string, key: K): Uint8Array | null {
+    const payload = serialized('key', topic, this.#serializeKey, key)
+    // The value's serializer runs next, and may write into the buffer that the key's has returned.
+    if (typeof payload === 'object' && payload !== key && isBytes(payload)) return this.#keyText.copy(payload)
+    return payloadBytes(payload, 'key', topic, this.#keyText)
+  }
+
+  #fill(key: Uint8Array | null, value: Uint8Array | null, timestamp: number): MutableInput {
+    const input = this.#input
+    input.key = key
+    input.value = value
+    input.timestamp = timestamp
+    input.headers = undefined
+    this.sizeMax = FRAMING_BYTES_MAX + (key?.length ?? 0) + (value?.length ?? 0)
+    return input
+  }
+
+  #headers(topic: string, pairs: readonly (readonly [string, Payload])[]): readonly RecordHeader[] {
+    return pairs.map(([key, payload]) => {
+      const value = payloadBytes(payload, `header '${key}'`, topic, new Scratch())
       this.sizeMax += HEADER_FRAMING_BYTES_MAX + utf8Size(key) + (value?.length ?? 0)
       return { key, value }
     })
@@ -102,9 +113,19 @@ const encoder = new TextEncoder()
 /** A UTF-16 unit takes at most three bytes of UTF-8. */
 const BYTES_PER_UNIT_MAX = 3
 
-/** Memory for one text at a time. */
-class TextScratch {
+/** Memory for one text or key at a time. */
+class Scratch {
   #bytes = new Uint8Array(0)
+  /** Reused while the size stays the same, as that of most binary keys does. */
+  #copy = new Uint8Array(0)
+
+  copy(bytes: Uint8Array): Uint8Array {
+    const size = bytes.length
+    if (size > this.#bytes.length) this.#bytes = new Uint8Array(Math.max(SCRATCH_BYTES, 2 * size))
+    if (size !== this.#copy.length) this.#copy = this.#bytes.subarray(0, size)
+    this.#copy.set(bytes)
+    return this.#copy
+  }
 
   encode(text: string): Uint8Array {
     const sizeMax = text.length * BYTES_PER_UNIT_MAX
@@ -115,12 +136,15 @@ class TextScratch {
   }
 }
 
-function payloadBytes(
-  payload: Payload,
-  part: string,
-  topic: string,
-  scratch: TextScratch,
-): Uint8Array | null {
+function serialized<T>(part: 'key' | 'value', topic: string, serialize: Serializer<T>, value: T): Payload {
+  try {
+    return serialize(value)
+  } catch (thrown) {
+    throw serializerError(part, topic, thrown)
+  }
+}
+
+function payloadBytes(payload: Payload, part: string, topic: string, scratch: Scratch): Uint8Array | null {
   if (typeof payload === 'string') return scratch.encode(payload)
   if (payload === null || payload === undefined) return null
   if (isBytes(payload)) return payload
@@ -131,33 +155,4 @@ function payloadBytes(
     'CLIENT_BAD_ARGUMENT',
     `Cannot send the ${part} of a record to '${topic}': it is of type ${typeof payload}, expected text, a Uint8Array or null; ${remedy}`,
   )
-}
-
-/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
-export function headerPairs(
-  headers: HeadersInput | ForwardedRecord['headers'],
-  topic: string,
-): readonly (readonly [string, Payload])[] {
-  if (typeof headers === 'object') {
-    const pairs = isIterable(headers) ? [...headers].flatMap(toPairs) : Object.entries(headers)
-    if (pairs.every(isPair)) return pairs
-  }
-  throw new ClientError(
-    'CLIENT_BAD_ARGUMENT',
-    `Cannot send a record to '${topic}': its headers are ${show(headers)}, expected an object such as { kind: 'order' }, pairs of key and value, or the headers of a consumed record`,
-  )
-}
-
-function toPairs(header: unknown): unknown[] {
-  if (typeof header !== 'object' || header === null || !('key' in header && 'value' in header))
-    return [header]
-  return isConsumedCondition(header) ? [] : [[header.key, header.value]]
-}
-
-function isPair(pair: unknown): pair is readonly [string, Payload] {
-  return Array.isArray(pair) && typeof pair[0] === 'string'
-}
-
-function isIterable(headers: object): headers is Iterable<unknown> {
-  return Symbol.iterator in headers
 }

@@ -2,7 +2,8 @@
 import { runtime } from '../runtime.ts'
 import type { Payload } from '../serde.ts'
 import type { ForwardedRecord, ProducerRecord, SendableRecord } from './producer-options.ts'
-import { headerPairs } from './record-encoder.ts'
+import { CapturedRecord } from './captured-record.ts'
+import { headerPairs } from './header-pairs.ts'
 
 /** The message of the `millrace:send` tracing channel: one per `send` or `sendAll` call. */
 export interface SendTrace {
@@ -42,7 +43,9 @@ function withHeaders<K, V>(
   try {
     const own = headerPairs(headers, topic)
     const missing = added.filter(([name]) => !own.some(([ownName]) => ownName === name))
-    return { topic, partition, key, value, timestamp, headers: [...own, ...missing] }
+    const all = [...own, ...missing]
+    if (record instanceof CapturedRecord) return Object.assign(record, { headers: all })
+    return { topic, partition, key, value, timestamp, headers: all }
   } catch {
     return record // The encoder rejects its headers, as it does without tracing.
   }

@@ -1,0 +1,128 @@
+/**
+ * A record that cannot enter a batch during its `send`, as it was at that call. The application may change its objects afterwards,
+ * and a serializer may reuse its buffer. Records that enter a batch at once are not captured.
+ *
+ * Invariant: capturing never throws. A failure is kept, and fails the record when its turn comes, so that conditional sends behind
+ * it fail in order.
+ */
+import { isBytes } from '../../bytes/is-bytes.ts'
+import { findAsyncTwin, isPending } from '../async-serde.ts'
+import { isDate } from '../check-options.ts'
+import { toError } from '../client-error.ts'
+import type { Payload, Serializer } from '../serde.ts'
+import { serializerError } from './delivery-errors.ts'
+import { headerPairs } from './header-pairs.ts'
+import type { ProducerConfig, SendableRecord } from './producer-options.ts'
+
+type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeValue'>
+
+/** The public fields are those of any record, because the producer warns about others. */
+export class CapturedRecord<K, V> {
+  readonly topic: string
+  readonly partition: number | undefined
+  readonly timestamp: number | undefined
+  headers: readonly (readonly [string, Payload])[] | undefined
+  /** The application's key and value. `serialize` releases them, unless the record is held back. */
+  key: K
+  value: V
+  #keyPayload: Payload = null
+  #valuePayload: Payload = null
+  #failure: Error | null = null
+  #validation: Promise<unknown> | null = null
+  #isSerialized = false
+
+  /** Reads the record's fields and headers. Call `serialize` before the application runs again. */
+  static of<K, V>(record: SendableRecord<K, V>): CapturedRecord<K, V> {
+    return record instanceof CapturedRecord ? (record as CapturedRecord<K, V>) : new CapturedRecord(record)
+  }
+
+  private constructor({ topic, partition, timestamp, headers, key, value }: SendableRecord<K, V>) {
+    this.topic = topic
+    this.partition = partition
+    this.timestamp = typeof timestamp === 'object' && isDate(timestamp) ? timestamp.getTime() : timestamp
+    this.key = key as K
+    this.value = (value ?? null) as V
+    try {
+      if (headers !== undefined) this.headers = headerPairs(headers, topic).map(([name, one]) => [name, one])
+    } catch (thrown) {
+      this.#failure = toError(thrown)
+    }
+  }
+
+  get keyPayload(): Payload {
+    return this.#keyPayload
+  }
+
+  get valuePayload(): Payload {
+    return this.#valuePayload
+  }
+
+  /** Why the record cannot be sent, or null. */
+  get failure(): Error | null {
+    return this.#failure
+  }
+
+  /** Resolves when asynchronous schemas have given their outcome, and never rejects. Null if there are none. */
+  get validation(): Promise<unknown> | null {
+    return this.#validation
+  }
+
+  fail(error: Error): void {
+    this.#failure ??= error
+  }
+
+  /**
+   * Calls the serializers, unless that was done before. The caller's own bytes are not copied: one large buffer may be in thousands
+   * of waiting sends.
+   */
+  serialize(serializers: Serializers<K, V>): void {
+    if (this.#isSerialized) return
+    this.#isSerialized = true
+    this.#serializePart('key', serializers.serializeKey, this.key)
+    this.#serializePart('value', serializers.serializeValue, this.value)
+    this.key = this.value = null as never
+  }
+
+  /**
+   * As `serialize`, for a record whose send comes later and is not the application's to await. So its bytes are copied too. The
+   * key and value stay, for the subscribers that trace the send.
+   */
+  holdBack(serializers: Serializers<K, V>): void {
+    const key = (this.key = copied(this.key))
+    const value = (this.value = copied(this.value))
+    this.headers = this.headers?.map(([name, one]) => [name, copied(one)])
+    this.serialize(serializers)
+    this.key = key
+    this.value = value
+  }
+
+  #serializePart<T>(part: 'key' | 'value', serialize: Serializer<T>, given: T): void {
+    if (given === undefined || given === null || this.#failure !== null) return
+    try {
+      const twin = findAsyncTwin(serialize)
+      const result = (twin ?? serialize)(given)
+      if (twin !== null && isPending(result)) this.#await(part, result)
+      else this.#store(part, result === given ? (result as Payload) : copied(result as Payload))
+    } catch (thrown) {
+      this.fail(serializerError(part, this.topic, thrown))
+    }
+  }
+
+  #await(part: 'key' | 'value', result: Promise<Payload>): void {
+    const stored = result.then(
+      (payload) => this.#store(part, payload),
+      (thrown: unknown) => this.fail(serializerError(part, this.topic, thrown)),
+    )
+    this.#validation = Promise.all([this.#validation, stored])
+  }
+
+  #store(part: 'key' | 'value', payload: Payload): void {
+    if (part === 'key') this.#keyPayload = payload
+    else this.#valuePayload = payload
+  }
+}
+
+/** The `slice` of a `Buffer` would not copy. The generic one does, and keeps the class. */
+function copied<T>(value: T): T {
+  return isBytes(value) ? (Uint8Array.prototype.slice.call(value) as T) : value
+}
