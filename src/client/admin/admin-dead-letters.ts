@@ -53,7 +53,7 @@ export async function listDeadLetters(
     ...options,
     limit: options.limit ?? (options.only === undefined ? LISTED_BY_DEFAULT : undefined),
   }))
-    found.push(...letters.map(withoutChecksum))
+    for (const letter of letters) found.push(withoutChecksum(letter))
   return found
 }
 

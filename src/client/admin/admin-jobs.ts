@@ -74,7 +74,7 @@ export async function listJobs(
         states,
         limit: Math.min(LISTED_JOBS_MAX, limit - jobs.length),
       })
-      jobs.push(...page.jobs)
+      for (const job of page.jobs) jobs.push(job)
       fromOffset = page.nextOffset
     }
   }

@@ -226,7 +226,7 @@ export async function writeQueuePositions<P extends QueuePosition>(
   const partial: P[] = []
   for (const chunk of chunksOf(positions)) {
     const storesDelivery = await alterPositions(requests, groupId, chunk, options, true)
-    partial.push(...chunk.filter(({ delivery }) => !storesDelivery || delivery === undefined))
+    for (const one of chunk) if (!storesDelivery || one.delivery === undefined) partial.push(one)
   }
   return partial
 }

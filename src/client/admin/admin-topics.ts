@@ -218,7 +218,7 @@ async function describedTopics(
         const described = partitions.map(describePartition)
         const before = found.get(name ?? '')
         // If the topic was deleted and recreated between two pages, discard the partitions from the earlier page.
-        if (before?.topicId === topicId) before.partitions.push(...described)
+        if (before?.topicId === topicId) for (const partition of described) before.partitions.push(partition)
         else found.set(name ?? '', { name, errorCode, topicId, isInternal, partitions: described })
       }
       cursor = page.nextCursor

@@ -109,11 +109,16 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
         fail(new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
       })
       this.#waiting.set(fail, records.length)
-      void Promise.all([previous, ...pending]).then(() => {
+      void allResolved([previous, ...pending]).then(() => {
         if (signal?.aborted === true) fail(abortedError('Cannot send', signal))
         else if (stopWaiting()) resolve(enter(records))
       })
     })
     return abortable(sent, 'Cannot confirm a send', signal)
   }
+}
+
+/** `Promise.all` takes only about two million promises. These never reject. */
+async function allResolved(promises: readonly Promise<unknown>[]): Promise<void> {
+  for (const promise of promises) await promise
 }

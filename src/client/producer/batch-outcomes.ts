@@ -154,7 +154,7 @@ export class BatchOutcomes {
       // that is still in transit.
       batch.mayBeInLog = false
       const parts = splitBatch(batch, this.#ports.pool, this.#ports.codecs, (index) => !named.has(index))
-      queue.replace(batch, ...parts)
+      queue.replace(batch, parts[0], parts[1])
       this.#ports.onRequeued(queue)
       duplicates = parts[1]
     }

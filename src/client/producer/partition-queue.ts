@@ -206,14 +206,14 @@ export class PartitionQueue {
   /** Puts the halves of a batch that is to be retried in its place; its numbers are theirs. */
   replace(batch: ProducerBatch, head: ProducerBatch, tail: ProducerBatch): void {
     remove(this.#inFlight, batch)
-    const followers = [...this.#inFlight, ...this.#retries]
-      .map(({ order }) => order)
-      .filter((order) => order > batch.order)
+    const nextOrder = [...this.#inFlight, ...this.#retries].reduce(
+      (lowest, { order }) => (order > batch.order ? Math.min(lowest, order) : lowest),
+      batch.order + 1,
+    )
     head.order = batch.order
-    tail.order = (batch.order + Math.min(batch.order + 1, ...followers)) / 2
-    const lower = this.#retries.filter((other) => other.order < batch.order)
-    const higher = this.#retries.filter((other) => other.order > batch.order)
-    this.#retries.splice(0, Infinity, ...lower, head, tail, ...higher)
+    tail.order = (batch.order + nextOrder) / 2
+    const place = this.#retries.findIndex((other) => other.order > batch.order)
+    this.#retries.splice(place < 0 ? this.#retries.length : place, 0, head, tail)
   }
 
   /**

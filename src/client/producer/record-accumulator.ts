@@ -549,14 +549,15 @@ export class RecordAccumulator<K, V> {
   async #settlement(): Promise<void> {
     const outcomes: Promise<unknown>[] = []
     for (const { line, queues } of this.#slots.values()) {
-      outcomes.push(...line.outcomes())
+      for (const outcome of line.outcomes()) outcomes.push(outcome)
       for (const queue of queues) {
         for (const batch of queue.batches())
           outcomes.push(new Promise<void>((resolve) => batch.whenSettled(resolve)))
       }
     }
     this.#sender.schedule()
-    await Promise.all(outcomes)
+    // `Promise.all` takes only about two million promises.
+    for (const outcome of outcomes) await outcome
   }
 
   #prepare(loading: Promise<Codec>): Promise<void> {

@@ -202,9 +202,8 @@ async function authorizationOf({
     return { authorization: `Bearer ${value}` }
   }
   if (username === undefined) return {}
-  return {
-    authorization: `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${username}:${password}`)))}`,
-  }
+  const login = new TextEncoder().encode(`${username}:${password}`)
+  return { authorization: `Basic ${btoa(Array.from(login, (byte) => String.fromCharCode(byte)).join(''))}` }
 }
 
 function parseReply<T>(request: string, { status, body }: Reply, check: (value: unknown) => value is T): T {
