@@ -107,6 +107,7 @@ export class BatchOutcomes {
       brokerError(`Cannot write ${describeBatch(batch)}`, one.errorCode, one.errorMessage, batch)
     switch (outcome.kind) {
       case 'written':
+        if (one.errorCode === 0 && batch.original !== null) queue.noteNotInLog(batch.original)
         this.written(queue, batch, one.errorCode === 0 ? one.baseOffset : NO_OFFSET, one.logAppendTimeMs)
         return false
       case 'too-large':
@@ -241,10 +242,12 @@ export class BatchOutcomes {
     else this.fail(queue, batch, deliveryUnknown(batch, cause))
   }
 
+  /**
+   * Also splits a batch that may be in the log, as any may after a change of leader. Its halves keep its sequence numbers and are
+   * never renumbered. If it was written after all, under a higher limit, the leader rejects them as out of sequence.
+   */
   #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
-    // In a transaction, halves of a batch that was written after all are out of sequence, which aborts it.
-    const mayDuplicate = batch.mayBeInLog && this.#config.transactions === null
-    if (batch.recordCount < 2 || mayDuplicate || batch.isAtomic) {
+    if (batch.recordCount < 2 || batch.isAtomic || batch.hasOutcome || batch.predecessorFailure !== null) {
       this.fail(queue, batch, error)
       return
     }
@@ -254,6 +257,7 @@ export class BatchOutcomes {
       this.#ports.codecs,
       (index) => index < batch.recordCount >> 1,
     )
+    if (batch.mayBeInLog && this.#config.idempotent) head.original = tail.original = batch.original ?? {}
     queue.replace(batch, head, tail)
     this.#ports.onRequeued(queue)
   }

@@ -10,7 +10,7 @@ import { withConditions } from './send-conditions.ts'
 import { NO_CONDITION } from '../../records/append-conditions.ts'
 
 /**
- * @param batch - Sealed, of at least two records, never appended by a broker. Its waiters move to the parts.
+ * @param batch - Sealed, of at least two records, and rejected in its last attempt. Its waiters move to the parts.
  * @param isInHead - Unless it picks a prefix, the parts need new sequence numbers.
  */
 export function splitBatch(

@@ -227,6 +227,16 @@ export class PartitionQueue {
     return this.#isBroken && !batch.mayBeInLog
   }
 
+  /**
+   * The leader has appended a part of a split batch, so it has not appended the whole. The later parts have not been sent yet,
+   * and may be renumbered if one of them fails.
+   *
+   * @internal
+   */
+  noteNotInLog(original: object): void {
+    for (const part of this.#retries) if (part.original === original) part.mayBeInLog = false
+  }
+
   /** The broker does not know our numbers any more though nothing is missing: start over when possible. */
   lostTrack(): void {
     this.#isBroken = true

@@ -106,8 +106,10 @@ export class ProducerBatch {
   /** Place among the batches of its partition, from the first time it is sent; retries go by it. */
   order = -1
   attemptCount = 0
-  /** An attempt ended, or was waited for no longer, with the batch perhaps in the log. Never goes back to false. */
+  /** An attempt ended, or was waited for no longer, with the batch perhaps in the log. Only a later response can disprove it. */
   mayBeInLog = false
+  /** Shared by the parts of a batch that was split while it may have been in the log. @internal */
+  original: object | null = null
   /** Why the last attempt came to nothing. */
   lastFailure: ClientError | null = null
   /** Whether the waiting callers have been notified. */

@@ -377,6 +377,42 @@ describe('Producer', () => {
     expect(written.flatMap(valuesOf)).toEqual(values)
   })
 
+  describe('after a change of leader, with a batch that is too large', () => {
+    /** The second leader takes 200 bytes and checks sequence numbers. `written` is what it has from the first. */
+    async function sendAfterChange(values: string[], written: string[] = []) {
+      const log = [...written]
+      let [epoch, sequence] = [0, log.length]
+      const { broker, producer } = await start({
+        Produce: (request, { index }) => {
+          const { batchSize, baseSequence, producerEpoch, recordCount } = batchesOf(request)[0]!
+          if (index === 0) return produced(request, 'NOT_LEADER_OR_FOLLOWER')
+          if (batchSize > 200) return produced(request, 'MESSAGE_TOO_LARGE')
+          if (baseSequence !== (producerEpoch > epoch ? 0 : sequence))
+            return produced(request, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+          ;[epoch, sequence] = [producerEpoch, baseSequence + recordCount]
+          return produced(request, 'NONE', log.push(...valuesOf(request)) - recordCount)
+        },
+      })
+      const sends = values.map((value) => send(producer, value).then(({ offset }) => offset, ({ code }) => code))
+      return { outcomes: await broker.settled(Promise.all(sends)), log }
+    }
+    const small = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(100))
+
+    it('writes its records once', async () => {
+      expect(await sendAfterChange(small)).toEqual({ outcomes: [0, 1, 2, 3], log: small })
+    })
+
+    it('fails only the record that is too large by itself', async () => {
+      const { outcomes, log } = await sendAfterChange(small.toSpliced(1, 0, 'x'.repeat(300)))
+      expect({ outcomes, log }).toEqual({ outcomes: [0, 'MESSAGE_TOO_LARGE', 1, 2, 3], log: small })
+    })
+
+    it('writes nothing again if the first leader took it under a higher limit', async () => {
+      const outcomes = small.map(() => 'CLIENT_DELIVERY_UNKNOWN')
+      expect(await sendAfterChange(small, small)).toEqual({ outcomes, log: small })
+    })
+  })
+
   it('says which record is too large when it is alone in its batch', async () => {
     const { broker, producer } = await start({ Produce: (request) => produced(request, 'MESSAGE_TOO_LARGE') })
     await expect(broker.settled(send(producer, 'a'))).rejects.toMatchObject({ code: 'MESSAGE_TOO_LARGE' })
