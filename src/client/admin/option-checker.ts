@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../../env/index.ts'
 import type { Admin } from './admin.ts'
-import { isDryRunName, isRequested, rejectDryRun } from '../validate-only.ts'
+import { isDryRunName, isRequested, rejectDryRun, rejectDryRunInItem } from '../validate-only.ts'
 
 /** Warnings of one client. It bounds the memory for a program that makes up names. */
 const WARNINGS_MAX = 100
@@ -33,7 +33,7 @@ export class OptionChecker {
   /** @throws {ClientError} `CLIENT_BAD_ARGUMENT` for a request for a dry run in an item, where the method would ignore it. */
   checkItems(method: keyof Admin, items: unknown): void {
     for (const item of [items].flat())
-      if (typeof item === 'object' && item !== null) rejectDryRun(`an item of ${method}`, item)
+      if (typeof item === 'object' && item !== null) rejectDryRunInItem(method, item)
   }
 
   #warn(method: string, option: string, known: object): void {

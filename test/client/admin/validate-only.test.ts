@@ -79,3 +79,20 @@ it.each([
   for (const validateOnly of [true, false])
     await expect(call(method, ...args, { validateOnly })).rejects.toMatchObject({ code })
 })
+
+it.each([
+  { validTo: '2030-04-01' },
+  { validated: true, validate: true, dryRuns: 3 },
+  { dryRun: false, validate_only: 0, 'dry-run': 'false' },
+])("takes an item with the application's own fields %j", async (fields) => {
+  const deletions = [{ ...keep, before: 0, ...fields }]
+  expect(await call('deleteRecords', deletions)).toEqual([{ ...keep, logStartOffset: 0 }])
+})
+
+it.each([{ validateOnly: true }, { VALIDATE_ONLY: true }, { 'dry-run': 'true' }, { dryrun: 1 }])(
+  'refuses an item with %j',
+  async (fields) => {
+    const deletions = [{ ...keep, before: 0, ...fields }]
+    await expect(call('deleteRecords', deletions)).rejects.toThrow('an item of deleteRecords has no dry run')
+  },
+)
