@@ -40,7 +40,7 @@ import { LONG_NAME_COST_MAX, longNameCost, PLAIN_NAME_LENGTH_MAX } from './schem
  * Array items in one request: over twice the partitions that a cluster may have. An item of two bytes becomes an object of a
  * hundred; without this bound one request of the largest size would take all memory (docs/development/faults.md X2).
  */
-const ITEMS_PER_REQUEST_MAX = 250_000
+export const ITEMS_PER_REQUEST_MAX = 250_000
 /** Text in one request of a client: twice what a change of the metadata may have. */
 const TEXT_BYTES_PER_REQUEST_MAX = 32 * 1024 * 1024
 

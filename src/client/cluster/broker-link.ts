@@ -28,6 +28,7 @@ import type { ClientConfig, ClientPorts } from '../client-options.ts'
 import { PING_AFTER_MS, RESPONSE_BYTES_MAX, SEND_HIGH_WATER_BYTES, SILENCE_MS } from '../client-options.ts'
 import { connectWithCertificate } from '../credential-functions.ts'
 import type { Monitor } from '../monitor.ts'
+import { checkRequestLimits, mayHaveTooManyItems } from '../request-limits.ts'
 import { checkClusterId, findOtherCluster } from './cluster-identity.ts'
 import { isRepeatableDenial } from './denied-requests.ts'
 import { IDLE_MS, IdleCheck } from './idle-check.ts'
@@ -606,6 +607,7 @@ export class ReadyLink {
     const timeoutMs = options.timeoutMs ?? this.#config.requestTimeoutMs
     try {
       const { expectedMs, signal } = options
+      if (this.serves('ChangeKeys') && mayHaveTooManyItems(api, body)) checkRequestLimits(api, version, body)
       const response = await this.channel.call(api, version, body, { timeoutMs, expectedMs, signal })
       this.honourThrottle(response)
       if (
@@ -618,6 +620,9 @@ export class ReadyLink {
       // Retry through the link instead of this connection, because a token of another user needs a new connection.
       return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
     } catch (error) {
+      // Text is measured only now, because that takes as long as encoding it.
+      if (error instanceof ChannelError && error.code === 'CHANNEL_CLOSED' && error.wasSent && this.serves('ChangeKeys'))
+        checkRequestLimits(api, version, body)
       throw this.#link.requestError(toError(error))
     }
   }

@@ -54,11 +54,12 @@ function costOf(field: Field, value: unknown, itemCount: number): number {
   return (value.length - PLAIN_NAME_LENGTH_MAX) * Math.max(0, itemCount - FREE_USES)
 }
 
-function countIn(containers: readonly Container[], struct: Struct): number {
+function countIn(containers: readonly Container[], struct: Struct | null | undefined): number {
   let count = 0
   for (const { key, isArray, parts } of containers) {
-    const value = struct[key]
-    if (value === null) continue
+    const value = struct?.[key]
+    // A request that is still to be encoded may leave a field out.
+    if (value === null || value === undefined || (isArray && !Array.isArray(value))) continue
     const items = (isArray ? value : [value]) as readonly Struct[]
     if (isArray) count += items.length
     if (parts.length > 0) for (const item of items) count += countIn(parts, item)
