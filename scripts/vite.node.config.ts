@@ -15,6 +15,7 @@ const CLIENT_LIBRARY = ['node', 'kafkajs', 'opentelemetry']
 const LARGE_PACKAGES = ['diff', 'long', 'pako', 'protobufjs']
 const RECORDS_WORKER = 'src/node/records-worker.ts'
 const SCHEMA_WORKER = 'src/node/schema-worker.ts'
+const REAL_TIMERS = normalizePath(resolve('scripts/real-timers.js'))
 const TIMERS = [
   'setTimeout',
   'clearTimeout',
@@ -57,10 +58,10 @@ const common: UserConfig = {
     reportCompressedSize: false,
     rolldownOptions: {
       transform: {
-        // Jest's and vitest's fake timers replace the globals. Clients and embedded brokers must keep running.
+        // A test runner's fake timers replace the globals. Clients and embedded brokers must keep running.
         inject: {
           ...Object.fromEntries(
-            TIMERS.map((name): [string, [string, string]] => [name, ['node:timers', name]]),
+            TIMERS.map((name): [string, [string, string]] => [name, [REAL_TIMERS, name]]),
           ),
           performance: ['node:perf_hooks', 'performance'],
         },
@@ -195,7 +196,15 @@ const commonjs: UserConfig = {
 /** ws as an ES module: its `require('events')` throws in an application that esbuild has bundled as ESM. */
 const ws: UserConfig = {
   ssr: { noExternal: true },
-  plugins: [esmExternalRequirePlugin({ external: [...builtinModules] })],
+  plugins: [
+    esmExternalRequirePlugin({ external: [...builtinModules] }),
+    {
+      name: 'installed-ws',
+      generateBundle() {
+        this.emitFile({ type: 'asset', fileName: 'installed.js', source: "export * from 'ws'\n" })
+      },
+    },
+  ],
   define: WS_WITHOUT_ADDONS,
   build: {
     outDir: 'dist/ws',
@@ -204,6 +213,9 @@ const ws: UserConfig = {
       input: { index: fileURLToPath(import.meta.resolve('ws')) },
       // The `node` platform adds createRequire(import.meta.url), which throws in a CommonJS bundle.
       platform: 'neutral',
+      // A file tracer, as for Next.js's standalone output, resolves `#ws` to this copy, but Node then loads the installed ws.
+      // Tracers follow this URL to it. Nothing calls the function.
+      output: { footer: "export const locateInstalled = () => new URL('./installed.js', import.meta.url)" },
     },
   },
 }

@@ -1,5 +1,6 @@
 /** Locates the modules of a broker's worker threads, which the compiler and the bundles put beside this one. */
 import { NodeWorker } from '../env/node/node-worker.ts'
+import { siblingUrl } from '../env/node/sibling-url.ts'
 import type { WorkerThread } from '../env/worker.ts'
 
 /** A schema of the largest size takes well under a second. */
@@ -16,5 +17,5 @@ export function schemaWorker(): WorkerThread {
 function locate(module: string): URL {
   const here = import.meta.url
   const name = here.endsWith('.cjs') ? `${module}.cjs` : `${module}.js`
-  return new URL(name, here)
+  return siblingUrl(name, here)
 }

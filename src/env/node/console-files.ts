@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import type { ConsoleFile } from '../console-files.ts'
+import { siblingUrl } from './sibling-url.ts'
 
 const cache = new Map<string, Promise<ConsoleFile>>()
 
@@ -25,7 +26,7 @@ async function load(name: string): Promise<ConsoleFile> {
   const here = import.meta.url
   // An application that bundles the broker may have no module URL, and has no console files.
   if (!URL.canParse(here)) throw Object.assign(new Error(`Cannot locate ${name}`), { code: 'ENOENT' })
-  const bytes = await readFile(new URL(directoryFrom(here) + name, here))
+  const bytes = await readFile(siblingUrl(directoryFrom(here) + name, here))
   const { gzip } = await import('node:zlib')
   return {
     bytes,

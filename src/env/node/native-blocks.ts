@@ -4,7 +4,7 @@
  *
  * @see docs/development/decisions/0002-compression-libraries.md
  */
-import { createRequire } from 'node:module'
+import { requireOptional } from './require-optional.ts'
 
 /** See the interface of this name in `records/compression/native-codecs.ts`. */
 interface NativeBlocks {
@@ -59,7 +59,7 @@ export function loadNativeSnappy(): NativeBlocks | null {
 
 function load<T>(name: string, isCorrect: (exports: T) => boolean): T | null {
   return orNull(() => {
-    const exports = createRequire(import.meta.url)(name) as T
+    const exports = requireOptional(name) as T
     return isCorrect(exports) ? exports : null
   })
 }

@@ -3,8 +3,8 @@
  * dependency, 11 to 16 GB/s against 1.9) and the compressors of `node:zlib`. The public surface hands these to the
  * folders that use them; nothing else in `src/` may load them.
  */
-import { createRequire } from 'node:module'
 import * as zlib from 'node:zlib'
+import { requireOptional } from './require-optional.ts'
 import { REUSED_BYTES_MAX, ReusedDecoder, type Engine } from './reused-decoder.ts'
 
 /** CRC-32C of `bytes`, continuing from `seed` (the CRC of what comes before). */
@@ -13,7 +13,7 @@ export type Crc32c = (bytes: Uint8Array, seed?: number) => number
 /** The native CRC-32C, or null where it is not installed or has no binary for this platform. */
 export function loadNativeCrc32c(): Crc32c | null {
   try {
-    const native = createRequire(import.meta.url)('@node-rs/crc32') as { crc32c: Crc32c }
+    const native = requireOptional('@node-rs/crc32') as { crc32c: Crc32c }
     // A wrong checksum would call every good batch corrupt: the check value of RFC 3720's polynomial decides.
     const isRight = native.crc32c(new TextEncoder().encode('123456789')) === 0xe3069283
     return isRight ? native.crc32c : null
