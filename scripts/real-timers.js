@@ -12,18 +12,31 @@ class SpareTimer {
   /** A wait does not keep the process alive, but a port with a listener does. */
   #port = new MessageChannel().port1.on('message', () => undefined)
   #isCleared = false
+  #isWaiting = false
+  #wait
 
   /** @param {() => void} task @param {number} delayMs @param {boolean} repeats */
   constructor(task, delayMs, repeats) {
-    const wait = () =>
+    this.#wait = () =>
       Atomics.waitAsync(this.#cell, 0, 0, delayMs >= 1 ? delayMs : 1).value.then(() => process.nextTick(fire))
     const fire = () => {
       if (this.#isCleared) return
-      if (repeats) wait()
-      else this.clear()
-      task()
+      this.#isWaiting = false
+      try {
+        task()
+      } finally {
+        if (repeats) this.refresh()
+        if (!this.#isWaiting) this.clear()
+      }
     }
-    wait()
+    this.refresh()
+  }
+
+  /** Starts the timer again. Unlike Node's, it does so only from within the timer's task. */
+  refresh() {
+    if (!this.#isWaiting && !this.#isCleared) this.#wait()
+    this.#isWaiting = true
+    return this
   }
 
   ref() {

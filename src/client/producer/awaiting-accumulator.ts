@@ -11,6 +11,8 @@ import type { Cluster } from '../cluster/cluster.ts'
 import { CapturedRecord } from './captured-record.ts'
 import type { DeliveredRange, Delivery, ProducerConfig, SendableRecord } from './producer-options.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
+import type { FindStaleId } from './schema-id-guard.ts'
+import { failStaleRecords } from './stale-records.ts'
 import { noteFailure } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 
@@ -25,8 +27,8 @@ export function createAccumulator<K, V>(
 class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   readonly #cluster: Cluster
   readonly #config: ProducerConfig<K, V>
-  /** Rejects the sends that wait for a validation, their own or an earlier one. The values count their records. */
-  readonly #waiting = new Map<(error: Error) => void, number>()
+  /** Rejects the sends that wait for a validation, their own or an earlier one. The values are their records. */
+  readonly #waiting = new Map<(error: Error) => void, readonly CapturedRecord<K, V>[]>()
   /** Resolves when the last of them has entered the accumulator or has failed. */
   #tail: Promise<unknown> = Promise.resolve()
 
@@ -45,7 +47,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   override countRecords(): number {
-    return [...this.#waiting.values()].reduce((sum, count) => sum + count, super.countRecords())
+    return [...this.#waiting.values()].reduce((sum, { length }) => sum + length, super.countRecords())
   }
 
   override add(
@@ -72,6 +74,11 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   override close(error: ClientError): void {
     for (const fail of this.#waiting.keys()) fail(error)
     super.close(error)
+  }
+
+  protected override failStale(findStaleId: FindStaleId): void {
+    for (const records of this.#waiting.values()) failStaleRecords(records, findStaleId)
+    super.failStale(findStaleId)
   }
 
   #inOrder<T>(
@@ -108,7 +115,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
         const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${lineTimeoutMs} ms)`
         fail(new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
       })
-      this.#waiting.set(fail, records.length)
+      this.#waiting.set(fail, records)
       void allResolved([previous, ...pending]).then(() => {
         if (signal?.aborted === true) fail(abortedError('Cannot send', signal))
         else if (stopWaiting()) resolve(enter(records))

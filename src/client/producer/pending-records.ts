@@ -37,17 +37,17 @@ export class WaitingLine<K, V> {
   /** The records that have not entered a batch. It walks along the line. */
   countRecords(): number {
     let count = 0
-    for (let left = this.#line.count; left > 0; left--) {
-      const waiting = this.#line.shift()!
-      this.#line.push(waiting)
-      count += waiting.records.length - waiting.nextIndex
-    }
+    for (const { records, nextIndex } of this.#line) count += records.length - nextIndex
     return count
   }
 
   /** When the first waiting send times out; Infinity if there is none. */
   get deadlineMs(): number {
     return this.#line.peek()?.deadlineMs ?? Infinity
+  }
+
+  [Symbol.iterator](): Iterator<Waiting<K, V>> {
+    return this.#line[Symbol.iterator]()
   }
 
   push(waiting: Waiting<K, V>): void {
@@ -75,17 +75,6 @@ export class WaitingLine<K, V> {
       this.#line.shift()
       failWaiting(waiting, errorOf())
     }
-  }
-
-  /** The outcomes of all waiting sends. Their rejections are suppressed here, because the senders receive them. */
-  outcomes(): readonly Promise<unknown>[] {
-    const outcomes: Promise<unknown>[] = []
-    for (let left = this.#line.count; left > 0; left--) {
-      const waiting = this.#line.shift()!
-      this.#line.push(waiting)
-      outcomes.push(waiting.outcome.catch(() => undefined))
-    }
-    return outcomes
   }
 }
 

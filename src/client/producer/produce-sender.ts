@@ -27,6 +27,7 @@ import { ProduceTarget, UnansweredRequest } from './produce-target.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import { IdentitySource } from './producer-identity.ts'
 import type { ProducerConfig } from './producer-options.ts'
+import { SchemaIdGuard } from './schema-id-guard.ts'
 import { BatchOutcomes, NO_OFFSET } from './batch-outcomes.ts'
 
 /**
@@ -65,6 +66,7 @@ export class ProduceSender {
   readonly #onSettled: (batch: ProducerBatch, isMemoryFree: boolean) => void
   readonly #onHeldUp: (queue: PartitionQueue) => void
   readonly #identities: IdentitySource
+  readonly #schemaIds: SchemaIdGuard
   /** Compresses; set before the first batch is added, and loaded in the set of codecs. */
   codec: Codec | null = null
   /** Whether a flush is in progress. */
@@ -105,6 +107,7 @@ export class ProduceSender {
     this.#config = config
     this.#onSettled = onSettled
     this.#onHeldUp = onHeldUp
+    this.#schemaIds = SchemaIdGuard.of(cluster)
     this.#identities = new IdentitySource(cluster)
     this.#outcomes = new BatchOutcomes(cluster, config, {
       pool,
@@ -222,6 +225,7 @@ export class ProduceSender {
     const { deliveryTimeoutMs, idempotent, lingerMs } = this.#config
     this.#outcomes.expire(queue, nowMs)
     const expiresAtMs = queue.oldestUnsentAtMs + deliveryTimeoutMs
+    if (!this.#schemaIds.mayProduce()) return expiresAtMs
     const { generation } = this.#cluster
     if (queue.generation !== generation) {
       if (queue.inFlightCount > 0) return expiresAtMs

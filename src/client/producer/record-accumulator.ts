@@ -29,6 +29,9 @@ import type { SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
 import type { DeliveredRange, Delivery, SendableRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
+import { SchemaIdGuard } from './schema-id-guard.ts'
+import type { FindStaleId } from './schema-id-guard.ts'
+import { failStaleRecords, findStaleBatchError } from './stale-records.ts'
 import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
@@ -77,6 +80,7 @@ export class RecordAccumulator<K, V> {
       (batch, isMemoryFree) => this.#settled(batch, isMemoryFree),
       (queue) => this.#heldUp(queue),
     )
+    for (const serialize of [config.serializeKey, config.serializeValue]) SchemaIdGuard.of(cluster).addSerializer(serialize)
     const { compression } = this.#config
     this.#preparing = compression === 'none' ? null : this.#prepare(this.#codecs.load(compression))
   }
@@ -89,7 +93,17 @@ export class RecordAccumulator<K, V> {
 
   /** Call it before the first record, and before the next one after `suspend`. */
   resume(): void {
-    this.#unwatch = this.#cluster.watch(() => this.#learned())
+    const unwatch = this.#cluster.watch(() => this.#learned())
+    const { watchers } = SchemaIdGuard.of(this.#cluster)
+    const onChecked = (findStaleId: FindStaleId | null): void => {
+      if (findStaleId !== null) this.failStale(findStaleId)
+      this.#sender.schedule()
+    }
+    watchers.add(onChecked)
+    this.#unwatch = () => {
+      unwatch()
+      watchers.delete(onChecked)
+    }
     this.#sender.resume()
     if (this.#slots.size > 0 && this.#seenChangeCount !== this.#cluster.changeCount) this.#learned()
   }
@@ -215,6 +229,20 @@ export class RecordAccumulator<K, V> {
     }
     this.#sender.close()
     this.#bufferedBytes = 0
+  }
+
+  /** Fails the unsent records whose schema IDs belong to the previous cluster, together with their batches. */
+  protected failStale(findStaleId: FindStaleId): void {
+    const slots = [...this.#slots.values()]
+    // The waiting records come first, because a failed batch lets them in.
+    for (const { line } of slots) for (const { records } of line) failStaleRecords(records, findStaleId)
+    const batches = slots
+      .flatMap(({ queues }) => queues)
+      .flatMap((queue) =>
+        queue.unsent().map((batch) => ({ queue, batch, error: findStaleBatchError(batch, this.#codecs, findStaleId) })),
+      )
+    for (const { queue, batch, error } of batches) if (error !== null && queue.open === batch) queue.open = null
+    for (const { queue, batch, error } of batches) if (error !== null) this.#sender.fail(queue, batch, error)
   }
 
   #slot(topic: string): TopicSlot<K, V> {
@@ -549,7 +577,8 @@ export class RecordAccumulator<K, V> {
   async #settlement(): Promise<void> {
     const outcomes: Promise<unknown>[] = []
     for (const { line, queues } of this.#slots.values()) {
-      for (const outcome of line.outcomes()) outcomes.push(outcome)
+      // The senders receive the rejections.
+      for (const { outcome } of line) outcomes.push(outcome.catch(() => undefined))
       for (const queue of queues) {
         for (const batch of queue.batches())
           outcomes.push(new Promise<void>((resolve) => batch.whenSettled(resolve)))

@@ -53,6 +53,11 @@ export class RegistryRequests {
     this.#remote = remote === undefined ? null : checkRemote(remote)
   }
 
+  /** Null for the cluster's own registry. @internal */
+  get url(): string | null {
+    return this.#remote?.url ?? null
+  }
+
   /** For a URL that ends in `/contexts/NAME`: that context, and the requests to the whole registry. */
   splitContext(): { readonly context: string; readonly requests: RegistryRequests } {
     const [, url, name] =

@@ -70,7 +70,7 @@ export class SchemaDecoders {
     return null
   }
 
-  /** Another cluster can have another schema under an ID. A serializer from the previous cluster still writes its old ID. */
+  /** Another cluster can have another schema under an ID. Copied records may still have the previous cluster's IDs. */
   #changeCluster(): void {
     const decoders = [...this.#previous, ...this.#entries].filter(([, entry]) => typeof entry === 'function')
     this.#generation = this.#cluster.generation

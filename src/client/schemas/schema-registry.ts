@@ -292,7 +292,7 @@ export class SchemaRegistry {
 
   #loadSerdes(): Promise<SchemaSerdes> {
     return (this.#serdes ??= loadModule(() => import('./schema-serdes.ts')).then(
-      ({ SchemaSerdes }) => new SchemaSerdes(this, this.#requests.cluster),
+      ({ SchemaSerdes }) => new SchemaSerdes(this, this.#requests.cluster, this.#requests.url),
       (error: unknown) => {
         this.#serdes = null // In a browser, the download may succeed the next time.
         throw error

@@ -1,6 +1,6 @@
 /** Builds serializers and deserializers from a registry's schemas and their references. */
 import { loadModule } from '../../base/module-loads.ts'
-import { schemaIdAt, schemaPrefix } from '../../records/schema-id.ts'
+import { schemaIdAt } from '../../records/schema-id.ts'
 import { parseJson, stringifyJson } from '../../schemas/core/exact-json.ts'
 import type { FormatCodecs } from '../../schemas/core/format.ts'
 import { IMPORTS_MAX, VALUE_DEPTH_MAX } from '../../schemas/core/limits.ts'
@@ -9,9 +9,11 @@ import type { SchemaReference, SchemaSource, SchemaType } from '../../schemas/co
 import { contextOf, inContext } from '../../schemas/core/subject-contexts.ts'
 import { ValueWriter } from '../../schemas/core/value-writer.ts'
 import type { ValueStyle } from '../../schemas/core/values.ts'
+import { abortable } from '../backoff.ts'
 import { checkOptions, oneOf } from '../check-options.ts'
 import { ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { SCHEMA_ID_HOLDER, SchemaIdGuard } from '../producer/schema-id-guard.ts'
 import { orNull, toBody, toSchema } from './rest-shapes.ts'
 import { SchemaDecoders } from './schema-decoders.ts'
 import type { SchemaRegistry } from './schema-registry.ts'
@@ -24,6 +26,7 @@ import type {
   SchemaSerde,
   SchemaSerdeOptions,
 } from './schema-types.ts'
+import { SerializerId } from './serializer-id.ts'
 
 const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
   AVRO: async () => (await import('../../schemas/avro/avro-codecs.ts')).avroCodecs,
@@ -47,12 +50,18 @@ const SERDE_OPTIONS: Readonly<Record<keyof SchemaSerdeOptions, true>> = {
   message: true,
 }
 
+/** By client, and then by registry, subject and schema: serializers that are created for each request share one. */
+const serializerIds = new WeakMap<Cluster, Map<string, SerializerId>>()
+
 export class SchemaSerdes {
   readonly #registry: SchemaRegistry
   readonly #cluster: Cluster
+  /** Null for the cluster's own registry. */
+  readonly #url: string | null
   readonly #jsonDecoders: SchemaDecoders
 
-  constructor(registry: SchemaRegistry, cluster: Cluster) {
+  constructor(registry: SchemaRegistry, cluster: Cluster, url: string | null) {
+    this.#url = url
     this.#registry = registry
     this.#cluster = cluster
     this.#jsonDecoders = this.#decoders(null, JSON_STYLE, undefined)
@@ -61,11 +70,13 @@ export class SchemaSerdes {
   async serde<T>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
     checkOptions('the options of a serde', options, SERDE_OPTIONS)
     const style = styleOf(options)
-    const { id, source, encode } = await this.#encoder(options, style)
+    const { holder, source, encode } = await this.#encoder(options, style)
     const serialize = (value: T | null): Uint8Array | null => (value === null ? null : encode(value))
     return {
-      id,
-      serialize: serialize as SchemaSerde<T>['serialize'],
+      get id() {
+        return holder.id
+      },
+      serialize: Object.assign(serialize as SchemaSerde<T>['serialize'], { [SCHEMA_ID_HOLDER]: holder }),
       ...this.#deserializer<T>(source, style, options),
     }
   }
@@ -98,8 +109,9 @@ export class SchemaSerdes {
   async #encoder(
     options: SchemaSerdeOptions,
     style: ValueStyle,
-  ): Promise<{ id: number; source: SchemaSource; encode: (value: unknown) => Uint8Array }> {
+  ): Promise<{ holder: SerializerId; source: SchemaSource; encode: (value: unknown) => Uint8Array }> {
     const { id, ...schema } = await this.#resolve(options)
+    const { generation } = this.#cluster
     const source = await this.#sourceOf(schema, options)
     const codecs = await loadCodecs(source.type)
     const write = checked(
@@ -107,19 +119,46 @@ export class SchemaSerdes {
       () => codecs.encoder(source, { ...style, message: options.message }),
       'CLIENT_BAD_ARGUMENT',
     )
-    const prefix = schemaPrefix(id)
+    const guard = SchemaIdGuard.of(this.#cluster)
+    // Older serializers give up their IDs first, so that this one's records are not taken for theirs.
+    if (generation > 0) await abortable(guard.check() ?? Promise.resolve(), `Cannot use schema ${id}`, options.signal)
+    const holder = this.#holderOf(options, schema, source)
+    holder.set(id)
+    guard.add(holder, generation)
     const writer = new ValueWriter()
     const encode = (value: unknown): Uint8Array => {
       writer.position = 0
-      writer.raw(prefix)
+      writer.raw(holder.prefix)
       try {
         write(writer, value)
       } catch (error) {
-        throw toClientError(`encode the value with schema ${id}`, error, 'CLIENT_BAD_FORMAT')
+        throw toClientError(`encode the value with schema ${holder.id}`, error, 'CLIENT_BAD_FORMAT')
       }
       return writer.toBytes()
     }
-    return { id, source, encode }
+    return { holder, source, encode }
+  }
+
+  #holderOf(options: SchemaSerdeOptions, schema: Omit<RegisteredSchema, 'id'>, source: SchemaSource): SerializerId {
+    const { subject, timeoutMs, normalize } = options
+    const registers = options.schema !== undefined && options.register !== false
+    const holders = serializerIds.get(this.#cluster) ?? new Map<string, SerializerId>()
+    const key = JSON.stringify([this.#url, subject, registers, source])
+    const callOptions = { subject, timeoutMs }
+    // Equal text may refer to versions that differ between the registries.
+    const isSame = async (found: RegisteredSchema, text = found.schema): Promise<boolean> =>
+      JSON.stringify({ ...(await this.#sourceOf(found, callOptions)), text }) === JSON.stringify(source)
+    const find = async (lastId: number): Promise<number> => {
+      const last = await orNull(this.#registry.getSchema(lastId, callOptions))
+      if (last !== null && (await isSame(last))) return lastId
+      const found = await this.#resolve({ ...schema, ...callOptions, normalize, register: registers })
+      if (await isSame(found, source.text)) return found.id
+      const message = `Cannot use schema ${found.id} of '${subject}': it refers to other schemas than before`
+      throw new ClientError('CLIENT_BAD_FORMAT', message)
+    }
+    const holder = holders.get(key) ?? new SerializerId(this.#cluster, this.#url !== null, find)
+    serializerIds.set(this.#cluster, holders.set(key, holder))
+    return holder
   }
 
   async #resolve(options: SchemaSerdeOptions): Promise<RegisteredSchema> {

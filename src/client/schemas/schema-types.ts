@@ -163,7 +163,7 @@ export interface SchemaDeserializer<T> {
 
 /** Writes values with one schema, and resolves values of other versions into it. */
 export interface SchemaSerde<T> extends SchemaDeserializer<T> {
-  /** The ID that `serialize` writes. */
+  /** The ID that `serialize` writes. It can change when the client moves to another cluster. */
   readonly id: number
   readonly serialize: ((value: T) => Uint8Array) & Serializer<T | null>
 }

@@ -265,6 +265,94 @@ it('decodes with the schemas of the new cluster, and with the old ones that it l
   expect(await world.run(decode(old[1].serialize(order)))).toEqual(order)
 })
 
+describe('a serializer that outlives its cluster', () => {
+  const schemaOf = (...names) => ({
+    schema: JSON.stringify({ type: 'record', name: 'Payment', fields: names.map((name) => ({ name, type: 'int' })) }),
+  })
+  const [OWN, SWAPPED] = [schemaOf('account', 'cents'), schemaOf('cents', 'account')]
+  const payment = { account: 7, cents: 2500 }
+
+  /** East has the schema as ID 1. West has the given subjects, in this order. */
+  async function startMoved(subjectsInWest, { serdeOptions = {}, producerOf, isOwnClient = true } = {}) {
+    const { world, connect, moveTo } = await start()
+    const register = (cluster, subject) =>
+      world.run(world.side(cluster).client.schemas().register(subject, subject === 'own' ? OWN : SWAPPED))
+    await register(world.east, 'own')
+    for (const subject of subjectsInWest) await register(world.west, subject)
+    const client = connect('app')
+    const schemas = (isOwnClient ? client : connect('other')).schemas()
+    const serde = await world.run(schemas.serde({ subject: 'own', ...serdeOptions }))
+    const producer = producerOf?.(client, serde) ?? client.producer({ value: serde })
+    await world.run(producer.send(record(payment)))
+    await moveTo(world.west)
+    const send = (count = 1, through = producer) => {
+      const one = () => through.send(record(payment)).then(() => 'sent', ({ message }) => message)
+      return world.run(Promise.all(Array.from({ length: count }, one)))
+    }
+    const stored = async () => {
+      const reader = world.side(world.west).client
+      const value = await reader.schemas().deserializer()
+      const values = []
+      for await (const one of reader.consumer({ topics: ['orders'], from: 'beginning', untilEnd: true, value }))
+        values.push(one.value)
+      return values
+    }
+    return { world, client, connect, serde, send, register, stored: () => world.run(stored()) }
+  }
+  const STALE = expect.stringMatching(/schema ID/)
+
+  it.each([
+    ['in a batch', {}],
+    ['behind a full buffer', { producerOf: (client, value) => client.producer({ value, bufferBytesMax: 1 }) }],
+    ['compressed', { producerOf: (client, value) => client.producer({ value, compression: 'gzip' }) }],
+    ['by a wrapper', { producerOf: (client, serde) => client.producer({ value: { serialize: (one) => serde.serialize(one) } }) }],
+    ['for another client', { isOwnClient: false }],
+  ])('fails the records with the old ID, %s, and then writes the new one', async (_, options) => {
+    const { serde, send, stored } = await startMoved(['other', 'own'], options)
+    expect(await send(3)).toEqual([STALE, STALE, STALE])
+    expect(await send()).toEqual(['sent'])
+    expect(serde.id).toBe(2)
+    expect(await stored()).toEqual([payment])
+  })
+
+  it('fails nothing if the new cluster has the same ID', async () => {
+    const { send, stored } = await startMoved(['own', 'other'])
+    expect(await send(2)).toEqual(['sent', 'sent'])
+    expect(await stored()).toEqual([payment, payment])
+  })
+
+  it('registers its own schema again', async () => {
+    const { send, stored } = await startMoved([], { serdeOptions: OWN })
+    expect(await send()).toEqual(['sent'])
+    expect(await stored()).toEqual([payment])
+  })
+
+  it('fails until the new registry has its schema, and holds up no other record', async () => {
+    const { world, client, send, register, stored } = await startMoved(['other'])
+    const plain = client.producer().send({ topic: 'orders', key: 'plain', value: null })
+    expect(await send()).toEqual([STALE])
+    await world.run(plain)
+    await register(world.west, 'own')
+    expect(await send()).toEqual([expect.stringContaining('Register it')])
+    await world.pass(1000)
+    expect(await send()).toEqual(['sent'])
+    expect(await stored()).toEqual([null, payment])
+  })
+
+  it('is checked for a client that has only known the new cluster', async () => {
+    const { connect, serde, send, stored } = await startMoved(['other', 'own'])
+    const producer = connect('new').producer({ value: serde })
+    expect([...(await send(1, producer)), ...(await send(1, producer))]).toEqual([STALE, 'sent'])
+    expect(await stored()).toEqual([payment])
+  })
+
+  it('does not fail the records of a new serializer that has its old ID', async () => {
+    const { world, client, send } = await startMoved(['other', 'own'])
+    const value = await world.run(client.schemas().serde({ subject: 'other' }))
+    expect(await send(1, client.producer({ value }))).toEqual(['sent'])
+  })
+})
+
 it('makes a call that is not retried succeed in the new cluster', async () => {
   const { world, connect, moveTo, routes } = await start()
   const admin = connect('app', { bootstrap: `b1:${PORT}` }).admin()

@@ -1,0 +1,32 @@
+/** Finds the unsent records whose schema IDs belong to a cluster that the client has left. Control plane. */
+import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { decodeRecords } from '../../records/record-reader.ts'
+import { CapturedRecord } from './captured-record.ts'
+import { ClientError, locationOf } from '../client-error.ts'
+import { describeBatch } from './delivery-errors.ts'
+import type { ProducerBatch } from './producer-batch.ts'
+import type { SendableRecord } from './producer-options.ts'
+import type { FindStaleId } from './schema-id-guard.ts'
+
+/** Makes each such waiting record fail when its turn comes. */
+export function failStaleRecords<K, V>(records: readonly SendableRecord<K, V>[], findStaleId: FindStaleId): void {
+  for (const record of records) {
+    if (!(record instanceof CapturedRecord)) continue
+    const error = findStaleId(record.keyPayload, record.valuePayload)
+    if (error !== null) record.fail(error)
+  }
+}
+
+/** The error for a batch that has such a record, or null. */
+export function findStaleBatchError(batch: ProducerBatch, codecs: CodecSet, findStaleId: FindStaleId): ClientError | null {
+  // A builder can be read only by sealing it, which empties it. So its records are appended again.
+  const bytes = batch.bytes ?? batch.builder.seal()
+  let cause: ClientError | null = null
+  for (const record of decodeRecords(bytes, codecs, { checksCrc: false })) {
+    if (batch.bytes === null) batch.builder.append(record)
+    cause ??= findStaleId(record.key, record.value)
+  }
+  if (cause === null || !batch.mayBeInLog) return cause
+  const message = `Cannot confirm the write of ${describeBatch(batch)}: the previous cluster did not respond, and a schema ID is not valid in the new one`
+  return new ClientError('CLIENT_DELIVERY_UNKNOWN', message, { cause, ...locationOf(batch) })
+}
