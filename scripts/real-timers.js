@@ -60,7 +60,11 @@ class SpareTimer {
 let immediates = []
 
 function startImmediate(task, ...args) {
-  const immediate = { task: () => task(...args), clear: () => (immediate.task = null), unref: () => immediate }
+  const immediate = {
+    task: () => task(...args),
+    clear: () => (immediate.task = null),
+    unref: () => immediate,
+  }
   if (immediates.push(immediate) === 1) {
     const { port1, port2 } = new MessageChannel()
     port1.once('message', () => {
@@ -83,6 +87,10 @@ const SPARE = {
 }
 
 /** A mock is a bound method, which has another name. */
-const isMocked = ['setTimeout', 'setInterval', 'setImmediate'].some((name) => timers[name].name.startsWith('bound '))
+const isMocked = ['setTimeout', 'setInterval', 'setImmediate'].some((name) =>
+  timers[name].name.startsWith('bound '),
+)
 
-export const { setTimeout, setInterval, setImmediate, clearTimeout, clearInterval, clearImmediate } = isMocked ? SPARE : timers
+export const { setTimeout, setInterval, setImmediate, clearTimeout, clearInterval, clearImmediate } = isMocked
+  ? SPARE
+  : timers

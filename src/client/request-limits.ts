@@ -15,7 +15,11 @@ export function mayHaveTooManyItems<A extends ApiName>(api: A, body: RequestInpu
 }
 
 /** Decodes the request as a broker would. @throws {ClientError} `POLICY_VIOLATION`. */
-export function checkRequestLimits<A extends ApiName>(api: A, version: number, body: RequestInputOf<A>): void {
+export function checkRequestLimits<A extends ApiName>(
+  api: A,
+  version: number,
+  body: RequestInputOf<A>,
+): void {
   const pieces = encodeRequest(api, version, 0, null, body)
   const size = pieces.reduce((sum, { length }) => sum + length, 0)
   // An item takes at least one byte, and the limit on text is higher.

@@ -621,7 +621,12 @@ export class ReadyLink {
       return await this.#link.request(api, body, { ...options, isDenialFinal: () => true })
     } catch (error) {
       // Text is measured only now, because that takes as long as encoding it.
-      if (error instanceof ChannelError && error.code === 'CHANNEL_CLOSED' && error.wasSent && this.serves('ChangeKeys'))
+      if (
+        error instanceof ChannelError &&
+        error.code === 'CHANNEL_CLOSED' &&
+        error.wasSent &&
+        this.serves('ChangeKeys')
+      )
         checkRequestLimits(api, version, body)
       throw this.#link.requestError(toError(error))
     }

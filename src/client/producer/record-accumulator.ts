@@ -80,7 +80,8 @@ export class RecordAccumulator<K, V> {
       (batch, isMemoryFree) => this.#settled(batch, isMemoryFree),
       (queue) => this.#heldUp(queue),
     )
-    for (const serialize of [config.serializeKey, config.serializeValue]) SchemaIdGuard.of(cluster).addSerializer(serialize)
+    for (const serialize of [config.serializeKey, config.serializeValue])
+      SchemaIdGuard.of(cluster).addSerializer(serialize)
     const { compression } = this.#config
     this.#preparing = compression === 'none' ? null : this.#prepare(this.#codecs.load(compression))
   }
@@ -239,9 +240,12 @@ export class RecordAccumulator<K, V> {
     const batches = slots
       .flatMap(({ queues }) => queues)
       .flatMap((queue) =>
-        queue.unsent().map((batch) => ({ queue, batch, error: findStaleBatchError(batch, this.#codecs, findStaleId) })),
+        queue
+          .unsent()
+          .map((batch) => ({ queue, batch, error: findStaleBatchError(batch, this.#codecs, findStaleId) })),
       )
-    for (const { queue, batch, error } of batches) if (error !== null && queue.open === batch) queue.open = null
+    for (const { queue, batch, error } of batches)
+      if (error !== null && queue.open === batch) queue.open = null
     for (const { queue, batch, error } of batches) if (error !== null) this.#sender.fail(queue, batch, error)
   }
 

@@ -9,7 +9,10 @@ import type { SendableRecord } from './producer-options.ts'
 import type { FindStaleId } from './schema-id-guard.ts'
 
 /** Makes each such waiting record fail when its turn comes. */
-export function failStaleRecords<K, V>(records: readonly SendableRecord<K, V>[], findStaleId: FindStaleId): void {
+export function failStaleRecords<K, V>(
+  records: readonly SendableRecord<K, V>[],
+  findStaleId: FindStaleId,
+): void {
   for (const record of records) {
     if (!(record instanceof CapturedRecord)) continue
     const error = findStaleId(record.keyPayload, record.valuePayload)
@@ -18,7 +21,11 @@ export function failStaleRecords<K, V>(records: readonly SendableRecord<K, V>[],
 }
 
 /** The error for a batch that has such a record, or null. */
-export function findStaleBatchError(batch: ProducerBatch, codecs: CodecSet, findStaleId: FindStaleId): ClientError | null {
+export function findStaleBatchError(
+  batch: ProducerBatch,
+  codecs: CodecSet,
+  findStaleId: FindStaleId,
+): ClientError | null {
   // A builder can be read only by sealing it, which empties it. So its records are appended again.
   const bytes = batch.bytes ?? batch.builder.seal()
   let cause: ClientError | null = null

@@ -121,7 +121,8 @@ export class SchemaSerdes {
     )
     const guard = SchemaIdGuard.of(this.#cluster)
     // Older serializers give up their IDs first, so that this one's records are not taken for theirs.
-    if (generation > 0) await abortable(guard.check() ?? Promise.resolve(), `Cannot use schema ${id}`, options.signal)
+    if (generation > 0)
+      await abortable(guard.check() ?? Promise.resolve(), `Cannot use schema ${id}`, options.signal)
     const holder = this.#holderOf(options, schema, source)
     holder.set(id)
     guard.add(holder, generation)
@@ -139,7 +140,11 @@ export class SchemaSerdes {
     return { holder, source, encode }
   }
 
-  #holderOf(options: SchemaSerdeOptions, schema: Omit<RegisteredSchema, 'id'>, source: SchemaSource): SerializerId {
+  #holderOf(
+    options: SchemaSerdeOptions,
+    schema: Omit<RegisteredSchema, 'id'>,
+    source: SchemaSource,
+  ): SerializerId {
     const { subject, timeoutMs, normalize } = options
     const registers = options.schema !== undefined && options.register !== false
     const holders = serializerIds.get(this.#cluster) ?? new Map<string, SerializerId>()
@@ -151,7 +156,7 @@ export class SchemaSerdes {
     const find = async (lastId: number): Promise<number> => {
       const last = await orNull(this.#registry.getSchema(lastId, callOptions))
       if (last !== null && (await isSame(last))) return lastId
-      const found = await this.#resolve({ ...schema, ...callOptions, normalize, register: registers })
+      const found = await this.#resolve({ ...schema, ...callOptions, normalize, version: undefined, register: registers })
       if (await isSame(found, source.text)) return found.id
       const message = `Cannot use schema ${found.id} of '${subject}': it refers to other schemas than before`
       throw new ClientError('CLIENT_BAD_FORMAT', message)

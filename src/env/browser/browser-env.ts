@@ -17,6 +17,8 @@ import type { WebSocketConstructor } from './browser-network.ts'
 import { BrowserRandom } from './browser-random.ts'
 import type { RandomSource } from './browser-random.ts'
 import { sendHttp } from './send-http.ts'
+import { WorkerdClock } from './workerd-clock.ts'
+import type { WebSocketPairConstructor } from './workerd-clock.ts'
 
 /** Platform options of the browser client. */
 export interface BrowserEnvOptions {
@@ -29,6 +31,8 @@ export interface BrowserEnvOptions {
 interface Platform extends BrowserTimers {
   readonly crypto: RandomSource
   readonly WebSocket?: WebSocketConstructor
+  readonly WebSocketPair?: WebSocketPairConstructor
+  readonly navigator?: { readonly userAgent?: string }
 }
 
 /** Captured when the module loads, so that a test's fake timers cannot stall a client. `Date` follows the fake, as on Node. */
@@ -47,7 +51,9 @@ function captureTimers(platform: BrowserTimers): BrowserTimers {
 
 export function browserEnv(options: BrowserEnvOptions = {}): Env {
   const platform = globalThis as unknown as Platform
-  const clock = new BrowserClock(TIMERS)
+  const { WebSocketPair } = platform
+  const isWorkerd = WebSocketPair !== undefined && platform.navigator?.userAgent === 'Cloudflare-Workers'
+  const clock = isWorkerd ? new WorkerdClock(TIMERS, WebSocketPair) : new BrowserClock(TIMERS)
   return {
     clock,
     random: new BrowserRandom(platform.crypto),

@@ -75,7 +75,7 @@ export class BrowserNetwork implements Network {
       }
       const fail = (code: 'NETWORK_ABORTED' | 'NETWORK_TIMED_OUT' | 'NETWORK_UNREACHABLE', why: string) => {
         finish()
-        socket.close()
+        closeSocket(socket)
         reject(new NetworkError(code, `Cannot connect to ${url}: ${why}`))
       }
       const cancelTimer = this.#clock.after(timeoutMs, () =>
@@ -155,7 +155,11 @@ class BrowserConnection implements Connection {
   }
 
   get bufferedBytes(): number {
-    return this.#state === 'open' ? this.#socket.bufferedAmount : 0
+    try {
+      return this.#state === 'open' ? this.#socket.bufferedAmount : 0
+    } catch {
+      return 0 // On workerd, the socket belongs to another request. `send` reports that.
+    }
   }
 
   send(message: readonly Uint8Array[]): void {
@@ -170,7 +174,11 @@ class BrowserConnection implements Connection {
       joined.set(piece, position)
       position += piece.length
     }
-    this.#socket.send(joined)
+    try {
+      this.#socket.send(joined)
+    } catch (error) {
+      this.close(`cannot use the socket: ${String(error)}`)
+    }
     if (this.bufferedBytes > this.#options.sendHighWaterBytes) this.#checkDrainLater()
   }
 
@@ -196,11 +204,11 @@ class BrowserConnection implements Connection {
     this.#cancelDrainCheck?.()
     this.#closeReason = reason ?? 'closed by this side'
     if (reason === undefined) {
-      this.#socket.close(CLOSE_NORMAL)
+      if (!closeSocket(this.#socket, CLOSE_NORMAL)) this.#clock.endOfTurn(() => this.#finish())
       return
     }
     const text = reason.replace(/[^\x20-\x7e]/g, '?').slice(0, CLOSE_REASON_CHARACTERS)
-    this.#socket.close(CLOSE_FAULT, text)
+    closeSocket(this.#socket, CLOSE_FAULT, text)
     // The peer may never answer the close; to the owner the connection is over now.
     this.#clock.endOfTurn(() => this.#finish())
   }
@@ -251,6 +259,17 @@ class BrowserConnection implements Connection {
       if (this.bufferedBytes <= this.#options.sendHighWaterBytes / 4) this.onDrain()
       else this.#checkDrainLater()
     })
+  }
+}
+
+/** Returns false if the socket belongs to another request on workerd. It then ends with that request. */
+function closeSocket(socket: WebSocketLike, code = CLOSE_NORMAL, reason?: string): boolean {
+  try {
+    if (reason === undefined) socket.close(code)
+    else socket.close(code, reason)
+    return true
+  } catch {
+    return false
   }
 }
 

@@ -35,7 +35,9 @@ it('does not retry a call with too much text', async () => {
 })
 
 it('sends a request with too many items to Apache Kafka, which has no limit', async () => {
-  const kafka = new Map(apiList.filter(({ name }) => name !== 'ChangeKeys').map(({ key, versions }) => [key, versions]))
+  const kafka = new Map(
+    apiList.filter(({ name }) => name !== 'ChangeKeys').map(({ key, versions }) => [key, versions]),
+  )
   const channel = { call: async () => ({ results: [] }) }
   const ready = new ReadyLink({ responded() {} }, channel, kafka, {}, { requestTimeoutMs: 1000 })
   const resources = [{ resourceType: 2, resourceName: 'orders', configurationKeys: names(260_000) }]

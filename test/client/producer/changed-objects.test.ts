@@ -91,7 +91,13 @@ describe.each(Object.keys(SERIALIZERS))('with %s', (name) => {
   ])('transform stores what its handler returned, when it sends %s', async (_, delayMs) => {
     const [input, output] = [await createTopic(), await createTopic()]
     const source = client.producer()
-    const consumer = client.consumer({ group: input, topics: [input], from: 'beginning', commit: 'manual', isolation: 'read_committed' })
+    const consumer = client.consumer({
+      group: input,
+      topics: [input],
+      from: 'beginning',
+      commit: 'manual',
+      isolation: 'read_committed',
+    })
     const producer = client.producer({
       ...SERIALIZERS[name],
       transactionalId: input,

@@ -20,6 +20,8 @@ it('close() delivers 200,000 sends that wait for metadata', async () => {
 it('a transaction commits 150,000 sends that wait for metadata', async () => {
   await using broker = await startBroker({ listens: false })
   await using client = broker.client()
-  const tally = await client.producer({ transactionalId: 'import' }).transaction((tx) => sendMany(tx, 150_000))
+  const tally = await client
+    .producer({ transactionalId: 'import' })
+    .transaction((tx) => sendMany(tx, 150_000))
   expect(tally.acknowledged).toBe(150_000)
 })

@@ -393,7 +393,12 @@ describe('Producer', () => {
           return produced(request, 'NONE', log.push(...valuesOf(request)) - recordCount)
         },
       })
-      const sends = values.map((value) => send(producer, value).then(({ offset }) => offset, ({ code }) => code))
+      const sends = values.map((value) =>
+        send(producer, value).then(
+          ({ offset }) => offset,
+          ({ code }) => code,
+        ),
+      )
       return { outcomes: await broker.settled(Promise.all(sends)), log }
     }
     const small = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(100))

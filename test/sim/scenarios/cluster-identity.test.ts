@@ -267,7 +267,11 @@ it('decodes with the schemas of the new cluster, and with the old ones that it l
 
 describe('a serializer that outlives its cluster', () => {
   const schemaOf = (...names) => ({
-    schema: JSON.stringify({ type: 'record', name: 'Payment', fields: names.map((name) => ({ name, type: 'int' })) }),
+    schema: JSON.stringify({
+      type: 'record',
+      name: 'Payment',
+      fields: names.map((name) => ({ name, type: 'int' })),
+    }),
   })
   const [OWN, SWAPPED] = [schemaOf('account', 'cents'), schemaOf('cents', 'account')]
   const payment = { account: 7, cents: 2500 }
@@ -276,7 +280,12 @@ describe('a serializer that outlives its cluster', () => {
   async function startMoved(subjectsInWest, { serdeOptions = {}, producerOf, isOwnClient = true } = {}) {
     const { world, connect, moveTo } = await start()
     const register = (cluster, subject) =>
-      world.run(world.side(cluster).client.schemas().register(subject, subject === 'own' ? OWN : SWAPPED))
+      world.run(
+        world
+          .side(cluster)
+          .client.schemas()
+          .register(subject, subject === 'own' ? OWN : SWAPPED),
+      )
     await register(world.east, 'own')
     for (const subject of subjectsInWest) await register(world.west, subject)
     const client = connect('app')
@@ -286,14 +295,23 @@ describe('a serializer that outlives its cluster', () => {
     await world.run(producer.send(record(payment)))
     await moveTo(world.west)
     const send = (count = 1, through = producer) => {
-      const one = () => through.send(record(payment)).then(() => 'sent', ({ message }) => message)
+      const one = () =>
+        through.send(record(payment)).then(
+          () => 'sent',
+          ({ message }) => message,
+        )
       return world.run(Promise.all(Array.from({ length: count }, one)))
     }
     const stored = async () => {
       const reader = world.side(world.west).client
       const value = await reader.schemas().deserializer()
       const values = []
-      for await (const one of reader.consumer({ topics: ['orders'], from: 'beginning', untilEnd: true, value }))
+      for await (const one of reader.consumer({
+        topics: ['orders'],
+        from: 'beginning',
+        untilEnd: true,
+        value,
+      }))
         values.push(one.value)
       return values
     }
@@ -303,9 +321,18 @@ describe('a serializer that outlives its cluster', () => {
 
   it.each([
     ['in a batch', {}],
-    ['behind a full buffer', { producerOf: (client, value) => client.producer({ value, bufferBytesMax: 1 }) }],
+    [
+      'behind a full buffer',
+      { producerOf: (client, value) => client.producer({ value, bufferBytesMax: 1 }) },
+    ],
     ['compressed', { producerOf: (client, value) => client.producer({ value, compression: 'gzip' }) }],
-    ['by a wrapper', { producerOf: (client, serde) => client.producer({ value: { serialize: (one) => serde.serialize(one) } }) }],
+    [
+      'by a wrapper',
+      {
+        producerOf: (client, serde) =>
+          client.producer({ value: { serialize: (one) => serde.serialize(one) } }),
+      },
+    ],
     ['for another client', { isOwnClient: false }],
   ])('fails the records with the old ID, %s, and then writes the new one', async (_, options) => {
     const { serde, send, stored } = await startMoved(['other', 'own'], options)

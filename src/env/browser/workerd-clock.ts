@@ -1,0 +1,96 @@
+/**
+ * The clock port on Cloudflare's workerd, where a timer belongs to the request that started it and may end with it. A client that
+ * is kept between requests would then wait forever. So the tasks are kept here, and each request that uses the clock starts a
+ * timer of its own for them.
+ */
+import type { Cancel, Clock } from '../clock.ts'
+import type { BrowserTimers } from './browser-clock.ts'
+
+/** The longest platform timer, in ms. Timers are never cleared, because their IDs belong to a request too. */
+const TIMER_MS_MAX = 1000
+
+/** An object that throws when another request uses it. */
+interface RequestBound {
+  readonly readyState: number
+}
+
+export type WebSocketPairConstructor = new () => { readonly 0: RequestBound }
+
+interface Request {
+  readonly marker: RequestBound
+  /** When its next timer fires, on the monotonic clock. */
+  wakesAtMs: number
+}
+
+export class WorkerdClock implements Clock {
+  readonly #timers: BrowserTimers
+  readonly #WebSocketPair: WebSocketPairConstructor
+  readonly #tasks = new Set<{ readonly dueMs: number; readonly run: () => void }>()
+  /** The request that used the clock last. */
+  #request: Request | null = null
+
+  constructor(timers: BrowserTimers, WebSocketPair: WebSocketPairConstructor) {
+    this.#timers = timers
+    this.#WebSocketPair = WebSocketPair
+  }
+
+  wallTimeMs(): number {
+    this.#resume()
+    return this.#timers.Date.now()
+  }
+
+  monotonicMs(): number {
+    this.#resume()
+    return this.#timers.performance.now()
+  }
+
+  after(delayMs: number, run: () => void): Cancel {
+    const task = { dueMs: this.monotonicMs() + delayMs, run }
+    this.#tasks.add(task)
+    this.#wakeAt(task.dueMs)
+    return () => void this.#tasks.delete(task)
+  }
+
+  endOfTurn(task: () => void): void {
+    this.after(0, task)
+  }
+
+  /** A call may rely on a task from an earlier request, and only read the time. */
+  #resume(): void {
+    if (this.#tasks.size > 0 && this.#findRequest() === null) this.#wakeAt(0)
+  }
+
+  #findRequest(): Request | null {
+    try {
+      return this.#request?.marker.readyState === undefined ? null : this.#request
+    } catch {
+      return null // The marker belongs to another request.
+    }
+  }
+
+  #wakeAt(dueMs: number): void {
+    const request = this.#findRequest() ?? { marker: new this.#WebSocketPair()[0], wakesAtMs: Infinity }
+    this.#request = request
+    if (request.wakesAtMs <= dueMs) return
+    const nowMs = this.#timers.performance.now()
+    const delayMs = Math.min(Math.max(0, Math.ceil(dueMs - nowMs)), TIMER_MS_MAX)
+    const wakesAtMs = (request.wakesAtMs = Math.min(dueMs, nowMs + delayMs))
+    this.#timers.setTimeout(() => {
+      if (request.wakesAtMs === wakesAtMs) request.wakesAtMs = Infinity
+      this.#request = request
+      this.#runDueTasks()
+    }, delayMs)
+  }
+
+  #runDueTasks(): void {
+    const nowMs = this.#timers.performance.now()
+    const due = [...this.#tasks].filter(({ dueMs }) => dueMs <= nowMs).sort((a, b) => a.dueMs - b.dueMs)
+    try {
+      for (const task of due) if (this.#tasks.delete(task)) task.run()
+    } finally {
+      // One task that throws must not take the others with it.
+      const nextMs = [...this.#tasks].reduce((earliest, { dueMs }) => Math.min(earliest, dueMs), Infinity)
+      if (this.#tasks.size > 0) this.#wakeAt(nextMs)
+    }
+  }
+}
