@@ -44,6 +44,7 @@ import type { CommittedOffset, OffsetOptions } from './offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
+import { PatternAssignment } from './pattern-assignment.ts'
 import { isDeliverable, Progress } from './progress.ts'
 import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
@@ -92,6 +93,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #closing = new AbortController()
   readonly #autoCommit: AutoCommit
   readonly #baseline: PartitionBaseline
+  readonly #patterns: PatternAssignment
   readonly #slice: TimeSlice
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
@@ -200,6 +202,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onPartitionsAdded: (partitions) => this.#pauseNewPartitions(partitions),
       onSettled: () => this.#settled(),
     })
+    this.#patterns = new PatternAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
     if (topics !== undefined) this.subscribe(topics)
     if (config.isAuto) this.#autoCommit.schedule()
   }
@@ -239,13 +242,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#isSettled = false
     this.#topics = fields.subscribedTopicNames
     this.#baseline.subscribe(fields)
+    this.#patterns.subscribe(fields)
     this.#membership.subscribe(fields)
     this.#reconnect()
     this.#idle.reset()
   }
 
   /**
-   * Resolves when the member has its first assignment, which may be empty, and its start positions.
+   * Resolves when the member has its first assignment, which may be empty, and its start positions. With a
+   * pattern, it first waits up to 15 s for the group to assign the matching topics.
    *
    * @throws {ClientError} If the member cannot join.
    */
@@ -257,6 +262,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       const settled = new Promise<void>((resolve, reject) => this.#readyWaiters.push({ resolve, reject }))
       await abortable(settled, 'Cannot join the group', options.signal)
     }
+    this.#checkOpen()
+    await this.#patterns.whenAssigned(options.signal)
     this.#checkOpen()
     await this.#engine.ready(options)
   }

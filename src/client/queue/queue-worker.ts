@@ -30,6 +30,7 @@ import type { QueueConfig, RunConfig } from './queue-options.ts'
 import { ShareMembership } from './share-membership.ts'
 import { ShareSession } from './share-session.ts'
 import type { SessionHost } from './share-session.ts'
+import { storeStart } from './store-start.ts'
 import { EarlyJobs } from './early-jobs.ts'
 
 /** How long a drain that has timed out waits for the broker to confirm the last acknowledgements, in ms. */
@@ -89,9 +90,12 @@ export class QueueWorker<K, V> {
       cluster.metadata.updateSoon('no leader')
       this.#route()
     })
-    this.#membership = new ShareMembership(cluster, config, (assignment) => {
-      this.#assignment = assignment
-      this.#route()
+    this.#membership = new ShareMembership(cluster, config, {
+      onAssignment: (assignment) => {
+        this.#assignment = assignment
+        this.#route()
+      },
+      onGroupRecreated: (signal) => storeStart(cluster, config, signal),
     })
     this.#pool = new HandlerPool(
       cluster,

@@ -1,8 +1,6 @@
 /** The public API of a work queue on a share group (KIP-932). The implementation is in queue-worker.ts. */
 import type { RecordBytes } from '../consumed-bytes.ts'
 import { onAbort } from '../../base/on-abort.ts'
-import { alterConfigs } from '../admin/admin-configs.ts'
-import { AdminRequests } from '../admin/admin-requests.ts'
 import { abortable } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -10,8 +8,8 @@ import { tracedHandler } from '../group/process-tracing.ts'
 import type { RecordHandler } from '../group/workers.ts'
 import { queueConfig, runConfig } from './queue-options.ts'
 import type { QueueConfig, QueueHandler, QueueOptions, QueueRunOptions, RunConfig } from './queue-options.ts'
-import { groupConfigsOf } from '../queue-settings.ts'
 import { QueueWorker } from './queue-worker.ts'
+import { storeStart } from './store-start.ts'
 
 /**
  * A worker of a share group. Workers share the records of a partition, and each record is acknowledged on its own.
@@ -129,8 +127,7 @@ export class Queue<K = RecordBytes | null, V = RecordBytes | null> {
     const cluster = this.#cluster
     const { group, from } = this.#config
     if (from !== null) {
-      const change = { type: 'group', name: group, set: groupConfigsOf({ from }) } as const
-      await alterConfigs(new AdminRequests(cluster), [change], { signal }).catch((error: unknown) => {
+      await storeStart(cluster, this.#config, signal).catch((error: unknown) => {
         if (!signal.aborted) throw error
       })
     }

@@ -32,11 +32,22 @@ const FENCED: ReadonlySet<string> = new Set([
   'GROUP_ID_NOT_FOUND',
 ])
 
+interface ShareHost {
+  onAssignment(assignment: readonly TopicIdPartitions[]): void
+  /** Called before the first assignment from a cluster that may have lost the group. A rejection fails the heartbeat. */
+  onGroupRecreated(signal: AbortSignal): Promise<void>
+}
+
 export class ShareMembership {
   readonly memberId: string
   readonly #coordinator: GroupCoordinator
   readonly #topics: readonly string[]
-  readonly #onAssignment: (assignment: readonly TopicIdPartitions[]) => void
+  readonly #host: ShareHost
+  /** The `Cluster.generation` and the topic IDs of the last assignment that had partitions. */
+  #generation: number
+  #topicIds: ReadonlySet<string> = new Set()
+  /** Whether the member was fenced since that assignment. */
+  #wasFenced = false
   #epoch = JOINING
   #mayBeKnown = false
   #hasPartitions = false
@@ -47,12 +58,13 @@ export class ShareMembership {
   constructor(
     cluster: Cluster,
     { group, topics }: { readonly group: string; readonly topics: readonly string[] },
-    onAssignment: (assignment: readonly TopicIdPartitions[]) => void,
+    host: ShareHost,
   ) {
     this.memberId = cluster.ports.random.uuid()
     this.#coordinator = new GroupCoordinator(cluster, group)
     this.#topics = topics
-    this.#onAssignment = onAssignment
+    this.#host = host
+    this.#generation = cluster.generation
   }
 
   /**
@@ -104,7 +116,8 @@ export class ShareMembership {
     this.#epoch = response.memberEpoch
     if (response.assignment !== null) {
       this.#hasPartitions = response.assignment.topicPartitions.length > 0
-      this.#onAssignment(response.assignment.topicPartitions)
+      if (this.#hasPartitions) await this.#checkForReset(response.assignment.topicPartitions, signal)
+      this.#host.onAssignment(response.assignment.topicPartitions)
     }
     this.#emptyCount = this.#hasPartitions ? 0 : this.#emptyCount + 1
     if (this.#hasPartitions) return response.heartbeatIntervalMs
@@ -112,6 +125,20 @@ export class ShareMembership {
     // are initialized, which takes far less than the heartbeat interval.
     const backoff = { initialMs: 50, maxMs: Math.max(50, response.heartbeatIntervalMs) }
     return backoffMs(backoff, this.#emptyCount, cluster.ports.random)
+  }
+
+  /**
+   * Tells the host if the cluster may have been reset. A cluster that was reset can have the same cluster ID. It then
+   * shows only by fencing the member, and by assigning topics with new IDs.
+   */
+  async #checkForReset(assignment: readonly TopicIdPartitions[], signal: AbortSignal): Promise<void> {
+    const { generation } = this.#coordinator.cluster
+    const hasNewTopic = assignment.some(({ topicId }) => !this.#topicIds.has(topicId))
+    if (generation !== this.#generation || (this.#wasFenced && hasNewTopic))
+      await this.#host.onGroupRecreated(signal)
+    this.#generation = generation
+    this.#topicIds = new Set(assignment.map(({ topicId }) => topicId))
+    this.#wasFenced = false
   }
 
   /**
@@ -125,8 +152,10 @@ export class ShareMembership {
     // If the coordinator no longer accepts this member, rejoin. If the member was already joining, rejoining cannot
     // help: GROUP_ID_NOT_FOUND then means that the group is not a share group. Give up after any other non-retriable
     // error too, or if the client knows no broker because it has never reached one.
-    if (FENCED.has(error.code) && this.#epoch !== JOINING) this.#epoch = JOINING
-    else if (!error.retriable || cluster.nodes.size === 0) throw error
+    if (FENCED.has(error.code) && this.#epoch !== JOINING) {
+      this.#epoch = JOINING
+      this.#wasFenced = true
+    } else if (!error.retriable || cluster.nodes.size === 0) throw error
     const attempt = ++this.#failureCount
     cluster.monitor.retrying('heartbeat', attempt, error)
     if (attempt > QUIET_FAILURES)
