@@ -10,6 +10,8 @@ import type { NodeStreams } from '../env/streams.ts'
 interface Runtime {
   /** The class of consumed keys, values and header values. */
   Bytes: BytesView
+  /** Keeps the application from transferring a buffer to another thread, which would empty every view of it. */
+  preventTransfer: ((buffer: ArrayBufferLike) => void) | null
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
   /** The leases of the locks in whose work the current code runs. */
@@ -20,6 +22,7 @@ interface Runtime {
 
 export const runtime: Runtime = {
   Bytes: Uint8Array,
+  preventTransfer: null,
   diagnostics: null,
   streams: null,
   heldLocks: null,

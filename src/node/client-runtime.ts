@@ -5,6 +5,7 @@ import type { NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 import { NodeCallContext } from '../env/node/node-call-context.ts'
 import { nodeStreams } from '../env/node/node-streams.ts'
+import { findTransferGuard } from '../env/node/untransferable.ts'
 
 declare module '../client/consumed-bytes.ts' {
   interface PlatformTypes {
@@ -13,6 +14,7 @@ declare module '../client/consumed-bytes.ts' {
 }
 
 runtime.Bytes = RecordBuffer
+runtime.preventTransfer = findTransferGuard()
 runtime.diagnostics = nodeDiagnostics
 runtime.streams = nodeStreams
 runtime.heldLocks = new NodeCallContext()

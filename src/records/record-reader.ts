@@ -181,6 +181,11 @@ export class RecordCursor {
     return this.#remaining
   }
 
+  /** @internal The buffer of which the keys, values and header values are views. */
+  get buffer(): ArrayBufferLike {
+    return this.#buffer
+  }
+
   /** @internal The decompressed size of the records that are still to come. */
   get unreadBytes(): number {
     return this.#cursor.end - this.#cursor.position

@@ -53,6 +53,8 @@ const RECORDS_PER_PART = 2_000
  */
 const BYTES_PER_PART = 1024 * 1024
 
+const UNCOMPRESSED = CODEC_NAMES.indexOf('none')
+
 export interface AbortedTransaction {
   readonly producerId: number
   readonly firstOffset: number
@@ -135,6 +137,7 @@ export class FetchedChunk {
     this.topic = topic
     this.partition = partition
     this.bytes = bytes
+    runtime.preventTransfer?.(bytes.buffer)
     this.size = bytes.length
     this.highWatermark = highWatermark
     this.#nextOffset = startOffset
@@ -253,6 +256,7 @@ export class FetchedChunk {
     if (this.#isSkipped(batch)) this.#endBatch()
     else {
       this.#batch = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
+      if (codecId(attributesAt(batch, 0)) !== UNCOMPRESSED) runtime.preventTransfer?.(this.#batch.buffer)
       if (baseOffsetAt(batch, 0) < this.#nextOffset) this.#batch.skipTo(this.#nextOffset)
     }
   }

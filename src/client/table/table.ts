@@ -123,11 +123,11 @@ export class Table<K = string, V = ConsumedBytes> {
         onDeserializeError,
         key: {
           deserialize: (bytes) =>
-            bytes && wrapAsync(readKey(copyOf(bytes)), (key) => ({ id: idOf(bytes), key })),
+            bytes && wrapAsync(readCopy(readKey, bytes), (key) => ({ id: idOf(bytes), key })),
         },
         value: {
           deserialize: (bytes) =>
-            bytes && wrapAsync(readValue(copyOf(bytes)), (value) => ({ value, size: bytes.length })),
+            bytes && wrapAsync(readCopy(readValue, bytes), (value) => ({ value, size: bytes.length })),
         },
       },
       () => undefined,
@@ -411,9 +411,14 @@ function idOf(bytes: Uint8Array): string {
   return id
 }
 
-/** What a deserializer keeps must not keep the whole fetch response. */
-function copyOf(bytes: Uint8Array): RecordBytes {
-  return new runtime.Bytes(new Uint8Array(bytes).buffer, 0, bytes.length)
+/** Deserializes a copy, because what a deserializer keeps must not keep the whole fetch response. */
+function readCopy<T>(deserialize: (bytes: RecordBytes) => T, bytes: Uint8Array): T {
+  const { buffer } = new Uint8Array(bytes)
+  const copy = new runtime.Bytes(buffer, 0, bytes.length)
+  const result = deserialize(copy)
+  // The table returns these same bytes to every caller, so a transfer would empty the entry.
+  if (result === copy) runtime.preventTransfer?.(buffer)
+  return result
 }
 
 function badArgument(message: string): ClientError {

@@ -1,0 +1,15 @@
+/**
+ * Keeps `postMessage` and `structuredClone` from detaching a buffer that several records share. Node 20 then copies the
+ * buffer, and later versions throw a `DataCloneError`.
+ */
+
+/** Null on a runtime that only imitates Node, where the module may be missing, or its function may throw. */
+export function findTransferGuard(): ((buffer: ArrayBufferLike) => void) | null {
+  try {
+    const { markAsUntransferable } = process.getBuiltinModule('node:worker_threads')
+    markAsUntransferable(new ArrayBuffer(0))
+    return markAsUntransferable
+  } catch {
+    return null
+  }
+}
