@@ -16,7 +16,7 @@ interface Runtime {
   streams: NodeStreams | null
   /** The leases of the locks in whose work the current code runs. */
   heldLocks: CallContext<readonly object[]> | null
-  /** The turn of a group's handler in which the current code runs. */
+  /** Identifies the turn of a group's handler in which the current code runs. */
   handlerTurn: CallContext<object> | null
 }
 

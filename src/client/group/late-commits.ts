@@ -33,8 +33,12 @@ export class LateCommits {
   readonly #logger: Logger
   readonly #group: string
   readonly #isManual: boolean
-  /** The running turns, including abandoned ones. The value is whether the turn runs in an async call context. */
-  readonly #turns = new Map<HandlerTurn, boolean>()
+  /**
+   * The running turns, including abandoned ones, each with the value of its async call context, or null without one.
+   * That value is an empty object, because every promise and timer that a handler leaves behind keeps it alive. The turn
+   * itself would keep its fetched records alive.
+   */
+  readonly #turns = new Map<HandlerTurn, object | null>()
 
   constructor(logger: Logger, group: string, isManual: boolean) {
     this.#logger = logger
@@ -45,8 +49,9 @@ export class LateCommits {
   /** Runs `work`, which makes the turn's handler calls, and tracks the turn. Call `forget` when `work` has ended. */
   watch(turn: HandlerTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
     const context = this.#isManual && mayBeAbandoned ? runtime.handlerTurn : null
-    this.#turns.set(turn, context !== null)
-    return context === null ? work() : context.runUnmarked(turn, work)
+    const token = {}
+    this.#turns.set(turn, context === null ? null : token)
+    return context === null ? work() : context.runUnmarked(token, work)
   }
 
   forget(turn: HandlerTurn): void {
@@ -76,11 +81,11 @@ export class LateCommits {
     if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
     return [...this.#turns].some(
-      ([turn, hasContext]) =>
+      ([turn, token]) =>
         turn.owned.isUnassigned &&
         turn.owned.topic === topic &&
         turn.owned.partition === partition &&
-        (hasContext ? turn === caller : turn.offset + 1 === offset),
+        (token === null ? turn.offset + 1 === offset : token === caller),
     )
   }
 }
