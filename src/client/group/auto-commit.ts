@@ -49,19 +49,18 @@ export class AutoCommit {
   }
 
   /**
-   * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method commits nothing and only
-   * waits for pending commits. Never rejects.
+   * Commits the processed offsets of these partitions. With `commit: 'manual'`, this method waits for pending commits
+   * instead. In both modes, it then undoes the effect of a delayed commit. Never rejects.
    */
   async commitProcessed(partitions: readonly TopicPartitionState[]): Promise<void> {
     let offsets: OwnedOffset[] = []
     try {
-      if (!this.#ports.config.isAuto) {
-        await this.#ports.offsets.settled()
-        return
-      }
-      offsets = this.offsetsToCommit(partitions)
-      await this.#ports.offsets.commit(offsets, { timeoutMs: this.#ports.config.handlerTimeoutMs })
-      this.#ports.progress.noteCommitted(offsets)
+      if (this.#ports.config.isAuto) {
+        offsets = this.offsetsToCommit(partitions)
+        await this.#ports.offsets.commit(offsets, { timeoutMs: this.#ports.config.handlerTimeoutMs })
+        offsets = []
+      } else await this.#ports.offsets.settled()
+      await this.#ports.offsets.undoDelayed(partitions)
     } catch (thrown) {
       const error = toError(thrown)
       const fields = { group: this.#ports.config.group, uncommitted: describeUncommitted(offsets), error }

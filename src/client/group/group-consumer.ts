@@ -204,7 +204,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     })
     this.#patterns = new PatternAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
     if (topics !== undefined) this.subscribe(topics)
-    if (config.isAuto) this.#autoCommit.schedule()
+    this.#autoCommit.schedule()
   }
 
   get group(): string {
@@ -426,7 +426,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /**
    * Commits offsets, after all earlier commits. A handler of `run` may still be running after its partition was lost.
-   * If that handler commits an offset below the member's current progress, the offset is dropped with a warning.
+   * If that handler commits an offset below the group's offset, the offset is dropped with a warning.
    *
    * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned
    *   partitions.
@@ -441,10 +441,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         ? this.#autoCommit.offsetsToCommit(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const timely = this.#lateCommits.withoutLate(given)
-    if (offsets !== undefined) this.#progress.noteManualCommit(timely)
-    await this.#offsets.commit(timely, options)
-    this.#progress.noteCommitted(timely)
+    const isSent = this.#lateCommits.filterFor(given)
+    if (offsets !== undefined) this.#progress.noteManualCommit(given)
+    await this.#offsets.commit(given, options, isSent)
   }
 
   /** Fetches the group's committed offsets for the assigned partitions. */
@@ -662,7 +661,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#isUnreachable = false
     this.#engine.interrupt(null)
     this.#membership.resume()
-    if (this.#config.isAuto) this.#autoCommit.schedule()
+    this.#autoCommit.schedule()
   }
 
   #owned(partition: TopicPartition, what: string): TopicPartitionState {

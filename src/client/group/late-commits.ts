@@ -8,12 +8,12 @@
  * current owner. The same can happen to a member that was stalled while another member processed its partition.
  *
  * A low offset alone does not prove that a commit is late, because the application may rewind on purpose. So an offset
- * below the processed offset is dropped only if it comes from a handler that has lost the partition. There are two ways
- * to find out which handler called `commit`:
+ * is dropped only if it is below both the processed offset and the group's offset, and comes from a handler that has
+ * lost the partition. There are two ways to find out which handler called `commit`:
  *
  * - With manual commits and a finite `handlerGraceMs`, each handler runs in an async call context
- *   (`AsyncLocalStorage`), which identifies the caller exactly. Other configurations use no such context, because in
- *   Node versions before 24 it slows down every promise in the process.
+ *   (`AsyncLocalStorage`), which timers that the handler starts inherit. Other configurations use no such context,
+ *   because in Node versions before 24 it slows down every promise in the process.
  * - Without the context, the caller is inferred from the offset. If a handler that has lost the partition is still
  *   processing offset n, a commit of n + 1 is assumed to come from that handler.
  */
@@ -59,20 +59,23 @@ export class LateCommits {
   }
 
   /**
-   * Returns the offsets that are not late, and logs a warning for each late one. `GroupConsumer.commit` must call this
-   * method before its first `await`. After an `await`, the handler that called `commit` may have ended, and its offset
-   * would no longer be recognized as late.
+   * Returns a test of whether to send one of these offsets, which logs a warning for each offset that it drops. Apply
+   * the test when the earlier commits have ended, because they change the group's offset.
+   *
+   * `GroupConsumer.commit` must call this method before its first `await`. After an `await`, the handler that called
+   * `commit` may have ended, and its offset would no longer be recognized as late.
    */
-  withoutLate(offsets: readonly OwnedOffset[]): OwnedOffset[] {
-    return offsets.filter((one) => {
-      if (!this.#isLate(one)) return true
-      const { topic, partition, offset } = one
+  filterFor(offsets: readonly OwnedOffset[]): (one: OwnedOffset) => boolean {
+    const late = new Set(offsets.filter((one) => this.#isLate(one)))
+    return (one) => {
+      const { topic, partition, offset, owned } = one
+      if (!late.has(one) || offset >= (owned.committed ?? 0)) return true
       this.#logger.warn(
         'Cannot commit the offset of a handler that has lost its partition: the member is already past it. To rewind on purpose, call seek first',
         { event: 'client.late_commit', group: this.#group, topic, partition, offset },
       )
       return false
-    })
+    }
   }
 
   #isLate({ topic, partition, offset, owned }: OwnedOffset): boolean {

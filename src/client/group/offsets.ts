@@ -4,6 +4,7 @@
  * Invariants (the IDs refer to docs/development/faults.md):
  * - Commits are sent one at a time, in call order. Each is retried until it succeeds, fails permanently or times out,
  *   and only then does the next one start. So a retry of an older commit never overwrites a newer offset (CG-8).
+ * - A commit without a response may still arrive after newer ones. `undoDelayed` repairs that.
  * - Every commit carries the member epoch, so a member that was removed from the group cannot commit (G3). Offsets that
  *   it read before the removal are not committed after it has rejoined either.
  * - A partition that is revoked while its commit is waiting is left out of the commit, because its next owner may have
@@ -20,6 +21,8 @@ import { brokerError, ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { isRetriable } from '../cluster/group-coordinator.ts'
+import { DelayedCommits } from './delayed-commits.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import type { Membership } from './membership.ts'
 import type { TopicPartitionState } from './progress.ts'
 import type { ErrorLocation } from '../client-error.ts'
@@ -75,12 +78,18 @@ const GROUPS_SINCE_VERSION = 8
 const STABLE_SINCE_VERSION = 7
 /** The maximum number of commits that may be queued behind each other. */
 const COMMITS_WAITING_MAX = 1000
+/** The timeout of `undoDelayed`, in ms. It is short because the application's commits wait behind that call. */
+const UNDO_TIMEOUT_MS = 5_000
+
+/** Commits offsets in the queue of commits. `send` may be called once. */
+type CommitTask = (send: (offsets: readonly OwnedOffset[]) => Promise<void>, limits: Limits) => Promise<void>
 
 export class GroupOffsets {
   readonly #coordinator: GroupCoordinator
   readonly #membership: Membership
   readonly #instanceId: string | null
   readonly #commits = new SerialQueue(COMMITS_WAITING_MAX)
+  readonly #delayed: DelayedCommits
   /** An abort controller for each pending commit. All are aborted if a shutdown exceeds `closeTimeoutMs`. */
   readonly #pending = new Set<AbortController>()
   /** The number of `whileStopping` calls in progress. */
@@ -99,16 +108,43 @@ export class GroupOffsets {
     this.#coordinator = coordinator
     this.#membership = membership
     this.#instanceId = instanceId
+    this.#delayed = new DelayedCommits(coordinator.cluster.ports.clock)
   }
 
   /**
-   * Commits offsets, after all earlier commits have ended.
+   * Commits offsets, after all earlier commits have ended, and stores them in their partitions' `committed`.
    *
+   * @param isSent - Selects the offsets to send. It is called when the earlier commits have ended.
    * @throws {ClientError} `CLIENT_NOT_A_MEMBER` if the member was removed from the group; `CLIENT_TIMED_OUT` if the
    *   outcome is unknown; `UNKNOWN_TOPIC_ID` if some topics were deleted, in which case the other offsets are
    *   committed; or another Kafka error, such as `OFFSET_METADATA_TOO_LARGE`.
    */
-  async commit(offsets: readonly OwnedOffset[], options: OffsetOptions = {}): Promise<void> {
+  commit(
+    offsets: readonly OwnedOffset[],
+    options: OffsetOptions = {},
+    isSent: (one: OwnedOffset) => boolean = () => true,
+  ): Promise<void> {
+    return this.#run((send) => send(offsets.filter(isSent)), options)
+  }
+
+  /**
+   * Commits the newest offset again in those of the partitions in which a delayed commit has replaced it. It sends no
+   * request unless a commit has gone unanswered.
+   *
+   * @throws {ClientError} As `commit`.
+   */
+  async undoDelayed(partitions: readonly TopicPartitionState[]): Promise<void> {
+    const atRisk = partitions.filter((owned) => this.#delayed.isAtRisk(owned))
+    if (atRisk.length === 0) return
+    const task: CommitTask = async (send, { signal }) => {
+      const stored = await this.committed(atRisk, { signal, timeoutMs: UNDO_TIMEOUT_MS }, false)
+      const offsets = new Map(stored.map((one) => [nameOf(one), one.offset]))
+      await send(atRisk.flatMap((one) => this.#delayed.findRepair(one, offsets.get(nameOf(one)) ?? -1) ?? []))
+    }
+    await this.#run(task, { timeoutMs: UNDO_TIMEOUT_MS })
+  }
+
+  async #run(task: CommitTask, options: OffsetOptions): Promise<void> {
     const pending = new AbortController()
     const { signal } = options
     if (signal?.aborted === true) pending.abort(signal.reason)
@@ -116,7 +152,7 @@ export class GroupOffsets {
     this.#pending.add(pending)
     this.#updateCloseTimer()
     try {
-      await this.#enqueue(offsets, { ...options, signal: pending.signal })
+      await this.#enqueue(task, { ...options, signal: pending.signal })
     } catch (error) {
       throw pending.signal.aborted && signal?.aborted !== true ? pending.signal.reason : error
     } finally {
@@ -160,7 +196,7 @@ export class GroupOffsets {
     this.#cancelCloseTimer ??= closeTimer.start(onExpired, limitMs)
   }
 
-  async #enqueue(offsets: readonly OwnedOffset[], options: OffsetOptions): Promise<void> {
+  async #enqueue(task: CommitTask, options: OffsetOptions): Promise<void> {
     const { incarnation } = this.#membership
     if (this.#commits.depth >= COMMITS_WAITING_MAX) {
       const message = `Cannot commit: ${COMMITS_WAITING_MAX} commits are already pending; await them`
@@ -171,7 +207,7 @@ export class GroupOffsets {
     const queued = { hasStarted: false }
     const committing = this.#commits.run(() => {
       queued.hasStarted = true
-      return this.#commit(attempted, offsets, incarnation, limits)
+      return task((offsets) => this.#commit(attempted, offsets, incarnation, limits), limits)
     })
     // Apply this commit's timeout while the commit is still queued, too. An earlier commit with a longer timeout could
     // otherwise delay it past its deadline.
@@ -277,10 +313,17 @@ export class GroupOffsets {
         groupInstanceId: this.#instanceId,
         topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitions: items })),
       }
-      const response = await this.#coordinator.request('OffsetCommit', () => body, {
-        timeoutMs,
-        signal: limits.signal,
-      })
+      let sent: readonly OwnedOffset[] = []
+      const bodyFor = (): typeof body => {
+        sent = present
+        return body
+      }
+      const response = await this.#coordinator
+        .request('OffsetCommit', bodyFor, { timeoutMs, signal: limits.signal })
+        .catch((error: unknown) => {
+          this.#delayed.noteUnanswered(sent)
+          throw error
+        })
       let hasDeletedTopic = false
       for (const { name, topicId, partitions } of response.topics) {
         for (const { errorCode, partitionIndex } of partitions) {
@@ -298,7 +341,9 @@ export class GroupOffsets {
       return hasDeletedTopic ? 'but for topics that are no more' : 'all'
     })
     this.#shortCloseUntilMs = -Infinity
+    for (const one of offsets) this.#delayed.noteCommitted(one)
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
+    for (const { owned, offset } of offsets) owned.committed = offset
   }
 
   /**
