@@ -2,7 +2,8 @@
  * The client: one way into a cluster for producers, consumers and administration, the same in Node, in browsers and inside
  * a broker's own process.
  *
- * Connections are made on first use, one per broker, plus one per broker for each consumer. Whatever the client made is
+ * Connections are made on first use, one per broker, plus one per broker for each consumer, and one for a
+ * coordinator that also gets the client's records. Whatever the client made is
  * closed with it. A producer, a consumer without a group or a queue that the application has dropped is freed once it is idle.
  */
 import type { ConsumedBytes } from './consumed-bytes.ts'

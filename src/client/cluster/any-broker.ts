@@ -11,6 +11,9 @@ import type { Cluster } from './cluster.ts'
 import { hedged } from './hedge.ts'
 import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
 
+/** The requests for which a heartbeat or the renewal of a lease may have to wait. */
+const LOOKUPS: ReadonlySet<ApiName> = new Set(['FindCoordinator', 'Metadata'])
+
 /**
  * Sends the request to the listed brokers in turn, and returns the first response.
  *
@@ -28,7 +31,8 @@ export async function askAnyBroker<A extends ApiName>(
   const links = await cluster.links(signal)
   try {
     return await firstOf(cluster, links, async (link) => {
-      const ready = await link.unthrottled(`Cannot send ${api}`, signal)
+      const chosen = LOOKUPS.has(api) ? cluster.bypassRecords(link) : link
+      const ready = await chosen.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
       // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, to find out whether a broker has lost its session
       // with the controller. The response above cannot show that, because only Metadata responses report the loss.

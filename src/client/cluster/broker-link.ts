@@ -103,6 +103,8 @@ export class BrokerLink {
   readonly address: Address
   /** The cluster that created the link. @internal */
   owner: LinkOwner | null = null
+  /** Whether a producer uses the link, so that other requests could wait behind its records. @internal */
+  carriesRecords = false
   readonly #ports: ClientPorts
   readonly #config: ClientConfig
   readonly #monitor: Monitor

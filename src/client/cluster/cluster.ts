@@ -34,7 +34,7 @@ import { BrokerDirectory } from './broker-directory.ts'
 import type { Endpoint, NodeInfo } from './broker-directory.ts'
 import { BrokerLink } from './broker-link.ts'
 import type { LinkOwner } from './broker-link.ts'
-import { LinkPool } from './link-pool.ts'
+import { CONTROL, LinkPool } from './link-pool.ts'
 import type { Purpose } from './link-pool.ts'
 import { MetadataSource } from './metadata-source.ts'
 import { MetadataUpdater } from './metadata-updater.ts'
@@ -211,6 +211,17 @@ export class Cluster {
   findLink(nodeId: number, purpose: Purpose): BrokerLink | null {
     const node = this.nodes.get(nodeId)
     return node === undefined ? null : this.#pool.get(node.address, purpose, node.connectionKey)
+  }
+
+  /**
+   * Returns `link`, or a second link to the same broker if a producer uses `link`. A broker reads nothing more from a
+   * connection whose records have exceeded a quota, which can last longer than a session or a lease. A client without a
+   * producer needs no second connection.
+   *
+   * @internal
+   */
+  bypassRecords(link: BrokerLink): BrokerLink {
+    return link.carriesRecords ? this.#pool.get(link.address, CONTROL, this.#pool.keyOf(link)) : link
   }
 
   /** The link to the partition's leader, or null if no leader is known. */

@@ -74,7 +74,9 @@ export class GroupCoordinator {
         const message = `Cannot send ${api}: the metadata does not list broker ${nodeId}, which coordinates ${this.#subject}`
         throw new ClientError('CLIENT_CANNOT_CONNECT', message, { retriable: true })
       }
-      const ready = await link.unthrottled(`Cannot send ${api}`, options.signal)
+      // A transaction's requests belong with its records, and keep no session alive.
+      const chosen = this.#kind === 'transactional ID' ? link : this.#cluster.bypassRecords(link)
+      const ready = await chosen.unthrottled(`Cannot send ${api}`, options.signal)
       const response = await ready.request(api, bodyFor(ready), options)
       // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, because a successful response does not prove that
       // this broker is still the coordinator. A broker that has lost its session with the controller keeps accepting

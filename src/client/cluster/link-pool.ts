@@ -17,6 +17,9 @@ import type { BrokerLink } from './broker-link.ts'
  */
 export type Purpose = 'requests' | 'schemas' | `fetches ${string}`
 
+/** The connection for heartbeats, commits and lookups that would otherwise wait behind a producer's records. */
+export const CONTROL: Purpose = 'fetches control'
+
 export class LinkPool {
   readonly #create: (address: Address) => BrokerLink
   /** The links, by purpose and broker key. */

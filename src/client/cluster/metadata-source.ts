@@ -29,6 +29,7 @@ import type { Monitor } from '../monitor.ts'
 import { isDenial } from './denial.ts'
 import { hedged } from './hedge.ts'
 import type { Hedged } from './hedge.ts'
+import { CONTROL } from './link-pool.ts'
 import type { LinkPool } from './link-pool.ts'
 import type { TopicsInUse } from './topics-in-use.ts'
 
@@ -253,6 +254,9 @@ export class MetadataSource {
     // order, so the Metadata request could time out while it waits. That timeout would close the shared connection.
     if ((link.ready?.channel.remainingMs ?? 0) > config.requestTimeoutMs)
       link = pool.get(address, 'fetches metadata', key)
+    // Do not wait for a producer's quota either, because a heartbeat may need this update to find its coordinator.
+    else if (link.carriesRecords && (link.ready?.throttleMs() ?? 0) > 0)
+      link = pool.get(address, CONTROL, key)
     const { ready } = link
     if (ready !== null) {
       try {

@@ -278,6 +278,7 @@ export class ProduceSender {
     if (info === null || link === null) return null
     let target = this.#targets.get(link)
     if (target === undefined) {
+      link.carriesRecords = true
       target = new ProduceTarget(link)
       target.unwatch = link.watch(() => this.schedule())
       this.#targets.set(link, target)
