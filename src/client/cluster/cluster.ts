@@ -189,6 +189,13 @@ export class Cluster {
     return (topic && presentInfo(topic))?.partitions.length ?? 0
   }
 
+  /** Whether the last metadata update found no such topic, or a topic of that name with another ID. @internal */
+  seemsDeleted(name: string, topicId: string): boolean {
+    const topic = this.#topics.find(name)
+    if (topic === null) return false
+    return topic.isGone || topic.unknownSinceMs < Infinity || (topic.info?.topicId ?? topicId) !== topicId
+  }
+
   /** Whether the topic's cached metadata comes from a cluster that the client has since left. @internal */
   isOfPreviousCluster(name: string): boolean {
     return this.#topics.find(name)?.isOfPreviousCluster === true

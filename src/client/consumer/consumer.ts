@@ -41,7 +41,7 @@ import { batchLoop, recordLoop, TURN_MS } from './consumer-loops.ts'
 import type { LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
 import { PositionResolver } from './position-resolver.ts'
-import { TopicMatcher } from './topic-matcher.ts'
+import { isUnknownTopic, TopicMatcher } from './topic-matcher.ts'
 import { selectTopics } from './topic-selection.ts'
 import { runtime } from '../runtime.ts'
 import type { ClientStats } from '../monitor-types.ts'
@@ -98,6 +98,8 @@ interface Member {
   readonly slice: TimeSlice
   /** Called when the offsets `[from, to)` were skipped because a record failed to deserialize. */
   onSkipped(partition: TopicPartition, from: number, to: number): void
+  /** Whether only a pattern selects the topic. */
+  isMatched(topic: string): boolean
 }
 
 /**
@@ -586,6 +588,13 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   #dropIfDeleted(topic: string, error: unknown): boolean {
+    if (isUnknownTopic(error) && this.#member?.isMatched(topic) === true) {
+      // The group revokes the partitions of a deleted topic, but a rebalance can take minutes. Retry them until then.
+      for (const one of this.#partitions)
+        if (one.topic === topic && isUnknownTopic(one.error)) one.error = null
+      this.#fetcher.schedule()
+      return true
+    }
     if (this.#topics.dropIfDeleted(topic, error))
       this.unassign(this.#partitions.filter((one) => one.topic === topic))
     // Return whether the topic is gone from the topics that the `topics` option selects. Without that option, return

@@ -70,9 +70,7 @@ export class TopicMatcher {
    * forgotten.
    */
   dropIfDeleted(topic: string, error: unknown): boolean {
-    const isDeleted =
-      error instanceof ClientError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.code)
-    return isDeleted && this.#matched.delete(topic)
+    return isUnknownTopic(error) && this.#matched.delete(topic)
   }
 
   async #poll(stopped: AbortSignal): Promise<void> {
@@ -120,4 +118,10 @@ export class TopicMatcher {
     }
     return this.#matched.size > countBefore
   }
+}
+
+export function isUnknownTopic(error: unknown): boolean {
+  return (
+    error instanceof ClientError && ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'].includes(error.code)
+  )
 }

@@ -151,7 +151,7 @@ export class ClassicMember {
   }
 
   async #watchTopics(subscription: SubscriptionFields): Promise<void> {
-    if (this.#isResolved() && !this.#topics.isDue(subscription)) return
+    if (this.#isResolved() && !this.#topics.isDue(subscription) && !this.#hasDeletedTopic()) return
     try {
       await this.#lookUp(subscription)
     } catch (error) {
@@ -162,6 +162,12 @@ export class ClassicMember {
     }
     if (this.#describeTopics() !== this.#joinedWith) this.#mustJoin = true
     else if (!this.#mustJoin) this.#reportTarget(false)
+  }
+
+  /** Whether the client's own metadata, which a failed fetch updates, shows that an assigned topic was deleted. */
+  #hasDeletedTopic(): boolean {
+    const { cluster } = this.#coordinator
+    return this.#host.owned().some(({ topic, topicId }) => cluster.seemsDeleted(topic!, topicId))
   }
 
   /** Whether the last lookup found every assigned topic. */

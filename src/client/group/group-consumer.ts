@@ -151,6 +151,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       group: config.group,
       slice: this.#slice,
       onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
+      isMatched: (topic) => !this.#topics.includes(topic),
     })
     // Start with an empty assignment, so that loops wait until the group assigns partitions.
     this.#engine.assign([])

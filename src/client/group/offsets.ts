@@ -61,6 +61,7 @@ interface Limits {
 }
 
 const UNKNOWN_TOPIC_ID = codeOf('UNKNOWN_TOPIC_ID')
+const UNKNOWN_TOPIC = codeOf('UNKNOWN_TOPIC_OR_PARTITION')
 const NOT_A_MEMBER: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'FENCED_INSTANCE_ID',
@@ -334,7 +335,12 @@ export class GroupOffsets {
           )
           // Do not retry UNKNOWN_TOPIC_ID. The coordinator knew this topic ID when it assigned the partition, so the
           // error means that the topic was deleted. A topic ID is never reused.
-          if (errorCode === UNKNOWN_TOPIC_ID) hasDeletedTopic = true
+          // A broker that commits by topic name reports UNKNOWN_TOPIC_OR_PARTITION instead.
+          const isDeleted =
+            errorCode === UNKNOWN_TOPIC &&
+            failed !== undefined &&
+            this.#coordinator.cluster.seemsDeleted(failed.topic, failed.owned.topicId)
+          if (errorCode === UNKNOWN_TOPIC_ID || isDeleted) hasDeletedTopic = true
           else if (!(await this.#checkErrorCode(attempted, errorCode, limits, failed))) return null
         }
       }
