@@ -86,9 +86,8 @@ export class AdminRequests {
   /** Makes topics known to the cluster, so that their leaders can be found. */
   async discover(items: readonly TopicPartition[], options: AdminOptions): Promise<void> {
     const deadlineMs = this.cluster.ports.clock.monotonicMs() + this.timeoutMs(options)
-    for (const name of new Set(items.map(({ topic }) => topic))) {
-      await this.cluster.topic(name, { mayCreate: false, deadlineMs, signal: options.signal })
-    }
+    const names = items.map(({ topic }) => topic)
+    await this.cluster.lookUpTopics(names, { deadlineMs, signal: options.signal })
     await awaitPartitions(this.cluster, items, { deadlineMs, signal: options.signal })
   }
 

@@ -95,8 +95,8 @@ export class Cluster {
       onBetterSource: () => this.metadata.updateSoon('cut-off broker'),
     })
     this.metadata = new MetadataUpdater(ports, config, {
-      update: async (reason) => {
-        const isCutOff = await this.#source.update()
+      update: async (reason, isPartial) => {
+        const isCutOff = await this.#source.update(isPartial)
         // Evict the topics that have not been looked up recently. Skip the eviction in the periodic update of an idle
         // client: an idle producer or consumer looks up no topics, but needs its topics again when it resumes.
         if (reason !== 'idle client') this.#topics.forgetUnused(ports.clock.monotonicMs())
@@ -295,7 +295,7 @@ export class Cluster {
       this.monitor.retrying('metadata', attempt, error)
       this.outageLog.warn(`${attempted}; retrying`, { event: 'client.request_retry', attempt, error })
     }
-    return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async () => {
+    return retry(this, { attempted, signal, deadlineMs, mayRetry, onError }, async (attempt) => {
       // Add the topic to the cache, because metadata updates request only cached topics. Every attempt must do so,
       // because the entry may have been evicted since the last attempt. Every attempt also sets `mayCreate` again,
       // because a concurrent `topic()` call for the same name clears the flag when it fails.
@@ -309,7 +309,8 @@ export class Cluster {
       // If `topic.info` is set here, the topic existed earlier and is now marked as deleted. That mark may come from a
       // lagging broker. So make the update try other brokers before the one that supplied the last metadata.
       const suspect = topic.info === null ? null : this.metadataLink
-      await abortable(this.metadata.update('topic lookup', suspect), attempted, signal)
+      const reason = attempt === 1 ? 'topic lookup' : 'missing topic'
+      await abortable(this.metadata.update(reason, suspect), attempted, signal)
       const found = presentInfo(topic)
       if (found !== null) return found
       const { name: code, retriable } = errorByCode(topic.errorCode)
@@ -320,6 +321,32 @@ export class Cluster {
       const detail = isUnknown ? 'it does not exist; create it first' : null
       throw brokerError(attempted, topic.errorCode, detail, { topic: name })
     })
+  }
+
+  /**
+   * Looks up several topics as `topic` does, without creating any. The lookups share their Metadata requests.
+   *
+   * @param options.isIgnored - Whether to continue after a topic's error.
+   * @throws {ClientError} The first error in the order of `names`, when all lookups have ended.
+   * @internal
+   */
+  async lookUpTopics(
+    names: Iterable<string>,
+    options: {
+      deadlineMs: number
+      signal?: AbortSignal | undefined
+      isIgnored?: (name: string, error: unknown) => boolean
+    },
+  ): Promise<void> {
+    const { deadlineMs, signal, isIgnored } = options
+    const nowMs = this.ports.clock.monotonicMs()
+    // Add all topics to the cache first, so that the first request includes them.
+    const missing = [...new Set(names)].filter((name) => presentInfo(this.#topics.use(name, nowMs)) === null)
+    if (missing.length === 0) return
+    const lookups = missing.map((name) => this.topic(name, { mayCreate: false, deadlineMs, signal }))
+    for (const [index, result] of (await Promise.allSettled(lookups)).entries())
+      if (result.status === 'rejected' && isIgnored?.(missing[index]!, result.reason) !== true)
+        throw result.reason
   }
 
   /** Marks topics as deleted after this client has deleted them, so that their cached metadata is not used again. */

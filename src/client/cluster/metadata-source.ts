@@ -83,6 +83,8 @@ export class MetadataSource {
    */
   #probeResult: ProbeResult | null = null
   #isCutOff = false
+  /** Whether the running update requests only the topics that are not cached. */
+  #isPartial = false
   /**
    * The start of the current broker's turn as the metadata source, on the monotonic clock. A turn lasts
    * `metadataMaxAgeMs`. The first update after the turn tries other brokers first, and starts a new turn even if the
@@ -99,10 +101,12 @@ export class MetadataSource {
    * Requests the metadata of the topics in use, and applies it to the broker directory and the topic cache. A client
    * that has never connected retries for `bootstrapTimeoutMs`.
    *
+   * @param isPartial - Whether to request only the topics that are not cached.
    * @returns Whether the metadata came from a broker that is cut off from the controller.
    * @throws {ClientError} `CLIENT_CANNOT_CONNECT`, `CLIENT_CLOSED`, or a broker's error.
    */
-  async update(): Promise<boolean> {
+  async update(isPartial: boolean): Promise<boolean> {
+    this.#isPartial = isPartial
     if (this.link !== null) return this.#update()
     const { ports, config, closeSignal: signal } = this.#parts
     const deadlineMs = ports.clock.monotonicMs() + config.bootstrapTimeoutMs
@@ -271,13 +275,13 @@ export class MetadataSource {
   }
 
   /**
-   * Requests the metadata of all topics in use. Topics that may be auto-created go in a separate request, because
+   * Requests the metadata of the topics in use. Topics that may be auto-created go in a separate request, because
    * `allowAutoTopicCreation` applies to all topics of a request.
    */
   async #requestTopics(link: BrokerLink): Promise<Reply> {
     const { topics } = this.#parts
-    const known = topics.names(false)
-    const creatable = topics.names(true)
+    const known = topics.names(false, this.#isPartial)
+    const creatable = topics.names(true, this.#isPartial)
     const requests: Promise<MetadataResponse>[] = []
     if (known.length > 0 || creatable.length === 0) requests.push(this.#request(link, known, false))
     if (creatable.length > 0) requests.push(this.#request(link, creatable, true))

@@ -6,11 +6,15 @@
  *
  * | Trigger                                   | Deadline                                                     |
  * | ----------------------------------------- | ------------------------------------------------------------ |
- * | A call needs metadata, or found it wrong  | At once                                                      |
- * | A broker is unresponsive                  | At once                                                      |
+ * | A call needs metadata                     | At once                                                      |
+ * | A request failed, or has no leader        | At once, but `PACE_MS` after the previous update of this kind |
+ * | A broker is unresponsive                  | The same                                                     |
  * | A broker refuses connections              | After a short backoff, until its replacement is known        |
  * | The metadata is from a cut-off broker     | At the first use after it is a few seconds old               |
  * | The metadata is old                       | After `metadataMaxAgeMs`, also while the client is idle      |
+ *
+ * An update that only topic lookups have requested covers only the topics that are not cached. Otherwise the first use
+ * of n topics, one after another, would request n² / 2 topics.
  *
  * A cut-off broker is one that has lost its session with the controller. Metadata from such a broker is updated at once
  * in two cases, because a better source may exist:
@@ -59,11 +63,17 @@ const UNUSED_MS = 600_000
  * backoff, they take about 1.5 s in all. After that, only failing requests trigger updates.
  */
 const POLLS_MAX = 20
+/**
+ * The minimum time between the starts of updates that failures trigger, in ms. Each partition and each call has its own
+ * backoff, so without this limit the rate of updates would grow with their number.
+ */
+const PACE_MS = 50
 
 /** Why the client updates its metadata. The warning about a failed update includes the reason. */
 export type UpdateReason =
   | 'first connection'
   | 'topic lookup'
+  | 'missing topic'
   | 'partition lookup'
   | 'broker lookup'
   | 'current state needed'
@@ -78,12 +88,25 @@ export type UpdateReason =
   | 'old metadata'
   | 'idle client'
 
+/** The reasons that repeat for as long as a failure lasts, and to which `PACE_MS` applies. */
+const PACED: ReadonlySet<UpdateReason> = new Set([
+  'missing topic',
+  'partition lookup',
+  'no leader',
+  'wrong leader',
+  'wrong coordinator',
+  'request failed',
+  'silent broker',
+])
+
 export interface UpdaterHost {
   /**
    * Requests the metadata and applies it. Resolves with true if it came from a broker that is cut off from the
    * controller.
+   *
+   * @param isPartial - Whether to request only the topics that are not cached.
    */
-  update(reason: UpdateReason): Promise<boolean>
+  update(reason: UpdateReason, isPartial: boolean): Promise<boolean>
   suspect(link: BrokerLink): void
   isConnected(): boolean
   /** Whether a listed broker refuses connections, while another broker is connected and can report the new leaders. */
@@ -101,6 +124,10 @@ interface PendingUpdate {
    * must be logged.
    */
   isInBackground: boolean
+  /** Whether a trigger needs the cached topics updated too. */
+  isFull: boolean
+  /** Whether a trigger has a reason in `PACED`. */
+  isPaced: boolean
   readonly waiters: { resolve(): void; reject(error: Error): void }[]
 }
 
@@ -109,11 +136,15 @@ export class MetadataUpdater {
   readonly #config: Pick<ClientConfig, 'backoff' | 'metadataMaxAgeMs'>
   readonly #host: UpdaterHost
   readonly #alarm: Alarm
+  /** Starts an update that waits for `PACE_MS`. Unlike `#alarm`, it keeps the process alive, since a call may wait. */
+  readonly #paceAlarm: Alarm
+  /** When the last paced update began, on the monotonic clock. */
+  #pacedAtMs = -Infinity
   #pending: PendingUpdate | null = null
   #isRunning = false
   #isClosed = false
   /**
-   * The times of the last successful update, the last failed update and the last use of the metadata, on the monotonic
+   * The times of the last successful full update, the last failed update and the last use of the metadata, on the monotonic
    * clock.
    */
   #updatedAtMs = -Infinity
@@ -135,6 +166,7 @@ export class MetadataUpdater {
     this.#config = config
     this.#host = host
     this.#alarm = new Alarm(backgroundClock(ports.clock), () => this.#onAlarm())
+    this.#paceAlarm = new Alarm(ports.clock, () => this.#runNow())
   }
 
   /**
@@ -146,7 +178,7 @@ export class MetadataUpdater {
   update(reason: UpdateReason, suspect: BrokerLink | null = null): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#usedAtMs = this.#ports.clock.monotonicMs()
-      this.#request(reason, this.#usedAtMs, suspect).waiters.push({ resolve, reject })
+      this.#demand(reason, suspect).waiters.push({ resolve, reject })
       void this.#run()
     })
   }
@@ -154,7 +186,7 @@ export class MetadataUpdater {
   /** Like `update`, but runs in the background. A failure is logged. */
   updateSoon(reason: UpdateReason, suspect: BrokerLink | null = null): void {
     if (this.#isClosed) return
-    this.#request(reason, this.#ports.clock.monotonicMs(), suspect).isInBackground = true
+    this.#demand(reason, suspect).isInBackground = true
     void this.#run()
   }
 
@@ -187,11 +219,37 @@ export class MetadataUpdater {
   close(): void {
     this.#isClosed = true
     this.#alarm.clear()
+    this.#paceAlarm.clear()
+    // Run an update that callers wait for, so that they get its `CLIENT_CLOSED`.
+    if (this.#pending !== null && this.#pending.waiters.length > 0) this.#runNow()
   }
 
-  #request(reason: UpdateReason, deadlineMs: number, suspect: BrokerLink | null = null): PendingUpdate {
+  /** Requests an update that begins as soon as its reason allows. */
+  #demand(reason: UpdateReason, suspect: BrokerLink | null): PendingUpdate {
     if (suspect !== null) this.#host.suspect(suspect)
-    const pending = (this.#pending ??= { reason, deadlineMs, isInBackground: false, waiters: [] })
+    const nowMs = this.#ports.clock.monotonicMs()
+    const isPaced = PACED.has(reason) && !this.#isClosed
+    const pending = this.#request(reason, isPaced ? Math.max(nowMs, this.#pacedAtMs + PACE_MS) : nowMs)
+    pending.isPaced ||= isPaced
+    pending.isFull ||= reason !== 'topic lookup' && reason !== 'missing topic'
+    return pending
+  }
+
+  #runNow(): void {
+    if (this.#pending !== null) this.#pending.deadlineMs = -Infinity
+    void this.#run()
+  }
+
+  #request(reason: UpdateReason, deadlineMs: number): PendingUpdate {
+    this.#pending ??= {
+      reason,
+      deadlineMs,
+      isInBackground: false,
+      isFull: false,
+      isPaced: false,
+      waiters: [],
+    }
+    const pending = this.#pending
     if (deadlineMs < pending.deadlineMs) {
       pending.reason = reason
       pending.deadlineMs = deadlineMs
@@ -205,12 +263,18 @@ export class MetadataUpdater {
     const { clock } = this.#ports
     this.#isRunning = true
     while (this.#pending !== null && this.#pending.deadlineMs <= clock.monotonicMs()) {
-      const { reason, isInBackground, waiters } = this.#pending
+      const { reason, isInBackground, isFull, isPaced, waiters } = this.#pending
       this.#pending = null
+      this.#paceAlarm.clear()
+      const startMs = clock.monotonicMs()
+      if (isPaced) this.#pacedAtMs = startMs
+      // Update all topics if they are old, so that a steady series of lookups cannot postpone that.
+      const isFresh = startMs - this.#updatedAtMs < Math.min(CUT_OFF_CHECK_MS, this.#config.metadataMaxAgeMs)
+      const isPartial = !isFull && isFresh && this.#cutOffCount === 0
       try {
-        const isCutOff = await this.#host.update(reason)
+        const isCutOff = await this.#host.update(reason, isPartial)
         this.#cutOffCount = isCutOff ? Math.min(this.#cutOffCount + 1, CUT_OFF_STEPS_MAX) : 0
-        this.#updatedAtMs = clock.monotonicMs()
+        if (!isPartial) this.#updatedAtMs = clock.monotonicMs()
         for (const waiter of waiters) waiter.resolve()
       } catch (thrown) {
         const error = toError(thrown)
@@ -223,11 +287,16 @@ export class MetadataUpdater {
     this.#schedule()
   }
 
-  /** Sets the timer for the next automatic update: the periodic one, or a quick one while a failover is expected. */
+  /** Sets the timer for the next update: a paced one, the periodic one, or a quick one while a failover is expected. */
   #schedule(): void {
     const { clock, random } = this.#ports
     this.#alarm.clear()
-    if (this.#isClosed || this.#updatedAtMs === -Infinity) return
+    if (this.#isClosed) return
+    if (this.#pending?.isPaced === true) {
+      this.#paceAlarm.set(this.#pending.deadlineMs)
+      return
+    }
+    if (this.#updatedAtMs === -Infinity) return
     const ageMs = Math.max(AGE_PAUSE_MS, this.#config.metadataMaxAgeMs)
     let pending = this.#request('idle client', Math.max(this.#updatedAtMs, this.#failedAtMs) + ageMs)
     if (this.#pollCount < POLLS_MAX && this.#host.awaitsFailover()) {
@@ -246,8 +315,8 @@ export class MetadataUpdater {
       this.#schedule()
     } else if (this.#host.isConnected() && nowMs - this.#usedAtMs < UNUSED_MS) {
       if (pending.reason === 'unreachable broker') this.#pollCount++
-      pending.deadlineMs = nowMs
-      void this.#run()
+      pending.isFull = true
+      this.#runNow()
       // The client is disconnected or unused, so skip the update. The next use finds the metadata old and triggers one.
     } else this.#pending = null
   }

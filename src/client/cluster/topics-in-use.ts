@@ -1,5 +1,5 @@
 /**
- * The metadata cache of the topics that the client uses. Metadata updates request exactly these topics.
+ * The metadata cache of the topics that the client uses. Metadata updates request only these topics.
  *
  * Looking a topic up marks it as used. Code that needs a topic for a long time, such as a paused consumer or a producer
  * with unsent records, repeats the lookup after every metadata update. A topic without a lookup since the previous
@@ -99,9 +99,16 @@ export class TopicsInUse {
   /**
    * The topic names for a Metadata request: those that may be auto-created if `mayCreate` is true, and otherwise the
    * rest.
+   *
+   * @param isPartial - Whether to leave out the topics that have metadata from the current cluster.
    */
-  names(mayCreate: boolean): string[] {
-    return [...this.#topics].filter(([, topic]) => topic.mayCreate === mayCreate).map(([name]) => name)
+  names(mayCreate: boolean, isPartial = false): string[] {
+    const names: string[] = []
+    for (const [name, topic] of this.#topics) {
+      const isKnown = presentInfo(topic) !== null && topic.errorCode === 0 && !topic.isOfPreviousCluster
+      if (topic.mayCreate === mayCreate && !(isPartial && isKnown)) names.push(name)
+    }
+    return names
   }
 
   /** Applies the topics of a Metadata response to the cache. */

@@ -4,6 +4,7 @@
  * Invariant: one lookup runs at a time. If `start` or `restart` is called meanwhile, for example after a seek, another
  * lookup follows. After `start` alone, none follows if the running lookup fails.
  */
+import { groupBy } from '../../base/group-by.ts'
 import { AssignedPartition } from './assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
 import { toError } from '../client-error.ts'
@@ -88,8 +89,11 @@ export class PositionResolver {
 
   /** The partitions of the consumer's topics that are in the metadata but not assigned yet. */
   #newPartitions(): TopicPartition[] {
-    return this.#topics.names.flatMap((topic) => {
-      const known = this.#host.partitions().filter((one) => one.topic === topic).length
+    const { names } = this.#topics
+    if (names.length === 0) return []
+    const assigned = groupBy(this.#host.partitions(), ({ topic }) => topic)
+    return names.flatMap((topic) => {
+      const known = assigned.get(topic)?.length ?? 0
       const { partitions = [] } = this.#cluster.findTopic(topic) ?? {}
       return partitions.slice(known).map(({ partition }) => ({ topic, partition }))
     })
@@ -134,16 +138,9 @@ export class PositionResolver {
     const attempt = async (): Promise<undefined | typeof RETRY> => {
       // Look up the topics on every attempt, because `assign` may have added topics meanwhile.
       const deadlineMs = clock.monotonicMs() + requestTimeoutMs
-      for (const topic of new Set([
-        ...this.#topics.names,
-        ...this.#host.partitions().map((one) => one.topic),
-      ])) {
-        try {
-          await this.#cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
-        } catch (error) {
-          if (!this.#host.dropIfDeleted(topic, error)) throw error
-        }
-      }
+      const names = [...this.#topics.names, ...this.#host.partitions().map((one) => one.topic)]
+      const isIgnored = (topic: string, error: unknown): boolean => this.#host.dropIfDeleted(topic, error)
+      await this.#cluster.lookUpTopics(names, { deadlineMs, signal, isIgnored })
       this.#addPartitions()
       if (!isCached) this.#hasFoundTopics = true
       // Start fetching the partitions whose positions are known. They need not wait for the lookup of the others.

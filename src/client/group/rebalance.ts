@@ -26,6 +26,7 @@ import type { Origin } from '../consumer/assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
 import { ClientError, errorAt } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
+import { nameOf } from '../cluster/leader-calls.ts'
 import type { TopicIdAssignment } from '../consumer/consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { GroupConfig, GroupListener } from './group-options.ts'
@@ -189,9 +190,10 @@ export class Rebalance {
     await this.#learnNames(target)
     if (this.#isStale(incarnation) || target !== this.#target) return true
     const targetPartitions = this.#named(target)
-    const isInTarget = (owned: TopicPartitionState): boolean =>
-      targetPartitions.some((one) => isSame(one, owned))
-    const revoking = progress.all().filter((owned) => !isInTarget(owned))
+    const kept = new Set(
+      targetPartitions.flatMap((one) => (isSame(one, progress.get(one)) ? progress.get(one) : [])),
+    )
+    const revoking = progress.all().filter((owned) => !kept.has(owned))
     const added = targetPartitions.filter((one) => !isSame(one, progress.get(one)))
     if (revoking.length > 0) await this.#revoke(revoking)
     else if (added.length > 0) await this.#assign(added)
@@ -254,10 +256,10 @@ export class Rebalance {
       await membership.awaitHeartbeat()
       return
     }
+    const offsets = new Map(committed.map((one) => [nameOf(one), one.offset]))
     const assignments = added.map((one): TopicIdAssignment => {
       const { topic, topicId, partition } = one
-      const offset =
-        committed.find((each) => each.topic === topic && each.partition === partition)?.offset ?? null
+      const offset = offsets.get(nameOf(one)) ?? null
       progress.add(one, offset, baseline.metadataFor(one))
       return { topic, topicId, partition, from: offset ?? baseline.startOf(one) }
     })
@@ -314,10 +316,9 @@ export class Rebalance {
     await retry(cluster, { attempted: 'Cannot find topics of a group', signal }, async () => {
       try {
         await this.#names.learn(ids, signal)
-        for (const topic of new Set(this.#named(target).map((one) => one.topic))) {
-          const deadlineMs = cluster.ports.clock.monotonicMs() + cluster.config.requestTimeoutMs
-          await cluster.topic(topic, { mayCreate: false, deadlineMs, signal })
-        }
+        const deadlineMs = cluster.ports.clock.monotonicMs() + cluster.config.requestTimeoutMs
+        const topics = this.#named(target).map((one) => one.topic)
+        await cluster.lookUpTopics(topics, { deadlineMs, signal })
         if (ids.every((id) => this.#names.get(id) !== undefined)) {
           await this.#ports.baseline.learnFromCluster(this.#named(target), signal)
           return
