@@ -76,7 +76,7 @@ export interface ClientStats {
     skippedRecords: number
     /** Records copied to a dead-letter topic. */
     deadLetterRecords: number
-    /** Bytes fetched and not yet deserialized. */
+    /** Bytes held for records that have not been delivered yet, including decompressed batches. */
     bufferedBytes: number
     /** The partitions assigned to open consumers. */
     partitions: PartitionStats[]

@@ -98,6 +98,8 @@ export class AssignedPartition {
    * in `chunks`.
    */
   leftover: DecodedRecords<unknown, unknown> | null = null
+  /** @internal The `partInflatedBytes` of the records that were decoded last, which are in `leftover` or with a worker. */
+  partInflatedBytes = 0
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /**
@@ -181,11 +183,18 @@ export class AssignedPartition {
   /**
    * @internal The bytes of fetched data that the partition keeps in memory. The data is stored in chunks, one for each
    * Fetch response. `bufferedBytes` counts only the chunks that are not fully decoded. A fully decoded chunk also stays
-   * in memory while undelivered records in `leftover` point into it, so this getter adds that chunk's size.
+   * in memory while undelivered records in `leftover` point into it, so this getter adds that chunk's size. It also
+   * adds `inflatedBytes`.
    */
   get heldBytes(): number {
     const chunk = this.leftover?.chunk
-    return this.bufferedBytes + (chunk?.isRead === true ? chunk.size : 0)
+    return this.bufferedBytes + (chunk?.isRead === true ? chunk.size : 0) + this.inflatedBytes
+  }
+
+  /** @internal The bytes of decompressed batches that the partition's undelivered records keep in memory. */
+  get inflatedBytes(): number {
+    if (this.isHeldByWorker) return this.partInflatedBytes
+    return this.leftover === null ? (this.chunks.peek()?.unreadInflatedBytes ?? 0) : this.partInflatedBytes
   }
 
   /** @internal Ends the retry backoff, if there is one. */

@@ -36,7 +36,7 @@ import type {
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { checkStart, consumerConfig } from './consumer-options.ts'
 import type { BadRecord } from './fetched-chunk.ts'
-import { Fetcher } from './fetcher.ts'
+import { BACKLOG_RECORDS, Fetcher } from './fetcher.ts'
 import { batchLoop, recordLoop, TURN_MS } from './consumer-loops.ts'
 import type { LoopSource } from './consumer-loops.ts'
 import { LATEST } from '../offset-lookup.ts'
@@ -479,9 +479,16 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (owner !== null && owner.leftover !== null && !owner.isStopped && nowMs < this.#turnEndMs)
       return this.#read(owner)
     const count = this.#partitions.length
+    let inflatedShare: number | undefined
     for (let step = 0; step < count; step++) {
       const partition = this.#partitions[(this.#nextPartitionIndex + step) % count]!
       if (partition.isStopped || this.#isDeferred(partition, nowMs)) continue
+      if (partition.leftover === null && partition.currentChunk()?.mustInflate === true) {
+        // As with the fetcher's overdraft, half of the memory is kept for partitions that are nearly caught up.
+        inflatedShare ??= this.#inflatedShare()
+        const hasBacklog = partition.highWatermark - partition.position > BACKLOG_RECORDS
+        if (inflatedShare >= (hasBacklog ? 0.5 : 1)) continue
+      }
       let found: DecodedRecords<K, V> | Promise<unknown> | null
       try {
         found = this.#read(partition)
@@ -499,6 +506,22 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       return found
     }
     return null
+  }
+
+  /**
+   * The decompressed bytes that wait for their partition's next turn, as a share of the memory limit. Without a limit on
+   * them, each of a thousand partitions could hold a decompressed batch. Only records that can be delivered now count,
+   * so that a partition which must wait for memory never leaves the loop idle.
+   */
+  #inflatedShare(): number {
+    let bytes = 0
+    for (const one of this.#partitions) {
+      const chunk = one.chunks.peek()
+      const isReadable = one.leftover !== null || (chunk?.awaited === null && chunk.badRecord === null)
+      if (isReadable && !one.isStopped && !one.deferral.isActive) bytes += one.inflatedBytes
+    }
+    const { prefetchBytesMax, partitionBytesMax } = this.#config
+    return bytes / Math.max(prefetchBytesMax, 2 * partitionBytesMax)
   }
 
   #isDeferred({ deferral }: AssignedPartition, nowMs: number): boolean {
@@ -536,6 +559,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const missing = chunk.findMissingCodec(this.#codecs)
       if (missing !== null) return this.#load(missing, partition)
       const records = chunk.read(this.#config, this.#codecs)
+      partition.partInflatedBytes = chunk.partInflatedBytes
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {
         this.#bytesSinceYield += chunk.size
@@ -616,7 +640,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       const position = one.position === UNKNOWN ? null : one.position
       const highWatermark = one.highWatermark === UNKNOWN ? null : one.highWatermark
       const lag = position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
-      consumer.bufferedBytes += one.bufferedBytes
+      consumer.bufferedBytes += one.heldBytes
       consumer.partitions.push({
         topic: one.topic,
         partition: one.partition,

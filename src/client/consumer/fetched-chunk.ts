@@ -48,8 +48,8 @@ import { CODEC_NAMES } from '../../records/compression/codec.ts'
 const RECORDS_PER_PART = 2_000
 
 /**
- * One `read` stops after it has decoded this many bytes of batches, counted before decompression. The limit bounds the
- * work of one call when records are large or compressed.
+ * One `read` stops after it has decoded this many bytes of batches, counted both before and after decompression. The
+ * limit bounds the work of one call, and the memory that its records keep.
  */
 const BYTES_PER_PART = 1024 * 1024
 
@@ -99,6 +99,9 @@ export class FetchedChunk {
   #position = 0
   /** The cursor over the batch at `#position`; null until that batch is opened. */
   #batch: RecordCursor | null = null
+  /** The decompressed size of the open batch; 0 if it is not compressed, or if no batch is open. */
+  #batchInflatedBytes = 0
+  #partInflatedBytes = 0
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
   /**
@@ -167,6 +170,22 @@ export class FetchedChunk {
     return this.#position >= this.#end && this.#settling === null
   }
 
+  /** @internal The bytes of decompressed batches that the records of the last `read` keep in memory. */
+  get partInflatedBytes(): number {
+    return this.#partInflatedBytes
+  }
+
+  /** @internal The bytes of decompressed batches that the chunk keeps for records that `read` has not returned yet. */
+  get unreadInflatedBytes(): number {
+    return this.#settling === null ? this.#batchInflatedBytes : this.#partInflatedBytes
+  }
+
+  /** @internal Whether the next `read` begins by decompressing a batch. */
+  get mustInflate(): boolean {
+    if (this.#batch !== null || this.#settling !== null || this.#position >= this.#end) return false
+    return codecId(attributesAt(this.bytes, this.#position)) !== UNCOMPRESSED
+  }
+
   /** The offset after all records that have been returned or skipped so far. */
   get nextOffset(): number {
     return this.#settling?.peek()?.offset ?? this.#nextOffset
@@ -228,6 +247,10 @@ export class FetchedChunk {
     if (this.#failure !== null) throw this.#failure
     const records: ConsumerRecord<K, V>[] = []
     const startPosition = this.#position
+    // A part that continues a decompressed batch ends with that batch. The partition thus comes to hold no decompressed
+    // bytes, and other partitions can use the memory.
+    const inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : BYTES_PER_PART
+    this.#partInflatedBytes = this.#batchInflatedBytes
     try {
       while (this.#position < this.#end && records.length + this.#settlingCount < recordsMax) {
         if (
@@ -237,7 +260,7 @@ export class FetchedChunk {
         )
           break
         if (this.#batch === null) {
-          if (this.findMissingCodec(codecs) !== null) break
+          if (this.#partInflatedBytes >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
           this.#openBatch(codecs, options.checksCrc)
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records, recordsMax)
@@ -256,7 +279,11 @@ export class FetchedChunk {
     if (this.#isSkipped(batch)) this.#endBatch()
     else {
       this.#batch = readRecords(batch, codecs, { checksCrc, Bytes: runtime.Bytes })
-      if (codecId(attributesAt(batch, 0)) !== UNCOMPRESSED) runtime.preventTransfer?.(this.#batch.buffer)
+      if (codecId(attributesAt(batch, 0)) !== UNCOMPRESSED) {
+        runtime.preventTransfer?.(this.#batch.buffer)
+        this.#batchInflatedBytes = this.#batch.unreadBytes
+        this.#partInflatedBytes += this.#batchInflatedBytes
+      }
       if (baseOffsetAt(batch, 0) < this.#nextOffset) this.#batch.skipTo(this.#nextOffset)
     }
   }
@@ -265,6 +292,7 @@ export class FetchedChunk {
     this.#nextOffset = Math.max(this.#nextOffset, lastOffsetAt(this.bytes, this.#position) + 1)
     this.#position += batchSizeAt(this.bytes, this.#position)
     this.#batch = null
+    this.#batchInflatedBytes = 0
   }
 
   #readBatch<K, V>(

@@ -78,7 +78,7 @@ const FULL_MS_MAX = 250
  * overdraft: the bytes that `#mayOverdraw` allows beyond `prefetchBytesMax`. The second half is kept for partitions
  * that are nearly caught up.
  */
-const BACKLOG_RECORDS = 100
+export const BACKLOG_RECORDS = 100
 
 type FetcherConfig = Pick<
   ConsumerConfig<never, never>,
