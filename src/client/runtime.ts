@@ -5,6 +5,7 @@
 import type { BytesView } from '../records/record-reader.ts'
 import type { CallContext } from '../env/call-context.ts'
 import type { Diagnostics } from '../env/diagnostics.ts'
+import type { SignalListeners } from '../env/signal-listeners.ts'
 import type { NodeStreams } from '../env/streams.ts'
 
 interface Runtime {
@@ -14,6 +15,7 @@ interface Runtime {
   preventTransfer: ((buffer: ArrayBufferLike) => void) | null
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
+  signalListeners: SignalListeners | null
   /** The leases of the locks in whose work the current code runs. */
   heldLocks: CallContext<readonly object[]> | null
   /** Identifies the turn of a group's handler in which the current code runs. */
@@ -25,6 +27,7 @@ export const runtime: Runtime = {
   preventTransfer: null,
   diagnostics: null,
   streams: null,
+  signalListeners: null,
   heldLocks: null,
   handlerTurn: null,
 }

@@ -1,8 +1,8 @@
 /**
- * The abort signals that the handlers of one `run` or `transform` receive. There is one signal per partition, so that
- * no signal is created per record.
+ * The abort signals that the handlers of one `run` or `transform` receive. Each partition has its own.
  */
 import { onAbort } from '../../base/on-abort.ts'
+import { PartitionSignal } from './partition-signal.ts'
 import type { TopicPartitionState } from './progress.ts'
 
 /** How many levels of an error's causes are examined. The limit is needed because the causes may form a cycle. */
@@ -16,7 +16,7 @@ interface ThrownObject {
 }
 
 interface Entry {
-  readonly signal: AbortSignal
+  readonly signals: PartitionSignal
   readonly lost: AbortController
   readonly forget: () => void
 }
@@ -29,26 +29,31 @@ export class HandlerSignals {
     this.#stopSignal = stopSignal
   }
 
-  /**
-   * Returns the signal for a partition's handlers. The signal is aborted in three cases: `run` or `transform` stops,
-   * the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly revocation does not abort
-   * it.
-   */
+  /** Returns the signal for the handler of a partition's next record. */
   of(owned: TopicPartitionState): AbortSignal {
+    return this.sourceOf(owned).next(Infinity)
+  }
+
+  /**
+   * Returns the source of a partition's signals. They are aborted in three cases: `run` or `transform` stops,
+   * the partition is lost, or no heartbeat has succeeded for `sessionTimeoutMs`. An orderly revocation does not abort
+   * them.
+   */
+  sourceOf(owned: TopicPartitionState): PartitionSignal {
     const known = this.#entries.get(owned)
-    if (known?.lost === owned.lost) return known.signal
+    if (known?.lost === owned.lost) return known.signals
     known?.forget()
     this.#forget(({ isUnassigned }) => isUnassigned)
-    const controller = new AbortController()
+    const signals = new PartitionSignal()
     const listeners = [this.#stopSignal, owned.lost.signal].map((source) => {
-      if (source.aborted) controller.abort(source.reason)
-      return onAbort(source, () => controller.abort(source.reason))
+      if (source.aborted) signals.abort(source.reason)
+      return onAbort(source, () => signals.abort(source.reason))
     })
     const forget = (): void => {
       for (const remove of listeners) remove()
     }
-    this.#entries.set(owned, { signal: controller.signal, lost: owned.lost, forget })
-    return controller.signal
+    this.#entries.set(owned, { signals, lost: owned.lost, forget })
+    return signals
   }
 
   close(): void {

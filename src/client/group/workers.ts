@@ -194,7 +194,7 @@ export class Workers<K, V> {
     const { partition, generation, batch } = current
     const { records, nextOffset } = batch
     const handler = this.#handler
-    const signal = this.#signals.of(owned)
+    const signals = this.#signals.sourceOf(owned)
     const lost = owned.lost.signal
     if (previousWorker !== undefined) {
       // The partition was lost and assigned again, and a handler from the earlier assignment is still running. Wait for
@@ -223,6 +223,7 @@ export class Workers<K, V> {
         turn.inFlight = inFlight
         turn.offset = record.offset
         turn.dueMs = owned.inFlightSinceMs + limitMs
+        const signal = signals.next(slice.checkedAtMs)
         try {
           const handled: unknown = handler(record, { signal })
           if (handled !== undefined) {
