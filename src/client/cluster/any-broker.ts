@@ -4,12 +4,15 @@
  * delay instead of the request timeout.
  */
 import type { ApiName, RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
+import { errorCode } from '../../protocol/errors.ts'
 import type { BrokerLink, ReadyLink, RequestOptions } from './broker-link.ts'
 import { ClientError } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
 import type { Cluster } from './cluster.ts'
 import { hedged } from './hedge.ts'
 import { CUT_OFF_CHECK_MS } from './metadata-updater.ts'
+
+const REBOOTSTRAP_REQUIRED = errorCode('REBOOTSTRAP_REQUIRED')
 
 /** The requests for which a heartbeat or the renewal of a lease may have to wait. */
 const LOOKUPS: ReadonlySet<ApiName> = new Set(['FindCoordinator', 'Metadata'])
@@ -34,6 +37,11 @@ export async function askAnyBroker<A extends ApiName>(
       const chosen = LOOKUPS.has(api) ? cluster.bypassRecords(link) : link
       const ready = await chosen.unthrottled(`Cannot send ${api}`, signal)
       const response = await ready.request(api, bodyFor(ready), options)
+      // Such a response lists no topics, which the caller must not take for the cluster's state.
+      if (api === 'Metadata' && (response as ResponseOf<'Metadata'>).errorCode === REBOOTSTRAP_REQUIRED) {
+        const message = `Cannot get metadata from ${link.address.label}: the client must reconnect through its bootstrap addresses`
+        throw new ClientError('REBOOTSTRAP_REQUIRED', message, { retriable: true })
+      }
       // Update the metadata if it is older than `CUT_OFF_CHECK_MS`, to find out whether a broker has lost its session
       // with the controller. The response above cannot show that, because only Metadata responses report the loss.
       cluster.metadata.keepFresh(cluster.ports.clock.monotonicMs(), CUT_OFF_CHECK_MS)

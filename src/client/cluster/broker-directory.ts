@@ -255,6 +255,13 @@ export class BrokerDirectory {
     return [...this.rankListed(), ...others.map((address) => ({ address, key: address.url }))]
   }
 
+  /** Only the bootstrap addresses, in the order in which the application gave them. */
+  rankBootstrap(): Candidate[] {
+    return this.#otherAddresses().flatMap((address) =>
+      this.isBootstrap(address) ? { address, key: address.url } : [],
+    )
+  }
+
   /**
    * The addresses to probe for brokers that the metadata does not list: bootstrap addresses and those of former
    * brokers. An address is left out if a listed broker has it. The exception is a WebSocket bootstrap address, because

@@ -21,9 +21,12 @@ export class OtherCluster extends Error {
   }
 }
 
+/** What a new Redpanda cluster reports until it has chosen its ID. */
+const PLACEHOLDER_ID = 'redpanda.initializing'
+
 /** The cluster ID of a Metadata response. Null if it has none, as with some proxies and hosted services. */
 export function clusterIdOf({ clusterId }: MetadataResponse): string | null {
-  return clusterId === '' ? null : clusterId
+  return clusterId === '' || clusterId === PLACEHOLDER_ID ? null : clusterId
 }
 
 /**

@@ -9,15 +9,17 @@
  * Metadata from a cut-off broker (one without a session with the controller) is applied too, but the client then looks
  * for a better source: see `#leaveCutOffBroker`.
  *
+ * After REBOOTSTRAP_REQUIRED (KIP-1102), the update closes all connections, and tries only the bootstrap addresses.
+ *
  * Invariant: the client switches to a cluster with another ID only if a bootstrap address leads to that cluster, and no
- * broker of the known cluster has responded.
+ * broker of the known cluster has responded with metadata.
  */
 import { sleep, within } from '../../base/wait.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
 import { HEDGE_PATIENCE_MS } from '../client-options.ts'
-import { retry } from '../retry.ts'
+import { isRetriable, retry } from '../retry.ts'
 import type { Address } from './address.ts'
 import { AddressProbe } from './address-probe.ts'
 import type { ProbeResult } from './address-probe.ts'
@@ -34,13 +36,6 @@ import type { LinkPool } from './link-pool.ts'
 import type { TopicsInUse } from './topics-in-use.ts'
 
 const TOPIC_DENIED = errorCode('TOPIC_AUTHORIZATION_FAILED')
-
-/**
- * The errors after which a Metadata request is retried at the same address on a new connection. A lost connection does
- * not prove that the address is dead. Nor does REBOOTSTRAP_REQUIRED (KIP-1102), with which a proxy asks its clients to
- * reconnect.
- */
-const NEEDS_NEW_CONNECTION: ReadonlySet<string> = new Set(['CLIENT_DISCONNECTED', 'REBOOTSTRAP_REQUIRED'])
 
 type MetadataResponse = ResponseOf<'Metadata'>
 
@@ -65,6 +60,8 @@ interface Reply {
   readonly link: BrokerLink
   readonly responses: readonly MetadataResponse[]
 }
+
+type Outcome = Hedged<Reply> | { readonly kind: 'rebootstrap' }
 
 export class MetadataSource {
   clusterId: string | null = null
@@ -164,15 +161,20 @@ export class MetadataSource {
    * address leads to another cluster, the client switches to that cluster.
    *
    * @param mayChangeCluster - Whether that switch is allowed. An update switches at most once.
+   * @param isRebootstrap - Whether a broker has sent the client back to the bootstrap addresses during this update.
    */
-  async #findReply(mayChangeCluster: boolean): Promise<Reply> {
-    const { directory } = this.#parts
-    const candidates = directory.rankAll()
+  async #findReply(mayChangeCluster: boolean, isRebootstrap = false): Promise<Reply> {
+    const { directory, pool } = this.#parts
+    const candidates = isRebootstrap ? directory.rankBootstrap() : directory.rankAll()
     const ended = new AbortController()
-    const outcome = await this.#requestInTurn(candidates, ended.signal)
+    const outcome = await this.#requestInTurn(candidates, ended.signal, !isRebootstrap)
     ended.abort()
     this.#throwIfClosed()
     this.denial = null
+    if (outcome.kind === 'rebootstrap') {
+      pool.disconnect('a broker has sent the client back to its bootstrap addresses', null)
+      return this.#findReply(mayChangeCluster, true)
+    }
     if (outcome.kind === 'answered') return outcome.value
     const { errors } = outcome
     for (const [index, { address }] of candidates.entries()) {
@@ -185,7 +187,7 @@ export class MetadataSource {
     if (this.denial !== null) throw this.denial
     const labels = candidates.map(({ address }) => address.label).join(', ')
     const reasons = [...new Set(errors.map(shortReason))].join('; ')
-    const retriable = errors.some((error) => error instanceof ClientError && error.retriable)
+    const retriable = errors.some((error) => isRetriable(error) || isRebootstrapRequired(error))
     throw new ClientError('CLIENT_CANNOT_CONNECT', `Cannot reach any of ${labels}: ${reasons}`, {
       retriable,
       cause: errors[0]!,
@@ -196,15 +198,20 @@ export class MetadataSource {
    * Requests metadata from the candidates in turn, and returns the first reply or all errors. Never rejects.
    *
    * @param ended - Aborted by the caller afterwards, to cancel the timers of the attempts that are still running.
+   * @param mayRebootstrap - Whether REBOOTSTRAP_REQUIRED ends the search, instead of counting as one more error.
    */
-  async #requestInTurn(candidates: readonly Candidate[], ended: AbortSignal): Promise<Hedged<Reply>> {
+  async #requestInTurn(
+    candidates: readonly Candidate[],
+    ended: AbortSignal,
+    mayRebootstrap: boolean,
+  ): Promise<Outcome> {
     const { ports, config, directory } = this.#parts
     const { clock } = ports
     const lastErrors = new Map<Candidate, Error>()
-    let onLateReply: (reply: Reply) => void
-    const lateReply = new Promise<Hedged<Reply>>((resolve) => {
-      onLateReply = (value) => resolve({ kind: 'answered', value })
-    })
+    let rebootstrapError: Error | null = null
+    let endEarly: (outcome: Outcome) => void
+    const earlyOutcome = new Promise<Outcome>((resolve) => (endEarly = resolve))
+    const onLateReply = (value: Reply): void => endEarly({ kind: 'answered', value })
     let onOtherCluster: () => void
     const otherCluster = new Promise<void>((resolve) => (onOtherCluster = resolve))
     // `timeOut` fails an attempt early, but only after a bootstrap address has responded with another cluster's ID. The
@@ -217,12 +224,18 @@ export class MetadataSource {
       throw new ClientError('CLIENT_TIMED_OUT', message, { retriable: true })
     }
     const attemptOf = (candidate: Candidate) => async (): Promise<Reply> => {
+      if (rebootstrapError !== null) throw rebootstrapError
       try {
         return await Promise.race([
           this.#requestFrom(candidate),
           timeOut(candidate.address, clock.monotonicMs()),
         ])
       } catch (error) {
+        if (mayRebootstrap && isRebootstrapRequired(error)) {
+          rebootstrapError = toError(error)
+          endEarly({ kind: 'rebootstrap' })
+          throw error
+        }
         const isOtherCluster = findOtherCluster(error) !== null
         // Forget a former (no longer listed) broker that reports another cluster ID or rejects the login. Another
         // server has probably taken over its address. The error is made retriable, because a rejection by that server
@@ -242,9 +255,9 @@ export class MetadataSource {
     }
     const outcome = await Promise.race([
       hedged(clock, candidates.map(attemptOf), HEDGE_PATIENCE_MS),
-      lateReply,
+      earlyOutcome,
     ])
-    if (outcome.kind === 'answered') return outcome
+    if (outcome.kind === 'answered' || outcome.kind === 'rebootstrap') return outcome
     return {
       ...outcome,
       errors: outcome.errors.map((error, index) => lastErrors.get(candidates[index]!) ?? error),
@@ -266,7 +279,8 @@ export class MetadataSource {
       try {
         return await this.#requestTopics(link)
       } catch (error) {
-        if (!(error instanceof ClientError && NEEDS_NEW_CONNECTION.has(error.code))) throw error
+        // A lost connection does not prove that the address is dead, so try a new connection.
+        if (!(error instanceof ClientError && error.code === 'CLIENT_DISCONNECTED')) throw error
         if (link.ready === ready) link.disconnect(error.message)
       }
     }
@@ -398,6 +412,10 @@ export class MetadataSource {
 
 function shortReason(error: Error): string {
   return error.message.replace(/^Cannot connect to \S+: /, '')
+}
+
+function isRebootstrapRequired(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'REBOOTSTRAP_REQUIRED'
 }
 
 function wasDisconnected(error: unknown): boolean {
