@@ -5,23 +5,29 @@
 import type { BytesView } from '../records/record-reader.ts'
 import type { CallContext } from '../env/call-context.ts'
 import type { Diagnostics } from '../env/diagnostics.ts'
+import type { SignalListeners } from '../env/signal-listeners.ts'
 import type { NodeStreams } from '../env/streams.ts'
 
 interface Runtime {
   /** The class of consumed keys, values and header values. */
   Bytes: BytesView
+  /** Keeps the application from transferring a buffer to another thread, which would empty every view of it. */
+  preventTransfer: ((buffer: ArrayBufferLike) => void) | null
   diagnostics: Diagnostics | null
   streams: NodeStreams | null
+  signalListeners: SignalListeners | null
   /** The leases of the locks in whose work the current code runs. */
   heldLocks: CallContext<readonly object[]> | null
-  /** The turn of a group's handler in which the current code runs. */
+  /** Identifies the turn of a group's handler in which the current code runs. */
   handlerTurn: CallContext<object> | null
 }
 
 export const runtime: Runtime = {
   Bytes: Uint8Array,
+  preventTransfer: null,
   diagnostics: null,
   streams: null,
+  signalListeners: null,
   heldLocks: null,
   handlerTurn: null,
 }

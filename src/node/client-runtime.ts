@@ -4,7 +4,9 @@ import { RecordBuffer } from '../env/node/record-buffer.ts'
 import type { NodeBytes } from '../env/node/record-buffer.ts'
 import { nodeDiagnostics } from '../env/node/diagnostics.ts'
 import { NodeCallContext } from '../env/node/node-call-context.ts'
+import { findSignalListeners } from '../env/node/node-signal-listeners.ts'
 import { nodeStreams } from '../env/node/node-streams.ts'
+import { findTransferGuard } from '../env/node/untransferable.ts'
 
 declare module '../client/consumed-bytes.ts' {
   interface PlatformTypes {
@@ -13,7 +15,9 @@ declare module '../client/consumed-bytes.ts' {
 }
 
 runtime.Bytes = RecordBuffer
+runtime.preventTransfer = findTransferGuard()
 runtime.diagnostics = nodeDiagnostics
 runtime.streams = nodeStreams
+runtime.signalListeners = findSignalListeners()
 runtime.heldLocks = new NodeCallContext()
 runtime.handlerTurn = new NodeCallContext()

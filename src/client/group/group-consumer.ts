@@ -44,6 +44,7 @@ import type { CommittedOffset, OffsetOptions } from './offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
+import { PatternAssignment } from './pattern-assignment.ts'
 import { isDeliverable, Progress } from './progress.ts'
 import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
@@ -92,6 +93,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #closing = new AbortController()
   readonly #autoCommit: AutoCommit
   readonly #baseline: PartitionBaseline
+  readonly #patterns: PatternAssignment
   readonly #slice: TimeSlice
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
@@ -149,6 +151,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       group: config.group,
       slice: this.#slice,
       onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
+      isMatched: (topic) => !this.#topics.includes(topic),
     })
     // Start with an empty assignment, so that loops wait until the group assigns partitions.
     this.#engine.assign([])
@@ -200,8 +203,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onPartitionsAdded: (partitions) => this.#pauseNewPartitions(partitions),
       onSettled: () => this.#settled(),
     })
+    this.#patterns = new PatternAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
     if (topics !== undefined) this.subscribe(topics)
-    if (config.isAuto) this.#autoCommit.schedule()
+    this.#autoCommit.schedule()
   }
 
   get group(): string {
@@ -239,13 +243,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#isSettled = false
     this.#topics = fields.subscribedTopicNames
     this.#baseline.subscribe(fields)
+    this.#patterns.subscribe(fields)
     this.#membership.subscribe(fields)
     this.#reconnect()
     this.#idle.reset()
   }
 
   /**
-   * Resolves when the member has its first assignment, which may be empty, and its start positions.
+   * Resolves when the member has its first assignment, which may be empty, and its start positions. With a
+   * pattern, it first waits up to 15 s for the group to assign the matching topics.
    *
    * @throws {ClientError} If the member cannot join.
    */
@@ -257,6 +263,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       const settled = new Promise<void>((resolve, reject) => this.#readyWaiters.push({ resolve, reject }))
       await abortable(settled, 'Cannot join the group', options.signal)
     }
+    this.#checkOpen()
+    await this.#patterns.whenAssigned(options.signal)
     this.#checkOpen()
     await this.#engine.ready(options)
   }
@@ -419,7 +427,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /**
    * Commits offsets, after all earlier commits. A handler of `run` may still be running after its partition was lost.
-   * If that handler commits an offset below the member's current progress, the offset is dropped with a warning.
+   * If that handler commits an offset below the group's offset, the offset is dropped with a warning.
    *
    * @param offsets - The offsets of the next records to read. Default: the processed offsets of all assigned
    *   partitions.
@@ -434,10 +442,9 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         ? this.#autoCommit.offsetsToCommit(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const timely = this.#lateCommits.withoutLate(given)
-    if (offsets !== undefined) this.#progress.noteManualCommit(timely)
-    await this.#offsets.commit(timely, options)
-    this.#progress.noteCommitted(timely)
+    const isSent = this.#lateCommits.filterFor(given)
+    if (offsets !== undefined) this.#progress.noteManualCommit(given)
+    await this.#offsets.commit(given, options, isSent)
   }
 
   /** Fetches the group's committed offsets for the assigned partitions. */
@@ -655,7 +662,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#isUnreachable = false
     this.#engine.interrupt(null)
     this.#membership.resume()
-    if (this.#config.isAuto) this.#autoCommit.schedule()
+    this.#autoCommit.schedule()
   }
 
   #owned(partition: TopicPartition, what: string): TopicPartitionState {
