@@ -51,6 +51,7 @@ export const LONG_RUNNING: readonly string[] = [
   'test/client/keys/shutdown.test.ts',
   'test/client/keys/tokens-and-ttls.test.ts',
   'test/client/keys/watches.test.ts',
+  'test/client/producer/changed-objects.test.ts',
   'test/client/producer/exactly-once.test.ts',
   'test/client/table-growth.test.ts',
   'test/client/tracing.test.ts',
