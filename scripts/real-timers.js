@@ -5,7 +5,6 @@
  * reach, and timers are built from `Atomics.waitAsync` and message ports instead.
  */
 import timers from 'node:timers'
-import { MessageChannel } from 'node:worker_threads'
 
 class SpareTimer {
   #cell = new Int32Array(new SharedArrayBuffer(4))

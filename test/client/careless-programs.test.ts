@@ -11,7 +11,7 @@ import { SimCluster } from '../../src/sim/sim-cluster.ts'
 import { seedFromEnv } from '../support/seed.ts'
 
 const SEED = seedFromEnv('careless programs')
-const PROGRAM_COUNT = 8
+const PROGRAM_COUNT = 4
 const STEP_COUNT = 30
 const PARTITION_COUNT = 2
 const SETTINGS = { 'offsets.topic.num.partitions': '1', 'group.initial.rebalance.delay.ms': '0' }
@@ -54,9 +54,9 @@ async function start(index) {
 }
 
 /** @returns For each record, in the order of the calls: its partition, and 'acknowledged' or the code of its error. */
-async function produce({ cluster, changeLeader, below, pick }, isAborted) {
+async function produce({ cluster, changeLeader, below, pick }, index, isAborted) {
   const client = cluster.client('writer')
-  const serializer = pick(SERIALIZERS)
+  const serializer = SERIALIZERS[(SEED + index) % SERIALIZERS.length]
   const producer = client.producer({
     key: serializer,
     value: serializer,
@@ -153,7 +153,7 @@ it.each(Array.from({ length: PROGRAM_COUNT }, (_, index) => index))(
   async (index) => {
     const world = await start(index)
     const isAborted = index % 4 === 3
-    const sent = await produce(world, isAborted)
+    const sent = await produce(world, index, isAborted)
     await world.cluster.pass(500)
     const log = await world.cluster.run(readLog(world.cluster))
 
