@@ -4,14 +4,15 @@
  *
  * Invariant: sends enter the accumulator in the order of their calls, however long each validation takes.
  */
-import { findAsyncTwin, isPending } from '../async-serde.ts'
-import type { AsyncSerializer } from '../async-serde.ts'
+import { findAsyncTwin } from '../async-serde.ts'
 import { abortable } from '../backoff.ts'
 import { abortedError, ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { Payload, Serializer } from '../serde.ts'
+import { CapturedRecord } from './captured-record.ts'
 import type { DeliveredRange, Delivery, ProducerConfig, SendableRecord } from './producer-options.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
+import type { FindStaleId } from './schema-id-guard.ts'
+import { failStaleRecords } from './stale-records.ts'
 import { noteFailure } from './send-conditions.ts'
 import type { SendConditions } from './send-conditions.ts'
 
@@ -23,32 +24,18 @@ export function createAccumulator<K, V>(
   return mayWait ? new AwaitingAccumulator(cluster, config) : new RecordAccumulator(cluster, config)
 }
 
-/** A key or value that is serialized already. A failure is thrown when the record is encoded, like that of any serializer. */
-class Serialized {
-  outcome: { readonly value: Payload } | { readonly thrown: unknown } | null = null
-}
-
 class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   readonly #cluster: Cluster
-  readonly #timeoutMs: number
-  readonly #keyTwin: AsyncSerializer<K> | null
-  readonly #valueTwin: AsyncSerializer<V> | null
-  /** Rejects the sends that wait for a validation, their own or an earlier one. The values count their records. */
-  readonly #waiting = new Map<(error: Error) => void, number>()
+  readonly #config: ProducerConfig<K, V>
+  /** Rejects the sends that wait for a validation, their own or an earlier one. The values are their records. */
+  readonly #waiting = new Map<(error: Error) => void, readonly CapturedRecord<K, V>[]>()
   /** Resolves when the last of them has entered the accumulator or has failed. */
   #tail: Promise<unknown> = Promise.resolve()
 
   constructor(cluster: Cluster, config: ProducerConfig<K, V>) {
-    const { serializeKey, serializeValue } = config
-    super(cluster, {
-      ...config,
-      serializeKey: unwrapping(serializeKey),
-      serializeValue: unwrapping(serializeValue),
-    })
+    super(cluster, config)
     this.#cluster = cluster
-    this.#timeoutMs = config.lineTimeoutMs
-    this.#keyTwin = findAsyncTwin(serializeKey)
-    this.#valueTwin = findAsyncTwin(serializeValue)
+    this.#config = config
   }
 
   override get isIdle(): boolean {
@@ -60,7 +47,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 
   override countRecords(): number {
-    return [...this.#waiting.values()].reduce((sum, count) => sum + count, super.countRecords())
+    return [...this.#waiting.values()].reduce((sum, { length }) => sum + length, super.countRecords())
   }
 
   override add(
@@ -89,6 +76,11 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
     super.close(error)
   }
 
+  protected override failStale(findStaleId: FindStaleId): void {
+    for (const records of this.#waiting.values()) failStaleRecords(records, findStaleId)
+    super.failStale(findStaleId)
+  }
+
   #inOrder<T>(
     given: readonly SendableRecord<K, V>[],
     signal: AbortSignal | undefined,
@@ -96,9 +88,11 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
     enter: (records: readonly SendableRecord<K, V>[]) => Promise<T>,
   ): Promise<T> {
     const pending: Promise<unknown>[] = []
-    const records = given.map(({ topic, partition, key, value, headers, timestamp }) => {
-      const parts = { key: start(this.#keyTwin, key, pending), value: start(this.#valueTwin, value, pending) }
-      return { topic, partition, headers, timestamp, ...parts } as SendableRecord<K, V>
+    const records = given.map((one) => {
+      const record = CapturedRecord.of(one)
+      record.serialize(this.#config)
+      if (record.validation !== null) pending.push(record.validation)
+      return record
     })
     if (pending.length === 0 && this.#waiting.size === 0) return enter(records)
     const previous = this.#tail
@@ -116,12 +110,13 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
         noteFailure(conditions, error)
         reject(error)
       }
-      const cancelTimer = this.#cluster.ports.clock.after(this.#timeoutMs, () => {
-        const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${this.#timeoutMs} ms)`
+      const { lineTimeoutMs } = this.#config
+      const cancelTimer = this.#cluster.ports.clock.after(lineTimeoutMs, () => {
+        const message = `Cannot send: a schema's validation has not finished within lineTimeoutMs (${lineTimeoutMs} ms)`
         fail(new ClientError('CLIENT_TIMED_OUT', message, { retriable: true }))
       })
-      this.#waiting.set(fail, records.length)
-      void Promise.all([previous, ...pending]).then(() => {
+      this.#waiting.set(fail, records)
+      void allResolved([previous, ...pending]).then(() => {
         if (signal?.aborted === true) fail(abortedError('Cannot send', signal))
         else if (stopWaiting()) resolve(enter(records))
       })
@@ -130,30 +125,7 @@ class AwaitingAccumulator<K, V> extends RecordAccumulator<K, V> {
   }
 }
 
-/** Returns what stands for `value` in the record. Adds a promise that never rejects to `pending` if its outcome comes later. */
-function start<T>(
-  twin: AsyncSerializer<T> | null,
-  value: T | undefined,
-  pending: Promise<unknown>[],
-): unknown {
-  if (twin === null || value === undefined || value === null) return value
-  const serialized = new Serialized()
-  const failed = (thrown: unknown): void => void (serialized.outcome = { thrown })
-  try {
-    const result = twin(value)
-    if (isPending(result))
-      pending.push(result.then((payload) => (serialized.outcome = { value: payload }), failed))
-    else serialized.outcome = { value: result }
-  } catch (thrown) {
-    failed(thrown)
-  }
-  return serialized
-}
-
-function unwrapping<T>(serialize: Serializer<T>): Serializer<T> {
-  return (value) => {
-    if (!(value instanceof Serialized)) return serialize(value)
-    if ('thrown' in value.outcome!) throw value.outcome.thrown
-    return value.outcome!.value
-  }
+/** `Promise.all` takes only about two million promises. These never reject. */
+async function allResolved(promises: readonly Promise<unknown>[]): Promise<void> {
+  for (const promise of promises) await promise
 }

@@ -206,14 +206,14 @@ export class PartitionQueue {
   /** Puts the halves of a batch that is to be retried in its place; its numbers are theirs. */
   replace(batch: ProducerBatch, head: ProducerBatch, tail: ProducerBatch): void {
     remove(this.#inFlight, batch)
-    const followers = [...this.#inFlight, ...this.#retries]
-      .map(({ order }) => order)
-      .filter((order) => order > batch.order)
+    const nextOrder = [...this.#inFlight, ...this.#retries].reduce(
+      (lowest, { order }) => (order > batch.order ? Math.min(lowest, order) : lowest),
+      batch.order + 1,
+    )
     head.order = batch.order
-    tail.order = (batch.order + Math.min(batch.order + 1, ...followers)) / 2
-    const lower = this.#retries.filter((other) => other.order < batch.order)
-    const higher = this.#retries.filter((other) => other.order > batch.order)
-    this.#retries.splice(0, Infinity, ...lower, head, tail, ...higher)
+    tail.order = (batch.order + nextOrder) / 2
+    const place = this.#retries.findIndex((other) => other.order > batch.order)
+    this.#retries.splice(place < 0 ? this.#retries.length : place, 0, head, tail)
   }
 
   /**
@@ -225,6 +225,16 @@ export class PartitionQueue {
     const isBefore = (other: ProducerBatch): boolean => other.order < batch.order
     if (this.#inFlight.some(isBefore) || this.#retries.some(isBefore)) return true
     return this.#isBroken && !batch.mayBeInLog
+  }
+
+  /**
+   * The leader has appended a part of a split batch, so it has not appended the whole. The later parts have not been sent yet,
+   * and may be renumbered if one of them fails.
+   *
+   * @internal
+   */
+  noteNotInLog(original: object): void {
+    for (const part of this.#retries) if (part.original === original) part.mayBeInLog = false
   }
 
   /** The broker does not know our numbers any more though nothing is missing: start over when possible. */

@@ -37,17 +37,17 @@ export class WaitingLine<K, V> {
   /** The records that have not entered a batch. It walks along the line. */
   countRecords(): number {
     let count = 0
-    for (let left = this.#line.count; left > 0; left--) {
-      const waiting = this.#line.shift()!
-      this.#line.push(waiting)
-      count += waiting.records.length - waiting.nextIndex
-    }
+    for (const { records, nextIndex } of this.#line) count += records.length - nextIndex
     return count
   }
 
   /** When the first waiting send times out; Infinity if there is none. */
   get deadlineMs(): number {
     return this.#line.peek()?.deadlineMs ?? Infinity
+  }
+
+  [Symbol.iterator](): Iterator<Waiting<K, V>> {
+    return this.#line[Symbol.iterator]()
   }
 
   push(waiting: Waiting<K, V>): void {
@@ -76,26 +76,14 @@ export class WaitingLine<K, V> {
       failWaiting(waiting, errorOf())
     }
   }
-
-  /** The outcomes of all waiting sends. Their rejections are suppressed here, because the senders receive them. */
-  outcomes(): readonly Promise<unknown>[] {
-    const outcomes: Promise<unknown>[] = []
-    for (let left = this.#line.count; left > 0; left--) {
-      const waiting = this.#line.shift()!
-      this.#line.push(waiting)
-      outcomes.push(waiting.outcome.catch(() => undefined))
-    }
-    return outcomes
-  }
 }
 
-/** What has not entered a batch, in order within each topic. */
-export function recordsByTopic<K, V>({
-  records,
-  nextIndex,
-}: Waiting<K, V>): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
+/** Keeps the order within each topic. */
+export function recordsByTopic<K, V>(
+  records: readonly SendableRecord<K, V>[],
+): ReadonlyMap<string, readonly SendableRecord<K, V>[]> {
   const byTopic = new Map<string, SendableRecord<K, V>[]>()
-  for (const record of records.slice(nextIndex)) {
+  for (const record of records) {
     const own = byTopic.get(record.topic)
     if (own === undefined) byTopic.set(record.topic, [record])
     else own.push(record)

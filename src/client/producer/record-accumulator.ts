@@ -8,6 +8,7 @@
  * Invariants:
  * - Records of one topic enter their partitions in the order of the calls. Records that must wait for metadata or
  *   buffer space wait in line, and later records wait behind them.
+ * - A record is read and serialized during its call. One that waits in line is a `CapturedRecord`.
  * - Bytes in batches stay within `bufferBytesMax`, except for a single record that is larger than that by itself.
  */
 import { logGetterWarnings } from '../../base/stored-getters.ts'
@@ -17,6 +18,7 @@ import type { Codec } from '../../records/compression/codec.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { abortable } from '../backoff.ts'
 import { BuilderPool } from './builder-pool.ts'
+import { CapturedRecord } from './captured-record.ts'
 import { abortedError, ClientError, codecError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { lineTimedOut, partitionGone, sendError } from './delivery-errors.ts'
@@ -27,6 +29,9 @@ import type { SenderTransaction } from './produce-sender.ts'
 import { ProducerBatch, SendGroup } from './producer-batch.ts'
 import type { DeliveredRange, Delivery, SendableRecord, ProducerConfig } from './producer-options.ts'
 import { RecordEncoder } from './record-encoder.ts'
+import { SchemaIdGuard } from './schema-id-guard.ts'
+import type { FindStaleId } from './schema-id-guard.ts'
+import { failStaleRecords, findStaleBatchError } from './stale-records.ts'
 import { TopicSlot } from './topic-slot.ts'
 import type { Waiting } from './pending-records.ts'
 import { failWaiting, recordsByTopic } from './pending-records.ts'
@@ -75,6 +80,8 @@ export class RecordAccumulator<K, V> {
       (batch, isMemoryFree) => this.#settled(batch, isMemoryFree),
       (queue) => this.#heldUp(queue),
     )
+    for (const serialize of [config.serializeKey, config.serializeValue])
+      SchemaIdGuard.of(cluster).addSerializer(serialize)
     const { compression } = this.#config
     this.#preparing = compression === 'none' ? null : this.#prepare(this.#codecs.load(compression))
   }
@@ -87,7 +94,17 @@ export class RecordAccumulator<K, V> {
 
   /** Call it before the first record, and before the next one after `suspend`. */
   resume(): void {
-    this.#unwatch = this.#cluster.watch(() => this.#learned())
+    const unwatch = this.#cluster.watch(() => this.#learned())
+    const { watchers } = SchemaIdGuard.of(this.#cluster)
+    const onChecked = (findStaleId: FindStaleId | null): void => {
+      if (findStaleId !== null) this.failStale(findStaleId)
+      this.#sender.schedule()
+    }
+    watchers.add(onChecked)
+    this.#unwatch = () => {
+      unwatch()
+      watchers.delete(onChecked)
+    }
     this.#sender.resume()
     if (this.#slots.size > 0 && this.#seenChangeCount !== this.#cluster.changeCount) this.#learned()
   }
@@ -142,8 +159,9 @@ export class RecordAccumulator<K, V> {
     const reject = conditions === null ? capturedReject : notingFailure(conditions, capturedReject)
     const slot = this.#slot(record.topic)
     if (this.#mustWait(slot) || slot.lacks(record.partition)) {
+      const records = [CapturedRecord.of(record)]
       const waiting: Waiting<K, V> = {
-        records: [record],
+        records,
         nextIndex: 0,
         group: null,
         resolve,
@@ -153,6 +171,7 @@ export class RecordAccumulator<K, V> {
         deadlineMs: this.#lineDeadlineMs(),
       }
       this.#queueUp(slot, waiting, signal)
+      this.#serialize(records)
     } else {
       const nowMs = this.#cluster.ports.clock.wallTimeMs()
       this.#append(slot, record, nowMs, null, resolve, reject, conditions)
@@ -213,6 +232,23 @@ export class RecordAccumulator<K, V> {
     this.#bufferedBytes = 0
   }
 
+  /** Fails the unsent records whose schema IDs belong to the previous cluster, together with their batches. */
+  protected failStale(findStaleId: FindStaleId): void {
+    const slots = [...this.#slots.values()]
+    // The waiting records come first, because a failed batch lets them in.
+    for (const { line } of slots) for (const { records } of line) failStaleRecords(records, findStaleId)
+    const batches = slots
+      .flatMap(({ queues }) => queues)
+      .flatMap((queue) =>
+        queue
+          .unsent()
+          .map((batch) => ({ queue, batch, error: findStaleBatchError(batch, this.#codecs, findStaleId) })),
+      )
+    for (const { queue, batch, error } of batches)
+      if (error !== null && queue.open === batch) queue.open = null
+    for (const { queue, batch, error } of batches) if (error !== null) this.#sender.fail(queue, batch, error)
+  }
+
   #slot(topic: string): TopicSlot<K, V> {
     let slot = this.#slots.get(topic)
     if (slot === undefined) {
@@ -256,9 +292,19 @@ export class RecordAccumulator<K, V> {
   }
 
   #queueUpByTopic(waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
-    for (const [topic, records] of recordsByTopic(waiting))
+    const rest = waiting.records.slice(waiting.nextIndex).map((record) => CapturedRecord.of(record))
+    for (const [topic, records] of recordsByTopic(rest))
       this.#queueUp(this.#slot(topic), { ...waiting, records, nextIndex: 0 }, signal)
+    this.#serialize(rest)
     this.#admit() // Admit the records whose topics need not wait.
+  }
+
+  /** The records are in line already, so that a serializer that sends others or closes the producer finds them there. */
+  #serialize(records: readonly CapturedRecord<K, V>[]): void {
+    const free = this.#encoder
+    this.#encoder = null
+    for (const record of records) record.serialize(this.#config)
+    this.#encoder = free
   }
 
   #queueUp(slot: TopicSlot<K, V>, waiting: Waiting<K, V>, signal: AbortSignal | undefined): void {
@@ -535,14 +581,16 @@ export class RecordAccumulator<K, V> {
   async #settlement(): Promise<void> {
     const outcomes: Promise<unknown>[] = []
     for (const { line, queues } of this.#slots.values()) {
-      outcomes.push(...line.outcomes())
+      // The senders receive the rejections.
+      for (const { outcome } of line) outcomes.push(outcome.catch(() => undefined))
       for (const queue of queues) {
         for (const batch of queue.batches())
           outcomes.push(new Promise<void>((resolve) => batch.whenSettled(resolve)))
       }
     }
     this.#sender.schedule()
-    await Promise.all(outcomes)
+    // `Promise.all` takes only about two million promises.
+    for (const outcome of outcomes) await outcome
   }
 
   #prepare(loading: Promise<Codec>): Promise<void> {

@@ -53,6 +53,11 @@ export class RegistryRequests {
     this.#remote = remote === undefined ? null : checkRemote(remote)
   }
 
+  /** Null for the cluster's own registry. @internal */
+  get url(): string | null {
+    return this.#remote?.url ?? null
+  }
+
   /** For a URL that ends in `/contexts/NAME`: that context, and the requests to the whole registry. */
   splitContext(): { readonly context: string; readonly requests: RegistryRequests } {
     const [, url, name] =
@@ -202,9 +207,8 @@ async function authorizationOf({
     return { authorization: `Bearer ${value}` }
   }
   if (username === undefined) return {}
-  return {
-    authorization: `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${username}:${password}`)))}`,
-  }
+  const login = new TextEncoder().encode(`${username}:${password}`)
+  return { authorization: `Basic ${btoa(Array.from(login, (byte) => String.fromCharCode(byte)).join(''))}` }
 }
 
 function parseReply<T>(request: string, { status, body }: Reply, check: (value: unknown) => value is T): T {
