@@ -41,6 +41,7 @@ describe('the ID of the cluster', () => {
     ['a', null],
     ['a', ''],
     [null, 'a'],
+    ['redpanda.initializing', 'redpanda.0b7e'],
   ])('is no mismatch if it is missing: %o, then %o', async (first, second) => {
     let clusterId = first
     const broker = await start({ Metadata: (request) => ({ ...metadata(request, 1), clusterId }) })
@@ -147,6 +148,96 @@ it('reconnects when a proxy responds with REBOOTSTRAP_REQUIRED', async () => {
     errorCode: connection === broker.connections[0] ? errorCode('REBOOTSTRAP_REQUIRED') : 0,
   })
   expect(await broker.settled(client.producer().send(RECORD), 1000)).toMatchObject({ offset: 0 })
+})
+
+describe('after REBOOTSTRAP_REQUIRED', () => {
+  /** The bootstrap address first lists the brokers `old1` and `old2`, and after `move` only itself. */
+  async function startProxy(newClusterId) {
+    const askedAfter = []
+    let hasMoved = false
+    const old = ['old1', 'old2'].map((host, index) => ({ nodeId: index + 1, host, port: 1 }))
+    const broker = await start({
+      Metadata: (request, { name }) => {
+        const response = metadata(request, 1)
+        if (!hasMoved) return { ...response, brokers: old }
+        const isFirst = askedAfter.push(name) === 1
+        if (isFirst) return { ...response, topics: [], errorCode: errorCode('REBOOTSTRAP_REQUIRED') }
+        return name === 'scripted' ? { ...response, clusterId: newClusterId } : { ...response, brokers: old }
+      },
+    })
+    for (const { host } of old) await broker.listen(host)
+    const producer = broker.client().producer()
+    await broker.settled(producer.send(RECORD))
+    hasMoved = true
+    return { broker, producer, askedAfter }
+  }
+
+  it.each([
+    ['cluster', []],
+    ['another', ['client.cluster_changed']],
+  ])('the client asks its bootstrap address and no listed broker, and finds %s', async (id, warnings) => {
+    const { broker, producer, askedAfter } = await startProxy(id)
+    await broker.settled(producer.send({ ...RECORD, topic: 'u' }), 900)
+    await broker.pass(5_000)
+    expect(new Set(askedAfter.slice(1))).toEqual(new Set(['scripted']))
+    expect(broker.warnings).toEqual(warnings)
+  })
+})
+
+describe('Metadata requests', () => {
+  const names = (length) => Array.from({ length }, (_, n) => `tenant-${n}`)
+
+  it("look up a consumer's topics together", async () => {
+    const broker = await start({ Fetch: () => 'silence' })
+    await broker.settled(
+      broker
+        .client()
+        .consumer({ topics: names(200), from: 0 })
+        .ready(),
+    )
+    expect(broker.requestsOf('Metadata').length).toBeLessThan(5)
+  })
+
+  it('name only the new topic at a first send, and all topics once they are old', async () => {
+    const broker = await start()
+    const producer = broker.client().producer()
+    for (const topic of names(50)) await broker.settled(producer.send({ topic, value: 'a' }))
+    expect(broker.requestsOf('Metadata').flatMap(({ topics }) => topics)).toHaveLength(50)
+    await broker.pass(30_000)
+    await broker.settled(producer.send(RECORD))
+    expect(broker.requestsOf('Metadata').flatMap(({ topics }) => topics)).toHaveLength(50 + 51)
+  })
+
+  it.each([
+    [
+      'sends to partitions without a leader',
+      (client, partition) => client.producer().send({ ...RECORD, partition }),
+    ],
+    [
+      'consumers of partitions without a leader',
+      (client) =>
+        client
+          .consumer({ topics: ['t'], from: 0 })
+          .records()
+          .next(),
+    ],
+    ['lookups of missing topics', (client, n) => client.consumer({ topics: [`missing-${n}`] }).ready()],
+  ])('are at most 20 a second for 50 %s', async (_, begin) => {
+    const broker = await start({
+      Metadata: (request) => {
+        const response = metadata(request, 50)
+        for (const topic of response.topics) {
+          for (const one of topic.partitions) one.leaderId = -1
+          if (topic.name !== 't') topic.errorCode = errorCode('UNKNOWN_TOPIC_OR_PARTITION')
+        }
+        return response
+      },
+    })
+    const client = broker.client()
+    for (let n = 0; n < 50; n++) begin(client, n).catch(() => undefined)
+    await broker.pass(2_000)
+    expect(broker.requestsOf('Metadata').length).toSatisfy((count) => count > 5 && count <= 45)
+  })
 })
 
 describe('a server that closes the connection at a version of ApiVersions', () => {

@@ -64,3 +64,49 @@ it.each([
     .consumer({ topics: ['t'], from: 0, value: text, checksCrc: false, isolation: 'read_committed' })
   expect((await broker.settled(consumer.records().next())).value).toMatchObject({ offset: 1, value })
 })
+
+/** Node 20 copies an untransferable buffer, and later versions throw. */
+function tryTransfer({ buffer }) {
+  try {
+    structuredClone(buffer, { transfer: [buffer] })
+  } catch (error) {
+    expect(error.name).toBe('DataCloneError')
+  }
+}
+
+it.each(['none', 'gzip', 'lz4', 'snappy', 'zstd'])(
+  'keeps the other records when the application transfers the buffer of one (%s)',
+  async (compression) => {
+    await using broker = await startBroker({ listens: false })
+    await using client = broker.client()
+    const values = Array.from({ length: 50 }, (_, n) => `${n}`.padEnd(500, '.'))
+    const records = values.map((value) => ({
+      topic: 't',
+      partition: 0,
+      key: value,
+      value,
+      headers: { value },
+    }))
+    await client.producer({ compression }).sendAll(records)
+    const read = (seen) => (record) => {
+      const parts = [record.key, record.value, record.headers[0].value]
+      seen.push(parts.map(String))
+      parts.forEach(tryTransfer)
+    }
+    const [plain, member, worker] = [[], [], []]
+    const options = { topics: ['t'], from: 'beginning' }
+    void client.consumer({ ...options, group: 'g' }).run(read(member))
+    void client.queue({ ...options, group: 'q' }).run(read(worker), { concurrency: 1 })
+    for await (const record of client.consumer({ ...options, untilEnd: true })) read(plain)(record)
+    await expect.poll(() => member.length + worker.length, { timeout: 30_000 }).toBe(100)
+    for (const seen of [plain, member, worker]) expect(seen).toEqual(values.map((one) => [one, one, one]))
+
+    const table = client.table({ topic: 't' })
+    await table.ready()
+    tryTransfer(table.get(values[0]))
+    expect(String(table.get(values[0]))).toBe(values[0])
+    const copy = table.get(values[0]).slice()
+    structuredClone(copy, { transfer: [copy.buffer] })
+    expect(copy).toHaveLength(0)
+  },
+)

@@ -1,5 +1,7 @@
 /** Commits of a handler that has outlived its partition's assignment, and rewinds on purpose. */
-import { expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { ClientError } from '../../../src/client/client-error.ts'
+import { ReadyLink } from '../../../src/client/cluster/broker-link.ts'
 import { repeat, startScene } from './service-scene.ts'
 
 const at = (offset) => [{ topic: 't', partition: 0, offset }]
@@ -119,4 +121,79 @@ it('does not let a slow handler move the group behind what another member has co
   await world.run(() => ended !== undefined)
   await world.run(ended)
   expect(await scene.committed()).toBe(20)
+})
+
+it("commits an offset above the group's from the context of an abandoned handler", async () => {
+  await using scene = await startScene({ t: 1 })
+  const { consumer, release } = await passHungHandler(scene, 'manual', (member) => member.commit(at(15)))
+  await scene.world.run(consumer.commit(at(10)))
+  await release()
+  expect(await scene.committed()).toBe(15)
+  expect(scene.events('client.late_commit')).toEqual([])
+})
+
+it('drops the offset of an abandoned handler behind a higher commit that is still pending', async () => {
+  await using scene = await startScene({ t: 1 })
+  const late = (member) => Promise.all([member.commit(at(20)), member.commit(at(15))])
+  const { consumer, release } = await passHungHandler(scene, 'manual', late)
+  await scene.world.run(consumer.commit(at(10)))
+  await release()
+  expect(await scene.committed()).toBe(20)
+})
+
+describe.each(['auto', 'manual'])('in %s mode, a commit that arrives after newer ones', (commit) => {
+  /** The commit of offset 10 is lost with its connection until `deliver`. Meanwhile the member commits 20. */
+  async function delayCommit(scene) {
+    const { world } = scene
+    await scene.send(repeat('v', 20))
+    const consumer = scene.member({ commit })
+    await world.run(consumer.ready())
+    const { request } = ReadyLink.prototype
+    let deliver
+    const spy = vi
+      .spyOn(ReadyLink.prototype, 'request')
+      .mockImplementation(async function (api, body, options) {
+        if (api !== 'OffsetCommit' || deliver !== undefined) return request.call(this, api, body, options)
+        deliver = () => request.call(this, api, body)
+        throw new ClientError('CLIENT_DISCONNECTED', 'The connection was lost', { retriable: true })
+      })
+    onTestFinished(() => spy.mockRestore())
+    await world.run(consumer.commit(at(10)))
+    await world.run(consumer.commit(at(20)))
+    await world.run(scene.sleep(61_000))
+    return { consumer, deliver }
+  }
+
+  it.each(['by the running member', 'on close'])('is undone %s', async (when) => {
+    await using scene = await startScene({ t: 1 })
+    const { consumer, deliver } = await delayCommit(scene)
+    await scene.world.run(deliver())
+    expect(await scene.committed()).toBe(10)
+    await scene.world.run(when === 'on close' ? consumer.close() : scene.sleep(6_000))
+    expect(await scene.committed()).toBe(20)
+  })
+
+  it("does not make the member overwrite a transaction's offset", async () => {
+    await using scene = await startScene({ t: 1 })
+    const { consumer } = await delayCommit(scene)
+    const producer = scene.driver.producer({ transactionalId: 'x' })
+    await scene.world.run(producer.transaction((tx) => tx.sendOffsets(consumer.groupMetadata(), at(25))))
+    await scene.world.run(scene.sleep(6_000))
+    await scene.world.run(consumer.close())
+    expect(await scene.committed()).toBe(25)
+  })
+})
+
+it('keeps a rewind on purpose after a commit has timed out', async () => {
+  await using scene = await startScene({ t: 1 })
+  const consumer = scene.member({ commit: 'manual' })
+  await scene.world.run(consumer.ready())
+  scene.world.broker(1).pause()
+  await expect(scene.world.run(consumer.commit(at(10), { timeoutMs: 1_000 }))).rejects.toThrow()
+  scene.world.broker(1).resume()
+  await scene.world.run(consumer.commit(at(20)))
+  await scene.world.run(consumer.commit(at(10)))
+  await scene.world.run(scene.sleep(6_000))
+  await scene.world.run(consumer.close())
+  expect(await scene.committed()).toBe(10)
 })

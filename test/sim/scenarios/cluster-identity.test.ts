@@ -340,3 +340,21 @@ it('continues after a quorum recovery, which keeps the ID of the cluster', async
   expect(await cluster.run(sending)).toMatchObject({ offset: 1 })
   expect(cluster.said.filter(({ fields }) => fields.event === 'client.cluster_changed')).toEqual([])
 })
+
+describe("a worker with from: 'beginning'", () => {
+  it('handles the jobs that the new cluster stored before the worker arrived', async () => {
+    const { world, connect, moveTo } = await start()
+    const handled = []
+    const worker = connect('app').queue({ group: 'q', topics: ['orders'], from: 'beginning', value: text })
+    void worker.run(({ value }) => void handled.push(value))
+    await world.run(worker.ready())
+    await world.run(
+      connect('early', { bootstrap: `w1:${PORT}` })
+        .producer()
+        .send(record('west')),
+    )
+    await moveTo(world.west)
+    await world.pass(20_000)
+    expect(handled).toEqual(['west'])
+  })
+})

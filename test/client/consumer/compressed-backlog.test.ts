@@ -1,0 +1,55 @@
+/** The memory of a consumer whose backlog is far larger after decompression. */
+import { expect, it } from 'vitest'
+import { loadCodec } from '../../../src/records/compression/codec-set.ts'
+import { ScriptedBroker } from '../scripted-broker.ts'
+import { logRules, ScriptedLog } from '../scripted-log.ts'
+
+const MIB = 2 ** 20
+const BACKLOG = 160
+
+/** Every partition but the last has a backlog of 4 MB in batches of 250 kB. The last has one record. */
+async function start(partitionCount) {
+  const codec = await loadCodec('lz4')
+  const [batch] = new ScriptedLog().append(Array(10).fill('a'.repeat(25_000)), { codec }).batches
+  const logs = Array.from({ length: partitionCount - 1 }, () => new ScriptedLog())
+  for (const log of logs) while (log.endOffset < BACKLOG) log.appendBatch(batch.slice())
+  logs.push(new ScriptedLog().append(['a'.repeat(1_000)], { codec }))
+  const broker = new ScriptedBroker(
+    logRules(logs, () => undefined),
+    partitionCount,
+  )
+  await broker.listen()
+  const client = broker.client()
+  const options = { topics: ['t'], from: 0, untilEnd: true, prefetchBytesMax: 8 * MIB }
+  return { broker, client, consumer: client.consumer(options) }
+}
+
+it('decompresses about 1 MiB at a time, and reports it', async () => {
+  const { broker, client, consumer } = await start(2)
+  const loop = consumer.records()
+  let record
+  do record = (await broker.settled(loop.next())).value
+  while (record.partition !== 0)
+  await loop.return()
+  expect(client.stats().consumer.bufferedBytes).toSatisfy((bytes) => bytes > MIB && bytes < 1.5 * MIB)
+})
+
+it('keeps the batches of many partitions within the limit, and still delivers all records', async () => {
+  const { broker, client, consumer } = await start(21)
+  const { clock } = broker.simulation.env('client')
+  const counts = Array(21).fill(0)
+  let [bytesMax, count, quietAt] = [0, 0, 0]
+  const reading = async () => {
+    for await (const { partition, offset } of consumer) {
+      expect(offset).toBe(counts[partition]++)
+      if (partition === 20) quietAt = count
+      count++
+      bytesMax = Math.max(bytesMax, client.stats().consumer.bufferedBytes)
+      await new Promise((resolve) => clock.after(60, resolve))
+    }
+  }
+  await broker.settled(reading())
+  expect(counts).toEqual([...Array(20).fill(BACKLOG), 1])
+  expect(bytesMax).toSatisfy((bytes) => bytes > 3 * MIB && bytes < 10 * MIB)
+  expect(quietAt).toBeLessThan(100)
+})

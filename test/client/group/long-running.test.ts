@@ -1,0 +1,86 @@
+/** What a member's handlers leave behind over many records, and a member beside a throttled producer. */
+import { getEventListeners } from 'node:events'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { expect, it } from 'vitest'
+import { runtime } from '../../../src/client/runtime.ts'
+import { collectGarbage } from '../../support/held-memory.ts'
+import { repeat, startScene } from './service-scene.ts'
+
+it("keeps no record alive through a handler's async context", async () => {
+  await using scene = await startScene({ t: 1 })
+  const contexts = []
+  const records = []
+  const handler = (record) => {
+    contexts.push(runtime.handlerTurn.get()) // As a cached promise or a timer does.
+    records.push(new WeakRef(record))
+  }
+  void scene.member({ commit: 'manual' }).run(handler, { deliveryLimit: 3 })
+  for (let count = 1; count <= 5; count++) {
+    await scene.send(['v'])
+    await scene.world.run(() => records.length === count)
+  }
+  await nextTurn()
+  collectGarbage()
+  expect(records.slice(0, 3).map((one) => one.deref())).toEqual([undefined, undefined, undefined])
+  expect(contexts).not.toContain(undefined)
+})
+
+it('spreads the listeners of handlers over several signals, and aborts all that are still in use', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(repeat('v', 2_000))
+  const stop = new AbortController()
+  const kept = []
+  let [handled, listenersMax, abortedCount] = [0, 0, 0]
+  const handler = async ({ offset }, { signal }) => {
+    if (offset < 1_000) signal.addEventListener('abort', () => abortedCount++)
+    else if (offset === 1_500) kept.push(signal)
+    listenersMax = Math.max(listenersMax, getEventListeners(signal, 'abort').length)
+    await scene.sleep(1)
+    handled++
+  }
+  const running = scene.member().run(handler, { signal: stop.signal })
+  await scene.world.run(() => handled === 2_000)
+  expect(listenersMax).toBeLessThan(200)
+  await nextTurn()
+  collectGarbage()
+  stop.abort()
+  await scene.world.run(running)
+  expect(abortedCount).toBe(1_000)
+  expect(kept[0].aborted).toBe(true)
+})
+
+it.each(['consumer', 'classic'])(
+  'keeps a %s member, a worker and a lock while a producer of their client is over its quota',
+  async (protocol) => {
+    await using scene = await startScene({ t: 1, jobs: 1, exports: 6 })
+    const { world, admin } = scene
+    const client = world.client('a', { clientId: 'shop', requestTimeoutMs: 300_000 })
+    const producer = client.producer({ deliveryTimeoutMs: 400_000 })
+    const burst = (length, size) =>
+      Array.from({ length }, (_, n) => ({ topic: 'exports', partition: n % 6, value: new Uint8Array(size) }))
+    const consumer = scene.member({ protocol }, client)
+    void consumer.run(() => undefined)
+    await world.run(Promise.all([consumer.ready(), producer.sendAll(burst(6, 1))]))
+    await world.run(admin.alterQuotas({ clientId: 'shop' }, { producerByteRate: 5_000 }))
+    await world.run(scene.sleep(1_000))
+    let isSent = false
+    producer.sendAll(burst(300, 10_000)).then(
+      () => (isSent = true),
+      () => undefined,
+    )
+    await world.run(scene.sleep(1_000))
+    // These two begin during the throttle, and so must find their coordinators too.
+    const worker = client.queue({ group: 'workers', topics: ['jobs'] })
+    void worker.run(() => undefined)
+    await world.run(worker.ready(), { limitMs: 5_000 })
+    await scene.send(['v'])
+    await world.run(
+      client.lock('l', () => scene.sleep(70_000)),
+      { limitMs: 75_000 },
+    )
+    expect(isSent).toBe(false)
+    expect(await scene.committed()).toBe(1)
+    expect(scene.events('client.heartbeat_retry').filter(({ level }) => level === 'warn')).toEqual([])
+    expect((await world.run(admin.describeGroups(['g'])))[0].members).toHaveLength(1)
+  },
+)

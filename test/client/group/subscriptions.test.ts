@@ -1,0 +1,78 @@
+/** Members that subscribe by pattern, while the coordinator evaluates the pattern and while topics are deleted. */
+import { describe, expect, it } from 'vitest'
+import { startScene } from './service-scene.ts'
+
+/** Enough names for the coordinator to evaluate a pattern in the background. */
+const OTHERS = Object.fromEntries(Array.from({ length: 150 }, (_, n) => [`${'x'.repeat(230)}-${n}`, 1]))
+
+describe('ready() of a member with a pattern', () => {
+  it.each([
+    ['a RegExp', /orders|invoices|refunds/],
+    ['a name and a RegExp', ['t', /orders|invoices|refunds/]],
+    ['syntax that only RE2 has', { pattern: '.*(orders|invoices|refunds)[[:alpha:]]*' }],
+  ])('waits for the matching topics of %s', async (_, topics) => {
+    await using scene = await startScene({ t: 1, orders: 2, ...OTHERS })
+    const consumer = scene.member({ topics, from: 'end' })
+    const seen = []
+    void consumer.run(({ value }) => void seen.push(value))
+    await scene.world.run(consumer.ready())
+    expect(consumer.assignment.filter(({ topic }) => topic === 'orders')).toHaveLength(2)
+    await scene.send(['after ready'], 1, 'orders')
+    await scene.world.run(() => seen.length > 0, { limitMs: 20_000 })
+  })
+
+  it.each([
+    ['no topic matches', /^none/],
+    ['another member has the only partition', /^t$/],
+  ])('does not wait if %s', async (_, topics) => {
+    await using scene = await startScene({ t: 1 })
+    await scene.world.run(scene.member().ready())
+    const consumer = scene.member({ topics }, scene.world.client('b'))
+    await scene.world.run(consumer.ready(), { limitMs: 2_000 })
+    expect(consumer.assignment).toEqual([])
+  })
+})
+
+describe.each([
+  { protocol: 'consumer' },
+  { protocol: 'classic' },
+  { protocol: 'classic', assignor: 'cooperative-sticky' },
+])('a member with %o', (options) => {
+  async function start() {
+    const scene = await startScene({ 'tenant-a': 2, 'tenant-b': 2 })
+    const consumer = scene.member({ ...options, topics: /^tenant-/ })
+    const seen = []
+    const failures = []
+    consumer.run(({ value }) => void seen.push(value)).catch((error) => failures.push(error))
+    await scene.send(['old'], 0, 'tenant-b')
+    await scene.world.run(() => seen.length === 1)
+    return { scene, consumer, seen, failures, [Symbol.asyncDispose]: () => scene.world.close() }
+  }
+
+  it('gives up a deleted topic, and continues with the others', async () => {
+    await using started = await start()
+    const { scene, consumer, seen, failures } = started
+    await scene.world.run(scene.admin.deleteTopics(['tenant-b']))
+    await scene.world.run(scene.sleep(15_000))
+    expect(consumer.assignment.map(({ topic }) => topic)).toEqual(['tenant-a', 'tenant-a'])
+    await scene.send(['new'], 0, 'tenant-a')
+    await scene.world.run(scene.sleep(1_000))
+    expect({ seen, failures }).toEqual({ seen: ['old', 'new'], failures: [] })
+  })
+
+  it('continues while a slow member delays the rebalance after a deletion', async () => {
+    await using started = await start()
+    const { scene, consumer, failures } = started
+    const onRevoked = () => scene.sleep(40_000)
+    const slow = scene.member({ ...options, topics: /^tenant-/, onRevoked }, scene.world.client('b'))
+    void slow.run(() => undefined)
+    await scene.world.run(() => slow.assignment.length === 2 && consumer.assignment.length === 2)
+    await scene.world.run(scene.admin.deleteTopics(['tenant-b']))
+    await scene.world.run(scene.sleep(120_000))
+    expect(failures).toEqual([])
+    expect([...consumer.assignment, ...slow.assignment].map(({ topic }) => topic)).toEqual([
+      'tenant-a',
+      'tenant-a',
+    ])
+  })
+})
