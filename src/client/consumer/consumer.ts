@@ -505,7 +505,8 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       this.#turnEndMs = nowMs + TURN_MS
       return found
     }
-    return null
+    // Skipping an unreadable record may have freed the memory for which other partitions were passed over.
+    return inflatedShare !== undefined && this.#inflatedShare() < inflatedShare ? this.#find() : null
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Commits the offsets that a group member has processed: periodically, before a revocation, and on close. */
+import { backgroundClock } from '../../base/wait.ts'
 import type { Cancel } from '../../env/index.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -79,7 +80,10 @@ export class AutoCommit {
 
   schedule(): void {
     this.#cancelCommit()
-    this.#cancelCommit = this.#ports.cluster.ports.clock.after(this.#ports.config.commitIntervalMs, () => {
+    // With manual commits the timer only looks for delayed commits, which is no reason to keep the process alive.
+    const { clock } = this.#ports.cluster.ports
+    const timers = this.#ports.config.isAuto ? clock : backgroundClock(clock)
+    this.#cancelCommit = timers.after(this.#ports.config.commitIntervalMs, () => {
       const isDue = this.#ports.membership.epoch > 0 && !this.#ports.signal.aborted
       const committing = isDue ? this.commitProcessed(this.#ports.progress.all()) : Promise.resolve()
       void committing.then(() => {

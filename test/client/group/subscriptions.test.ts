@@ -1,9 +1,14 @@
 /** Members that subscribe by pattern, while the coordinator evaluates the pattern and while topics are deleted. */
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { PatternResolver } from '../../../src/services/groups/state/consumer/pattern-resolver.ts'
 import { startScene } from './service-scene.ts'
 
-/** Enough names for the coordinator to evaluate a pattern in the background. */
-const OTHERS = Object.fromEntries(Array.from({ length: 150 }, (_, n) => [`${'x'.repeat(230)}-${n}`, 1]))
+/** Makes the coordinator take 2 s to evaluate a pattern. On virtual time, it would take none. */
+function delayPatterns(scene) {
+  const spy = vi.spyOn(PatternResolver.prototype, 'find').mockReturnValue(null)
+  void scene.sleep(2_000).then(() => spy.mockRestore())
+  onTestFinished(() => spy.mockRestore())
+}
 
 describe('ready() of a member with a pattern', () => {
   it.each([
@@ -11,7 +16,8 @@ describe('ready() of a member with a pattern', () => {
     ['a name and a RegExp', ['t', /orders|invoices|refunds/]],
     ['syntax that only RE2 has', { pattern: '.*(orders|invoices|refunds)[[:alpha:]]*' }],
   ])('waits for the matching topics of %s', async (_, topics) => {
-    await using scene = await startScene({ t: 1, orders: 2, ...OTHERS })
+    await using scene = await startScene({ t: 1, orders: 2 })
+    delayPatterns(scene)
     const consumer = scene.member({ topics, from: 'end' })
     const seen = []
     void consumer.run(({ value }) => void seen.push(value))
@@ -19,6 +25,16 @@ describe('ready() of a member with a pattern', () => {
     expect(consumer.assignment.filter(({ topic }) => topic === 'orders')).toHaveLength(2)
     await scene.send(['after ready'], 1, 'orders')
     await scene.world.run(() => seen.length > 0, { limitMs: 20_000 })
+  })
+
+  it('waits again after a change of the subscription', async () => {
+    await using scene = await startScene({ t: 1, orders: 2 })
+    const consumer = scene.member({ from: 'end' })
+    await scene.world.run(consumer.ready())
+    delayPatterns(scene)
+    consumer.subscribe(['t', /orders/])
+    await scene.world.run(consumer.ready(), { limitMs: 10_000 })
+    expect(consumer.assignment).toHaveLength(3)
   })
 
   it.each([
