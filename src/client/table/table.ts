@@ -123,11 +123,11 @@ export class Table<K = string, V = ConsumedBytes> {
         onDeserializeError,
         key: {
           deserialize: (bytes) =>
-            bytes && wrapAsync(readCopy(readKey, bytes), (key) => ({ id: idOf(bytes), key })),
+            bytes && wrapAsync(readKey(copyOf(bytes)), (key) => ({ id: idOf(bytes), key })),
         },
         value: {
           deserialize: (bytes) =>
-            bytes && wrapAsync(readCopy(readValue, bytes), (value) => ({ value, size: bytes.length })),
+            bytes && wrapAsync(readValue(copyOf(bytes)), (value) => ({ value, size: bytes.length })),
         },
       },
       () => undefined,
@@ -154,7 +154,7 @@ export class Table<K = string, V = ConsumedBytes> {
 
   /** The key's latest value, or undefined. */
   get(key: K): V | undefined {
-    return this.#live.get(idOf(this.#bytesOf(key)))?.value
+    return guarded(this.#live.get(idOf(this.#bytesOf(key)))?.value)
   }
 
   has(key: K): boolean {
@@ -173,12 +173,12 @@ export class Table<K = string, V = ConsumedBytes> {
     const name = `${nextOffset} ${id}`
     const others = this.#issued.get(name)?.filter(({ partition }) => partition !== route.partition) ?? []
     this.#issued.set(name, [route].concat(others))
-    return { value: row?.value, partition: route.partition, nextOffset }
+    return { value: guarded(row?.value), partition: route.partition, nextOffset }
   }
 
   /** The keys with their values, in no particular order. */
   *[Symbol.iterator](): IterableIterator<[K, V]> {
-    for (const { key, value } of this.#live.values()) yield [key, value]
+    for (const { key, value } of this.#live.values()) yield [guarded(key), guarded(value)]
   }
 
   /**
@@ -293,7 +293,12 @@ export class Table<K = string, V = ConsumedBytes> {
     }
     if (key === null || this.#ending.signal.aborted) return
     try {
-      const result = this.#onChange?.({ key: key.key, value: value?.value, partition, offset })
+      const result = this.#onChange?.({
+        key: guarded(key.key),
+        value: guarded(value?.value),
+        partition,
+        offset,
+      })
       if (result instanceof Promise) result.catch((error: unknown) => this.#fail(toError(error)))
     } catch (error) {
       this.#fail(toError(error))
@@ -411,14 +416,18 @@ function idOf(bytes: Uint8Array): string {
   return id
 }
 
-/** Deserializes a copy, because what a deserializer keeps must not keep the whole fetch response. */
-function readCopy<T>(deserialize: (bytes: RecordBytes) => T, bytes: Uint8Array): T {
-  const { buffer } = new Uint8Array(bytes)
-  const copy = new runtime.Bytes(buffer, 0, bytes.length)
-  const result = deserialize(copy)
-  // The table returns these same bytes to every caller, so a transfer would empty the entry.
-  if (result === copy) runtime.preventTransfer?.(buffer)
-  return result
+/** What a deserializer keeps must not keep the whole fetch response. */
+function copyOf(bytes: Uint8Array): RecordBytes {
+  return new runtime.Bytes(new Uint8Array(bytes).buffer, 0, bytes.length)
+}
+
+/**
+ * Protects raw bytes that the application is about to get. Every caller gets the same bytes, so a transfer to another
+ * thread would empty the row. Protecting each record as it is read would cost up to 1 µs per record.
+ */
+function guarded<T>(stored: T): T {
+  if (stored instanceof runtime.Bytes) runtime.preventTransfer?.(stored.buffer)
+  return stored
 }
 
 function badArgument(message: string): ClientError {
