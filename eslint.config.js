@@ -1,6 +1,7 @@
 // Lint with type information: what the compiler does not catch and a reviewer would (promises nobody awaits,
 // switches that miss a case, conditions that are always true).
 import tseslint from 'typescript-eslint'
+import { noUnboundedSpread } from './scripts/no-unbounded-spread.js'
 
 const DEFAULT_EXPORT = {
   selector: 'ExportDefaultDeclaration',
@@ -51,6 +52,11 @@ export default tseslint.config(
       eqeqeq: 'error',
       'no-console': 'error',
     },
+  },
+  {
+    files: ['{src,cli}/**/*.{ts,tsx}'],
+    plugins: { millrace: { rules: { 'no-unbounded-spread': noUnboundedSpread } } },
+    rules: { 'millrace/no-unbounded-spread': 'error' },
   },
   {
     // Tests need no type annotations. Type information still finds their unawaited promises.

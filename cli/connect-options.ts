@@ -1,6 +1,7 @@
 /** The connection flags on the command line. They may appear before, between or after the words of a command. */
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { pushAll } from '../src/base/arrays.ts'
 import { parseDuration } from './arguments.ts'
 
 export const SASL_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN', 'OAUTHBEARER'] as const
@@ -45,7 +46,7 @@ export function moveConnectFlags(program: Command, words: readonly string[]): st
       command = child
       path.push(rest.shift()!)
     } else if (CONNECT_FLAG.test(word)) {
-      flags.push(...rest.splice(0, 2))
+      pushAll(flags, rest.splice(0, 2))
     } else if (word === '--tls' || word.startsWith('-b') || CONNECT_FLAG.test(word.split('=', 1)[0]!)) {
       flags.push(rest.shift()!)
     } else break

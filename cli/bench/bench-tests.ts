@@ -1,5 +1,6 @@
 /** The three tests of `millrace bench`, on the load generators of the benchmark harness. */
 import { randomBytes } from 'node:crypto'
+import { pushAll } from '../../src/base/arrays.ts'
 import { measureEndToEnd } from '../../bench/core/end-to-end.ts'
 import { Meter } from '../../bench/core/meter.ts'
 import type { Reading } from '../../bench/core/meter.ts'
@@ -164,7 +165,7 @@ export class BenchTests {
       const teams = []
       for (const group of groups.length === 0 ? [null] : groups)
         teams.push({ group, clients: await this.#connect(load.consumers) })
-      this.#groups.push(...groups)
+      pushAll(this.#groups, groups)
       return await Readers.open(teams, topic.description.name, ranges, signal)
     })
   }

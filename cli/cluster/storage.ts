@@ -1,5 +1,6 @@
 /** `millrace cluster storage` and `millrace cluster restore-point`: the sizes on disk and in the bucket, and uploads on demand. */
 import { Command } from 'commander'
+import { maxOf } from '../../src/base/arrays.ts'
 import { groupBy } from '../../src/base/group-by.ts'
 import { isNoResponse } from '../../src/health/disk-findings.ts'
 import type { Admin, LogDirDescription } from '../../src/index.ts'
@@ -105,7 +106,7 @@ function rowsOf(logDirs: readonly LogDirDescription[]): StorageRow[] {
     (same) => ({
       topic: same[0]!.topic,
       partition: same[0]!.partition,
-      localBytes: Math.max(...same.map(({ sizeBytes }) => sizeBytes)),
+      localBytes: maxOf(same.map(({ sizeBytes }) => sizeBytes)),
       remote: same.find(({ remote }) => remote !== undefined)?.remote,
     }),
   )

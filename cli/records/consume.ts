@@ -5,6 +5,7 @@
  * are committed explicitly after each write to stdout.
  */
 import { Command, Option } from 'commander'
+import { pushAll } from '../../src/base/arrays.ts'
 import type { GroupConsumer, OffsetToCommit, TopicPartition } from '../../src/index.ts'
 import { parseFrom, parsePartitions, parseWhole } from '../arguments.ts'
 import type { Position } from '../arguments.ts'
@@ -80,7 +81,7 @@ async function consume(reading: Reading, topics: readonly string[], options: Con
   const { group, from = { kind: 'beginning' }, count = Infinity } = options
   const partitions: TopicPartition[] = []
   for (const topic of topics)
-    partitions.push(...(await selectPartitions(client, topic, options.partitions, { signal })))
+    pushAll(partitions, await selectPartitions(client, topic, options.partitions, { signal }))
   const until = options.until ?? (options.exitAtEnd === true ? { kind: 'end' } : null)
   const stops = until === null ? null : await StopOffsets.resolve(reading, partitions, until)
   const scope = options.partitions === undefined && stops === null ? 'topics' : 'partitions'

@@ -1,5 +1,6 @@
 /** `millrace quota`: set, list and remove client quotas. */
 import { Command, InvalidArgumentError, Option } from 'commander'
+import { pushAll } from '../../src/base/arrays.ts'
 import type { QuotaDescription, QuotaTarget, QuotaLimits } from '../../src/index.ts'
 import { parseSize } from '../arguments.ts'
 import type { OutputOptions } from '../connect.ts'
@@ -77,7 +78,7 @@ export function quotaCommand(context: Context): Command {
   const list = addOutputOption(subcommand('list', 'list quotas')).action((options: Options) =>
     withClient(context, options, async (client) => {
       const rows = await client.admin().describeQuotas(entityOf(options))
-      if (isEmpty(entityOf(options))) rows.push(...(await client.admin().describeIpQuotas()))
+      if (isEmpty(entityOf(options))) pushAll(rows, await client.admin().describeIpQuotas())
       const used = OPTIONAL_COLUMNS.filter((column) => rows.some((row) => column.value(row) !== null))
       await printRows(context.out, outputFormat(options.output, context.out), [...COLUMNS, ...used], rows)
     }),

@@ -1,4 +1,5 @@
 /** Derives listener settings for `--host`, `--port` and the brokers of `--brokers` and `--processes`. */
+import { pushAll } from '../../src/base/arrays.ts'
 import type { BrokerConfig } from '../../src/index.ts'
 import { CommandError } from '../errors.ts'
 import { EXIT } from '../exit-codes.ts'
@@ -83,7 +84,7 @@ export async function planAddresses(settings: ListenerSettings, count: number): 
           'Choose lower ports',
         )
       for (const list of [bound, node.listeners]) list.push(next)
-      for (const list of [advertised, node.advertisedListeners]) list.push(...nextAlias)
+      for (const list of [advertised, node.advertisedListeners]) pushAll(list, nextAlias)
     }
     nodes.push(node)
   }

@@ -10,6 +10,7 @@
  */
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import { maxOf } from '../../src/base/arrays.ts'
 import { humanBytes, humanDuration, isoTime } from './format.ts'
 import { humanCount } from '../../src/base/human-count.ts'
 import { displayWidth, fit, printable, printableJson } from './terminal.ts'
@@ -81,7 +82,7 @@ export async function printFields<Row>(
   if (format === 'json') await out.line(formatJson(toObject(columns, row)))
   else if (format === 'ndjson') await out.line(jsonLine(toObject(columns, row)))
   else {
-    const width = Math.max(...columns.map(({ title }) => displayWidth(title)))
+    const width = maxOf(columns.map(({ title }) => displayWidth(title)))
     for (const column of columns) {
       const value = column.value(row)
       if (format === 'plain') await out.line(`${column.name}\t${plainCell(value)}`)
@@ -149,7 +150,7 @@ export function tableLines<Row>(
   const cells = rows.map((row) => shown.map((column) => tableCell(column, column.value(row))))
   const isRight = shown.map(({ value }) => rows.every((row) => isNumber(value(row))))
   const widths = shown.map(({ title }, index) =>
-    Math.max(displayWidth(title), ...cells.map((row) => displayWidth(row[index]!))),
+    Math.max(displayWidth(title), maxOf(cells.map((row) => displayWidth(row[index]!)))),
   )
   const before = widths.slice(0, -1).reduce((sum, width) => sum + width + GAP.length, 0)
   const lastWidth = Math.max(1, Math.min(widths.at(-1)!, out.width - before))

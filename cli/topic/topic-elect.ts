@@ -3,6 +3,7 @@
  * election for partitions without a leader, after printing what may be lost.
  */
 import { Command, Option } from 'commander'
+import { pushAll } from '../../src/base/arrays.ts'
 import type { Client, ElectionResult, TopicDescription, TopicPartition } from '../../src/index.ts'
 import { parsePartitions } from '../arguments.ts'
 import type { OutputOptions } from '../connect.ts'
@@ -100,7 +101,7 @@ async function elect(
   const results: ElectionResult[] = []
   for (let start = 0; start < targets.length; start += PARTITIONS_PER_REQUEST) {
     const some = targets.slice(start, start + PARTITIONS_PER_REQUEST).map(place)
-    results.push(...(await client.admin().electLeaders(some, { election })))
+    pushAll(results, await client.admin().electLeaders(some, { election }))
   }
   let after = await describeAll(client, names)
   const leaderOf = ({ topic, partition }: TopicPartition): number | null =>
@@ -133,7 +134,7 @@ async function describeAll(client: Client, names: readonly string[]): Promise<re
   if (names.length === 0) return client.admin().describeTopics(null)
   const found: TopicDescription[] = []
   for (const name of names)
-    found.push(...(await withTopic(client, name, () => client.admin().describeTopics([name]))))
+    pushAll(found, await withTopic(client, name, () => client.admin().describeTopics([name])))
   return found
 }
 

@@ -3,6 +3,7 @@
  * until the new ones are in sync, so an acknowledgement never means less meanwhile.
  */
 import { Command, Option } from 'commander'
+import { maxOf } from '../../src/base/arrays.ts'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, Reassignment, TopicDescription } from '../../src/index.ts'
 import { parseBrokerIds, parsePartitions, parseReplicationFactor } from '../arguments.ts'
@@ -138,7 +139,7 @@ async function plan(
     for (const id of [...(options.replicas ?? []), ...(options.brokers ?? [])]) getBroker(brokers, id)
     if (options.replicas !== undefined) return from.map(() => options.replicas!)
     const allowed = brokers.filter(({ id, isFenced }) => options.brokers?.includes(id) ?? !isFenced)
-    const factor = options.replicationFactor ?? Math.max(...from.map((replicas) => replicas.length))
+    const factor = options.replicationFactor ?? maxOf(from.map((replicas) => replicas.length))
     if (allowed.length < factor) {
       throw new CommandError(
         EXIT.usage,

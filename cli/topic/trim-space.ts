@@ -1,4 +1,5 @@
 /** How much disk space `millrace topic trim` frees, by the word of each replica, and what would free more. */
+import { maxOf } from '../../src/base/arrays.ts'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import { groupBy } from '../../src/base/group-by.ts'
 import type { Admin, LogDirDescription, RecordDeletion } from '../../src/index.ts'
@@ -105,7 +106,7 @@ function trimsToFree(
     groupBy(kept, ({ partition }) => partition),
     ([partition, same]) => ({
       partition,
-      offset: Math.max(...same.map(({ keptEndOffset }) => keptEndOffset)),
+      offset: maxOf(same.map(({ keptEndOffset }) => keptEndOffset)),
       bytes: same.reduce((sum, { keptBytes }) => sum + keptBytes, 0),
     }),
   ).sort((a, b) => b.bytes - a.bytes || a.partition - b.partition)

@@ -24,16 +24,14 @@ export function minOf(values: Iterable<number>): number {
   return min
 }
 
-/** Replaces `count` elements from index `start` on with `items`, as `splice` does. */
-export function replaceRange<T>(target: T[], start: number, count: number, items: readonly T[]): void {
-  if (items.length <= ARGUMENTS_MAX) {
-    // eslint-disable-next-line millrace/no-unbounded-spread -- The length is checked above.
-    target.splice(start, count, ...items)
-    return
-  }
-  const rest = target.splice(start).slice(count)
+/** As `splice`: replaces `count` elements from index `start` on with `items`, and returns the removed ones. */
+export function replaceRange<T>(target: T[], start: number, count: number, items: readonly T[]): T[] {
+  // eslint-disable-next-line millrace/no-unbounded-spread -- The condition bounds the length.
+  if (items.length <= ARGUMENTS_MAX) return target.splice(start, count, ...items)
+  const removed = target.splice(start)
   pushAll(target, items)
-  pushAll(target, rest)
+  pushAll(target, removed.splice(count))
+  return removed
 }
 
 /** A string with one character for each byte. */

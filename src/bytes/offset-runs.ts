@@ -6,6 +6,7 @@
  * significant first: three bits of the number, and the highest bit set if a digit follows. The first digit is the high half of a byte.
  * An odd number of digits is padded with 8, which completes no number. The record that holds the bytes has the checksum.
  */
+import { replaceRange } from '../base/arrays.ts'
 
 export interface OffsetSpan {
   readonly startOffset: number
@@ -99,7 +100,7 @@ export class OffsetRuns {
     const needsBound = (index: number): boolean => (index % 2 === 0) === isMember
     const added = [...(needsBound(first) ? [startOffset] : []), ...(needsBound(end) ? [endOffset] : [])]
     this.#digitCount -= this.#countDigits(first, end + 1)
-    this.#bounds.splice(first, end - first, ...added)
+    replaceRange(this.#bounds, first, end - first, added)
     this.#digitCount += this.#countDigits(first, first + added.length + 1)
     this.#count += change
   }

@@ -81,7 +81,10 @@ function encodeText(bytes: Uint8Array, start: number): string {
   const last = bytes[start + 15]!
   values.push(last >> 2, (last & 3) << 4)
   // One flat string: a concatenation would stay a tree, which every comparison has to unwrap.
-  return String.fromCharCode(...values.map((value) => ALPHABET.charCodeAt(value)))
+  return String.fromCharCode.apply(
+    null,
+    values.map((value) => ALPHABET.charCodeAt(value)),
+  )
 }
 
 function valueAt(text: string, index: number): number {

@@ -6,6 +6,7 @@
  * coordinator that also gets the client's records. Whatever the client made is
  * closed with it. A producer, a consumer without a group or a queue that the application has dropped is freed once it is idle.
  */
+import { pushAll } from '../base/arrays.ts'
 import type { ConsumedBytes } from './consumed-bytes.ts'
 import { IterableWeakMap } from '../env/iterable-weak-map.ts'
 import { adaptLogger } from './adapt-logger.ts'
@@ -266,7 +267,10 @@ export class Client {
     const drains = [...this.#open].flatMap(([one]) =>
       one instanceof GroupConsumer && one.hasHandlers ? [one.drain()] : [],
     )
-    drains.push(...this.#startClosing((one) => one instanceof Queue))
+    pushAll(
+      drains,
+      this.#startClosing((one) => one instanceof Queue),
+    )
     if (drains.length > 0) await Promise.all(drains)
     if (this.#keySession !== null && this.#keySession.works.count > 0) {
       // The work may still send, and may be in a loop that ends only with its consumer.

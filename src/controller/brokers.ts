@@ -13,6 +13,7 @@
  * A restarted broker may have lost data, so it is removed from the ELR too (KIP-966, docs/development/faults.md RP-11,
  * RP-12). A clean shutdown keeps it there only where no other log can be compared with its own.
  */
+import { pushAll } from '../base/arrays.ts'
 import { ZERO_UUID, isUuidText } from '../bytes/uuid.ts'
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf, TOPIC_RESOURCE } from '../metadata/cluster-image.ts'
 import type { BrokerImage, ListenerImage, TopicImage } from '../metadata/cluster-image.ts'
@@ -208,7 +209,7 @@ function register(request: RegisterBroker, context: DecisionContext): Decision<B
     return isClean ? 'unverified' : 'memory'
   }
   const records = [registration, ...removeFromPartitions(brokerId, lossOf, context, request)]
-  records.push(...initialMinIsr(request, context))
+  pushAll(records, initialMinIsr(request, context))
   return { records, response: { error: 'NONE', errorMessage: null, brokerEpoch } }
 }
 

@@ -9,6 +9,7 @@
  * ELR membership depends on that value, so the controller and all leaders must see the same one, ordered with the ISR
  * changes. Static broker configurations could differ (KIP-966).
  */
+import { minOf } from '../base/arrays.ts'
 import { ALL_BROKERS, BROKER_RESOURCE, configsOf } from '../metadata/cluster-image.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { explainConfig } from '../metadata/config-resolution.ts'
@@ -39,7 +40,7 @@ const UNSAFE_DOWNGRADE = 3
 /** The level at which a new cluster starts. */
 export function initialLevel(name: string, nodes: readonly NodeFeatures[]): number {
   const maxima = nodes.flatMap(({ features }) => (features === null ? [] : rangeOf(features, name).max))
-  return Math.min(FEATURES.get(name)?.max ?? 0, ...maxima)
+  return Math.min(FEATURES.get(name)?.max ?? 0, minOf(maxima))
 }
 
 /** Writes the bootstrap records of a new metadata log, unless it already has them. */

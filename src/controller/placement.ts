@@ -5,6 +5,7 @@
  * without one, and likewise for machines. A rack or machine that is down counts: its replica starts out of sync and
  * catches up. The exception is a partition that would then have too few live replicas to take writes.
  */
+import { minOf } from '../base/arrays.ts'
 import { assert } from '../base/assert.ts'
 import { ZERO_UUID } from '../bytes/uuid.ts'
 import type { Random } from '../env/index.ts'
@@ -49,7 +50,7 @@ export class LoadTally {
   /** @returns The index of a broker with the fewest preferred leaderships; ties are broken at random. */
   pickLeader(brokers: readonly BrokerImage[], random: Pick<Random, 'below'>): number {
     const counts = brokers.map(({ id }) => this.#known().get(id)?.leaderships ?? 0)
-    const least = Math.min(...counts)
+    const least = minOf(counts)
     const indexes = [...counts.keys()].filter((index) => counts[index] === least)
     return indexes[random.below(indexes.length)]!
   }

@@ -1,4 +1,5 @@
 /** Warns of what the loss of one broker, machine or rack would take down. These notes do not change the status. */
+import { minOf } from '../base/arrays.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { BrokerDescription, QuorumDescription } from '../client.ts'
 import { Layout, overlap } from '../placement/layout.ts'
@@ -119,8 +120,8 @@ function sharedDomains(
   // One host can be a proxy for all brokers, so a single domain proves nothing.
   if (domainCount < 2) return []
   const leftAfterWorst = (ids: readonly number[]): number =>
-    Math.min(
-      ...ids.map(
+    minOf(
+      ids.map(
         (id) =>
           ids.filter(
             (other) =>

@@ -9,6 +9,7 @@
  * - Journal entries are revoked first, or a replay would restore the truncated batches.
  * - Every change that removes bytes raises `generation`, so that reads in flight retry (RP-20).
  */
+import { pushAll } from '../base/arrays.ts'
 import type { FileError } from '../env/index.ts'
 import { isResourceExhausted } from './fs/atomic-file.ts'
 import type { LogCore } from './log-core.ts'
@@ -173,10 +174,13 @@ export class LogTruncation {
     this.#mustSaveRecoveryPoint = false
     this.#core.epochs.truncateFromEnd(boundary.offset, keepsEpochAt)
     const { segments, snapshots } = this.#pendingRemoval
-    segments.push(...this.#core.segments.truncate(index, position))
+    pushAll(segments, this.#core.segments.truncate(index, position))
     const last = this.#core.segments.active
     this.#core.writer.truncate(boundary.offset, (segment) => !segments.includes(segment))
-    snapshots.push(...this.#core.snapshots.take((candidate) => candidate > boundary.offset))
+    pushAll(
+      snapshots,
+      this.#core.snapshots.take((candidate) => candidate > boundary.offset),
+    )
     await this.#truncated.rename(segments)
     await removeLogFiles(this.#core.ports, segments, snapshots)
     this.#pendingRemoval = { segments: [], snapshots: [] }
@@ -258,7 +262,10 @@ export class LogTruncation {
     await this.#core.checkpoints.saveRecoveryPoint()
     // Before the log start offset moves: recovery trusts snapshots below it, and these may describe truncated batches.
     const { segments, snapshots } = this.#pendingRemoval
-    snapshots.push(...this.#core.snapshots.take(() => true))
+    pushAll(
+      snapshots,
+      this.#core.snapshots.take(() => true),
+    )
     await removeLogFiles(this.#core.ports, [], snapshots)
     // Also before it: the log must never start at `offset` without the producers of the records below.
     if (snapshot !== undefined) await this.#core.snapshots.writeRequired(offset, snapshot)
@@ -270,7 +277,7 @@ export class LogTruncation {
     await this.#core.checkpoints.saveLogStart()
     const { ports, config } = this.#core
     const segment = Segment.fresh(ports, offset, config, ports.clock.monotonicMs())
-    segments.push(...this.#core.segments.reset(segment))
+    pushAll(segments, this.#core.segments.reset(segment))
     this.#core.writer.truncate(offset, () => false)
     await this.#truncated.rename(segments)
     await removeLogFiles(ports, segments, [])

@@ -3,6 +3,7 @@
  * `metadata.version`. A node writes a new record, config value or file format only once the level that introduces it
  * is finalized, so that a cluster can be rolled back to the previous release until then. See docs/operations/upgrade.md.
  */
+import { maxOf } from '../base/arrays.ts'
 
 /** Lowest and highest level, both included. */
 export interface FeatureRange {
@@ -96,7 +97,7 @@ export const VersionLevel = {
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 
-export const LATEST_VERSION_LEVEL: number = Math.max(...Object.values(VersionLevel))
+export const LATEST_VERSION_LEVEL: number = maxOf(Object.values(VersionLevel))
 
 /** The features that this release supports. A new cluster starts at the highest level of each. */
 export const FEATURES: ReadonlyMap<string, FeatureRange> = new Map([

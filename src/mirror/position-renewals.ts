@@ -2,6 +2,7 @@
  * Decides when unchanged positions are committed again, so that `offsets.retention.minutes` does not remove them from the target.
  * The protocol does not tell the age of a commit, so a new instance renews every group once.
  */
+import { minOf } from '../base/arrays.ts'
 import { Admin } from '../client/admin/admin.ts'
 import type { AdminOptions } from '../client/admin/admin-types.ts'
 import { ClientError } from '../client/client-error.ts'
@@ -40,7 +41,7 @@ export class PositionRenewals {
     const minutes = described.map(({ configs }) => Number(configs[0]?.value) || 1)
     renewals.#intervalMs = Math.min(
       INTERVAL_MS_MAX,
-      INTERVAL_MS_MIN * (minutes.length > 0 ? Math.min(...minutes) : 1),
+      INTERVAL_MS_MIN * (minutes.length > 0 ? minOf(minutes) : 1),
     )
     renewals.#readMs = renewals.#nowMs()
     return renewals

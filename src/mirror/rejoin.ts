@@ -6,6 +6,7 @@
  *
  * Invariant (docs/development/faults.md MR7): nothing is truncated before the tail is committed elsewhere. Each step can be repeated.
  */
+import { pushAll } from '../base/arrays.ts'
 import { BackupClient } from '../client/backup/backup-client.ts'
 import { ClientError } from '../client/client-error.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
@@ -269,10 +270,10 @@ export async function finishTruncation(
     )
     const endOf = (topic: string, partition: number): number | null =>
       resumeOffsets.get(nameOf({ topic, partition })) ?? null
-    findings.push(
+    pushAll(findings, [
       ...positions.findings,
       ...(await writePositions(target.client, positions, endOf, { signal }, true)),
-    )
+    ])
   }
   const changes = links.map((link) => ({
     ...link,

@@ -1,4 +1,5 @@
 /** Makes an old primary, the target, the mirror of the cluster that took over from it. See rejoin.ts. */
+import { pushAll } from '../base/arrays.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { atSource, findExtraPartitions, finding, findLateStart, throwIfAny } from './findings.ts'
@@ -74,7 +75,7 @@ async function findLasting(
   const shared = due.flatMap(({ name }) => {
     const sourceCount = seen.sourceTopics.get(name)?.partitionCount ?? 0
     const targetCount = seen.targetTopics.get(name)!.partitionCount
-    findings.push(...findExtraPartitions(name, sourceCount, targetCount))
+    pushAll(findings, findExtraPartitions(name, sourceCount, targetCount))
     return partitionsOf(name, Math.min(sourceCount, targetCount))
   })
   const lookup = { signal, timeoutMs: LOOKUP_TIMEOUT_MS }
@@ -85,7 +86,7 @@ async function findLasting(
     if (typeof sourceStart !== 'number' || typeof targetStart !== 'number') continue
     // A log that starts after the takeover is copied again in full.
     if (targetStart <= partitionOf(seen.sourceLinks.get(each.topic)!, each.partition).offset)
-      findings.push(...findLateStart(nameOf(each), sourceStart, targetStart))
+      pushAll(findings, findLateStart(nameOf(each), sourceStart, targetStart))
   }
   return findings.map((each) => ({ ...each, severity: 'note' }))
 }

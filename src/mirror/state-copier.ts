@@ -1,4 +1,5 @@
 /** What a mirror copies besides topics, such as ACLs or schemas. */
+import { pushAll } from '../base/arrays.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { finding } from './findings.ts'
 import type { Sides } from './side.ts'
@@ -18,7 +19,7 @@ export async function copyState(
   const findings: MirrorFinding[] = []
   for (const copier of copiers) {
     try {
-      findings.push(...(await copier[step](round)))
+      pushAll(findings, await copier[step](round))
     } catch (error) {
       if (sides.signal.aborted || !(error instanceof Error)) throw error
       findings.push(

@@ -1,4 +1,5 @@
 /** The checks and steps of one planned switch. See switch-over.ts. */
+import { pushAll } from '../base/arrays.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import { isStale } from '../health/mirror-status.ts'
 import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
@@ -77,9 +78,9 @@ export class Switch {
     const { findings: all, sourceLinks, targetTopics } = this.#linked
     const findings = all.filter(({ subject }) => this.#names.has(subject))
     const status = await readStatus(this.#sides)
-    if (this.#names.size > 0) findings.push(...findLeftBehind(this.#linked, status, this.#options.filter))
-    findings.push(...this.#topics.flatMap(findGaps))
-    if (this.#options.isDryRun) findings.push(...(await this.#findStuck(status)))
+    if (this.#names.size > 0) pushAll(findings, findLeftBehind(this.#linked, status, this.#options.filter))
+    pushAll(findings, this.#topics.flatMap(findGaps))
+    if (this.#options.isDryRun) pushAll(findings, await this.#findStuck(status))
     for (const { name } of this.#topics) {
       const upstream = sourceLinks.get(name)
       if (upstream !== undefined && isCopy(upstream))
@@ -93,19 +94,19 @@ export class Switch {
       ({ topic, partition }) =>
         !this.#options.isDryRun || partition < targetTopics.get(topic)!.partitionCount,
     )
-    if (this.#options.isDryRun) findings.push(...(await findUnderMinIsr(this.#sides, existing)))
+    if (this.#options.isDryRun) pushAll(findings, await findUnderMinIsr(this.#sides, existing))
     const copiedEnds = await target.getOffsets(existing, 'end', signal)
     const copied = new Map(existing.map((each, index) => [each, copiedEnds[index]!]))
     // The target first, because its start follows the source's.
     const copiedStarts = await target.getOffsets(existing, 'start', signal)
     const starts = await atSource(source.getOffsets(existing, 'start', signal))
     for (const [index, each] of existing.entries())
-      findings.push(...findLateStart(nameOf(each), starts[index]!, copiedStarts[index]!))
+      pushAll(findings, findLateStart(nameOf(each), starts[index]!, copiedStarts[index]!))
     if (!this.#canFence && this.#topics.length > 0)
       await source.pause(Math.max(0, startMs + QUIET_MS - source.clock.monotonicMs()), signal)
-    findings.push(...(await this.#findActivity(ends)))
-    if (this.#topics.length > 0) findings.push(...(await this.#checkState()))
-    findings.push(...(await this.#checkPositions(ends)))
+    pushAll(findings, await this.#findActivity(ends))
+    if (this.#topics.length > 0) pushAll(findings, await this.#checkState())
+    pushAll(findings, await this.#checkPositions(ends))
     const partitions = this.#partitions.map((each, index) => ({
       ...each,
       sourceEndOffset: ends[index]!,
@@ -270,7 +271,7 @@ export class Switch {
     }))
     for (const mode of [false, true]) {
       const some = topics.filter(({ isConsistent }) => isConsistent === mode)
-      findings.push(...(await probeCopies(this.#sides, some, status, this.#options.timeoutMs)))
+      pushAll(findings, await probeCopies(this.#sides, some, status, this.#options.timeoutMs))
     }
     // The end of a copy cannot be described while the active instance keeps writing to it.
     return findings.filter(({ code }) => !isActive || code !== 'target-unavailable')

@@ -4,6 +4,7 @@
  *
  * A topic is linked only while it is empty. A producer that writes just before is noticed by the cursor.
  */
+import { pushAll } from '../base/arrays.ts'
 import type { ConfigEntry } from '../client/admin/admin-types.ts'
 import { ClientError } from '../client/client-error.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
@@ -73,7 +74,7 @@ export async function linkTopics(sides: Sides, options: LinkOptions): Promise<Li
   const followed: FollowedTopic[] = []
   for (let index = 0; index < candidates.length; index += TOPICS_AT_ONCE) {
     const round = new LinkRound(sides, seen, options, findings)
-    followed.push(...(await round.run(candidates.slice(index, index + TOPICS_AT_ONCE))))
+    pushAll(followed, await round.run(candidates.slice(index, index + TOPICS_AT_ONCE)))
   }
   return { ...seen, followed, findings }
 }
@@ -126,7 +127,7 @@ class LinkRound {
           finding('target-has-data', topic, `Cannot mirror ${topic}: the target’s topic has other records`),
         )
     }
-    this.#findings.push(...used.values())
+    pushAll(this.#findings, used.values())
     return topics.filter(({ name }) => !used.has(name))
   }
 
@@ -165,7 +166,7 @@ class LinkRound {
       ),
     )
     for (const topic of topics)
-      this.#findings.push(...findExtraPartitions(topic.name, topic.partitionCount, countOf(topic)))
+      pushAll(this.#findings, findExtraPartitions(topic.name, topic.partitionCount, countOf(topic)))
     return topics.flatMap((topic) => {
       if (
         notCreated.has(topic) ||
@@ -187,7 +188,7 @@ class LinkRound {
     const listed = described.length === 0 ? [] : await target.admin.listTopics({ signal })
     const factors = new Map(listed.map(({ name, replicationFactor }) => [name, replicationFactor]))
     for (const { name, replicationFactor } of described)
-      this.#findings.push(...findFewerReplicas(name, replicationFactor, factors.get(name) ?? Infinity))
+      pushAll(this.#findings, findFewerReplicas(name, replicationFactor, factors.get(name) ?? Infinity))
     const plans = described.map(({ name }) => ({
       name,
       ...planConfigs(wanted.get(name)!, current.get(name)!, factors.get(name) ?? 1),

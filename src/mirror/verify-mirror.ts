@@ -1,4 +1,5 @@
 /** Compares both sides of a mirror: the records that both should have, the positions and the other state. It writes nothing. */
+import { pushAll } from '../base/arrays.ts'
 import type { TopicPartition } from '../client/cluster/topic-info.ts'
 import type { MirrorFinding } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
@@ -57,15 +58,15 @@ export async function verifyMirror(
   const findings = seen.findings.filter(
     (each) => !isWithoutCopy(each) && (isWhole || links.some(({ name }) => name === each.subject)),
   )
-  findings.push(...findLeftBehind(seen, await readStatus(sides), filter))
-  findings.push(...links.flatMap(findGaps), ...(await findLateWrites(sides, seen)))
+  pushAll(findings, findLeftBehind(seen, await readStatus(sides), filter))
+  pushAll(findings, [...links.flatMap(findGaps), ...(await findLateWrites(sides, seen))])
   const work = links.flatMap((link) => {
     const topic = seen.sourceTopics.get(link.name)
     if (topic?.topicId !== link.sourceTopicId) return []
     const count = seen.targetTopics.get(link.name)?.partitionCount ?? 0
     if (count < topic.partitionCount)
       findings.push(finding('different', link.name, `The copy of ${link.name} lacks partitions`))
-    if (isCopy(link)) findings.push(...findExtraPartitions(link.name, topic.partitionCount, count))
+    if (isCopy(link)) pushAll(findings, findExtraPartitions(link.name, topic.partitionCount, count))
     return partitionsOf(link.name, Math.min(count, topic.partitionCount)).map((partition) => ({
       link,
       partition,
@@ -75,8 +76,9 @@ export async function verifyMirror(
   const results = await mapConcurrently(work, PARTITIONS_AT_ONCE, ({ link, partition }) =>
     verifyPartition(sides, link, partition, compacted.has(link.name), findings).catch((error: unknown) => {
       if (signal.aborted) throw error
-      findings.push(
-        ...findingsOf(error, nameOf(partition)).map((each) => ({ ...each, subject: nameOf(partition) })),
+      pushAll(
+        findings,
+        findingsOf(error, nameOf(partition)).map((each) => ({ ...each, subject: nameOf(partition) })),
       )
       return null
     }),
@@ -84,20 +86,21 @@ export async function verifyMirror(
   const partitions = results.filter((result) => result !== null)
   const following = new Set(links.filter(isCopy).map(({ name }) => name))
   if (following.size === 0) return { partitions, findings }
-  findings.push(
-    ...(await findStuck(
+  pushAll(
+    findings,
+    await findStuck(
       sides,
       partitions.filter(({ topic, uncopiedCount }) => following.has(topic) && uncopiedCount > 0),
-    )),
+    ),
   )
   if (comparesPositions) {
     const ends = await target.getOffsets(partitions, 'end', signal)
     const endByName = new Map(partitions.map((each, index) => [nameOf(each), ends[index]!]))
     const endOf = (topic: string, partition: number): number | null =>
       endByName.get(nameOf({ topic, partition })) ?? null
-    findings.push(...(await comparePositions(source.client, target.client, endOf, following, { signal })))
+    pushAll(findings, await comparePositions(source.client, target.client, endOf, following, { signal }))
   }
-  if (isWhole) findings.push(...(await copyState(sides, stateCopiers, seen.sourceLevel > 0, 'compare')))
+  if (isWhole) pushAll(findings, await copyState(sides, stateCopiers, seen.sourceLevel > 0, 'compare'))
   return { partitions, findings }
 }
 
@@ -168,7 +171,10 @@ async function verifyPartition(
 
   if (targetStart > sourceStart && isCopy(link))
     problems.push(`The copy of ${name} starts at offset ${targetStart}, and the source at ${sourceStart}`)
-  findings.push(...problems.map((problem) => finding('different', name, problem)))
+  pushAll(
+    findings,
+    problems.map((problem) => finding('different', name, problem)),
+  )
   return {
     ...range,
     recordCount,

@@ -4,6 +4,7 @@
  * Faults can be injected into brokers, disks and links between brokers. For client faults and virtual time, use
  * `simulate()`.
  */
+import { maxOf } from '../base/arrays.ts'
 import type { ClientArguments } from '../client/client-options.ts'
 import type { Broker } from '../server/broker.ts'
 import { flagsOf, type Settings } from '../broker/config/broker-config.ts'
@@ -110,7 +111,7 @@ export class Cluster {
       await Promise.all(cluster.brokers.map((broker) => broker.start()))
       // Each broker's image shows that broker as live, so the newest image shows all of them.
       const running = cluster.brokers.flatMap(({ broker }) => broker ?? [])
-      const endOffset = Math.max(...running.map(({ image }) => image.endOffset))
+      const endOffset = maxOf(running.map(({ image }) => image.endOffset))
       await Promise.all(running.map((broker) => Promise.race([broker.inEffect(endOffset), broker.stopped])))
     } catch (error) {
       await cluster.close()

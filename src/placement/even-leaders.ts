@@ -1,4 +1,5 @@
 /** Reorders replicas until the preferred leaderships are as even as the assignment allows. It copies no data. Pure. */
+import { minOf } from '../base/arrays.ts'
 import type { Layout, Node, Slot } from './layout.ts'
 
 type Leaderships = ReadonlyMap<Node, Set<Slot>>
@@ -19,7 +20,7 @@ export function evenLeaders({ nodes, slots }: Layout): void {
   }
   for (let hasChanged = true; hasChanged;) {
     hasChanged = false
-    const least = Math.min(...nodes.map(count))
+    const least = minOf(nodes.map(count))
     for (const from of nodes.toSorted((a, b) => count(b) - count(a)))
       while (count(from) - least > 1 && shiftOne(from, led)) hasChanged = true
   }

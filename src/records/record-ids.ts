@@ -34,6 +34,7 @@ const DUPLICATE =
 
 /** An ID as the key of a map: one character for each byte. */
 export function idText(id: Uint8Array): string {
+  // eslint-disable-next-line millrace/no-unbounded-spread -- An ID has at most `ID_BYTES_MAX`, and one call gives a flat string.
   return String.fromCharCode(PREFIX, ...id)
 }
 

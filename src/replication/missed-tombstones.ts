@@ -13,6 +13,7 @@
  *
  * Data plane: one header field per fetched batch.
  */
+import { minOf } from '../base/arrays.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { hadTombstone } from '../records/batch-filter.ts'
 import { baseOffsetAt, BATCH_HEADER_BYTES, batchSizeAt, leaderEpochAt } from '../records/batch-header.ts'
@@ -84,7 +85,7 @@ export class CopyingFollowers {
 
   /** Tombstones from this offset on must stay; Infinity if no follower copies. */
   get endOffset(): number {
-    return Math.min(...this.#durableOffsets.values())
+    return minOf(this.#durableOffsets.values())
   }
 }
 

@@ -19,6 +19,7 @@
  *
  * Data plane: the cost grows with the partitions that changed, not with those that are followed.
  */
+import { minOf } from '../base/arrays.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { BufferLease, BufferPool } from '../base/buffer-pool.ts'
 import { SmallSet } from '../base/small-set.ts'
@@ -383,7 +384,8 @@ export class ReplicaFetcher {
     if (isr.includes(nodeId)) return PARTITION_BYTES_MAX
     const own = [followerThrottle, moveThrottle?.limiter].flatMap((each) => each ?? [])
     const limiter = own.find(({ isExhausted }) => isExhausted) ?? throttle
-    if (!limiter.isExhausted) return Math.min(PARTITION_BYTES_MAX, ...own.map(({ burstBytes }) => burstBytes))
+    if (!limiter.isExhausted)
+      return Math.min(PARTITION_BYTES_MAX, minOf(own.map(({ burstBytes }) => burstBytes)))
     limiter.whenAvailable(this.#unthrottle)
     this.#throttled.add(entry)
     return 0

@@ -10,10 +10,11 @@ it.each(SIZES)('appends and replaces %i elements', (size) => {
   const [appended, replaced] = [[-1], [-1, -2, -3, -4]]
 
   pushAll(appended, items)
-  replaceRange(replaced, 1, 2, items)
+  const removed = replaceRange(replaced, 1, 2, items)
 
   expect(appended.join()).toBe([-1, ...items].join())
   expect(replaced.join()).toBe([-1, ...items, -4].join())
+  expect(removed).toEqual([-2, -3])
 })
 
 it('finds extremes as Math does', () => {

@@ -67,7 +67,7 @@ export const LAYERS: readonly Layer[] = [
     level: 0,
     folders: ['placement'],
     purpose: 'the replica planner, shared by the controller and the command',
-    mayImport: [],
+    mayImport: ['base'],
   },
   {
     level: 1,
@@ -306,7 +306,7 @@ export const LAYERS: readonly Layer[] = [
     level: 12,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
-    mayImport: ['browser.ts', 'health', 'schemas'],
+    mayImport: ['browser.ts', 'health', 'schemas', 'base'],
   },
   {
     level: null,

@@ -10,6 +10,7 @@
  *   back under a new one of the same name (docs/development/faults.md RP-21).
  * - A log directory dies only because a committed record deleted its topic or took the replica away (docs/development/faults.md ST-5).
  */
+import { pushAll } from '../../base/arrays.ts'
 import { FileError } from '../../env/index.ts'
 import type { Cancel, Clock, Logger } from '../../env/index.ts'
 import type { LogConfig } from '../../log/log-config.ts'
@@ -259,7 +260,7 @@ export class PartitionRegistry {
     const reconfigured = [...this.#reconfigured(delta)]
     for (const [name, served] of reconfigured) served.config = this.#resolve(name, delta.after)
     for (const [topic, indexes] of replicasIn(delta))
-      work.push(...this.#updateReplicas(topic, indexes, delta.before.topicsById.get(topic.id)))
+      pushAll(work, this.#updateReplicas(topic, indexes, delta.before.topicsById.get(topic.id)))
     for (const [, { config, partitions }] of reconfigured) {
       for (const partition of partitions) {
         if (typeof partition === 'string') continue

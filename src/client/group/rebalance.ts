@@ -21,6 +21,7 @@
  *   `onRevoked` is then skipped, unless that call has already begun.
  * - After every wait, a step checks that the member has not been removed from the group (`Membership.incarnation`).
  */
+import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { Origin } from '../consumer/assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
@@ -116,7 +117,10 @@ export class Rebalance {
     const { progress, engine } = this.#ports
     this.#target = null
     const lost = progress.all()
-    this.#lost.push(...lost.map(({ topic, partition }) => ({ topic, partition })))
+    pushAll(
+      this.#lost,
+      lost.map(({ topic, partition }) => ({ topic, partition })),
+    )
     if (lost.length > 0) this.#report('lost', lost)
     engine.unassign(lost)
     progress.remove(lost)

@@ -1,4 +1,5 @@
 /** The public interface to keys, leases and watches. It checks arguments and converts values; `KeySession` does the rest. */
+import { pushAll } from '../../base/arrays.ts'
 import type { Unchecked } from '../unchecked.ts'
 import type { RequestInputOf, ResponseOf } from '../../protocol/apis.ts'
 import {
@@ -192,7 +193,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     const leases: LeaseDescription[] = []
     for (;;) {
       const page = await this.#session.link.call('ListLeases', { afterId: leases.at(-1)?.id ?? 0 }, call)
-      leases.push(...page.leases)
+      pushAll(leases, page.leases)
       if (!page.hasMore) return leases
     }
   }

@@ -4,6 +4,7 @@
  * Invariant: the rows are the fold of exactly the records below each partition's read offset. A table that would miss a record
  * fails, and then serves nothing.
  */
+import { latin1Of } from '../../base/arrays.ts'
 import { abortable, pause } from '../backoff.ts'
 import { checkObject, checkOptions, checkTopics, functionOf, show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
@@ -40,8 +41,6 @@ const ROW_BYTES = 200
 const ISSUED_BYTES_MAX = 8 * 1024 * 1024
 const TOMBSTONE_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 250
-/** Arguments of one call of `String.fromCharCode`. */
-const CHARACTERS_MAX = 4096
 
 const encoder = new TextEncoder()
 
@@ -410,10 +409,7 @@ function timestampMinOf(latest: Version | undefined, partition: number): number 
 
 /** One character for each byte: decoding as text would merge keys that are not UTF-8. */
 function idOf(bytes: Uint8Array): string {
-  let id = ''
-  for (let at = 0; at < bytes.length; at += CHARACTERS_MAX)
-    id += String.fromCharCode(...bytes.subarray(at, at + CHARACTERS_MAX))
-  return id
+  return latin1Of(bytes)
 }
 
 /** What a deserializer keeps must not keep the whole fetch response. */

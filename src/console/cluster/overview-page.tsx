@@ -1,5 +1,6 @@
 /** The first page: health, throughput, the replica map, brokers and the metadata quorum. */
 import type { ReactNode } from 'react'
+import { maxOf } from '../../base/arrays.ts'
 import type { ClusterDescription, TopicDescription } from '../../browser.ts'
 import { counted, formatAge, formatBytes, formatCount, formatTime, sumOf } from '../ui/format.ts'
 import { Loaded, Page } from '../ui/states.tsx'
@@ -107,7 +108,7 @@ function RestorePoint(): ReactNode {
   const buckets = useLogDirs()?.logDirs.flatMap(({ bucket }) => bucket ?? []) ?? []
   if (buckets.length === 0) return null
   const times = buckets.flatMap(({ restorePointMs }) => restorePointMs ?? [])
-  const newestMs = times.length === 0 ? null : Math.max(...times)
+  const newestMs = times.length === 0 ? null : maxOf(times)
   return (
     <Stat
       label="Restore point"

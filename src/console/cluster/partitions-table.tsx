@@ -1,5 +1,6 @@
 /** Partitions with their leader, replicas and offsets. */
 import type { ReactNode } from 'react'
+import { maxOf } from '../../base/arrays.ts'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
 import { formatBytes } from '../ui/format.ts'
@@ -71,5 +72,5 @@ export function PartitionsTable({ rows, showsTopic = false }: Props): ReactNode 
 /** Unknown if the lag of any replica is. */
 function largestLag(row: PartitionRow): number | null {
   const lags = row.replicas.map((id) => replicaLag(row, id))
-  return lags.every((lag) => lag !== null) ? Math.max(...lags) : null
+  return lags.every((lag) => lag !== null) ? maxOf(lags) : null
 }

@@ -2,6 +2,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { History, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
+import { minOf } from '../../base/arrays.ts'
 import type { GroupDescription } from '../../browser.ts'
 import { READ, useSession } from '../session/session.ts'
 import { navigate } from '../route.ts'
@@ -135,7 +136,7 @@ function Details({ group, partitions, lags }: GroupView): ReactNode {
     <>
       <div className="stats">
         <Stat label="Lag">{formatCount(lags.at(-1)?.value ?? null)}</Stat>
-        <Stat label="Lag in time">{formatAge(timestamps.length === 0 ? null : Math.min(...timestamps))}</Stat>
+        <Stat label="Lag in time">{formatAge(timestamps.length === 0 ? null : minOf(timestamps))}</Stat>
         <Stat label="Members">{group.members.length}</Stat>
         <Stat label="Protocol">{group.kind}</Stat>
         <Stat label="Assignor">

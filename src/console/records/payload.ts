@@ -1,4 +1,5 @@
 /** Converts keys, values and header values between bytes and what the console shows, reads and saves. */
+import { latin1Of } from '../../base/arrays.ts'
 import type { ConsumerRecord } from '../../browser.ts'
 import { visible } from '../ui/format.ts'
 
@@ -49,7 +50,7 @@ export function hexDump(bytes: Uint8Array): string {
   const lines: string[] = []
   for (let position = 0; position < bytes.length; position += HEX_LINE_BYTES) {
     const line = bytes.subarray(position, position + HEX_LINE_BYTES)
-    const ascii = String.fromCharCode(...line).replace(/[^ -~]/g, '.')
+    const ascii = latin1Of(line).replace(/[^ -~]/g, '.')
     lines.push(
       `${position.toString(16).padStart(6, '0')}  ${toHex(line).padEnd(3 * HEX_LINE_BYTES)} ${ascii}`,
     )

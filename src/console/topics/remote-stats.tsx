@@ -1,5 +1,6 @@
 /** The size of a tiered topic in the bucket, and what still waits for its upload. */
 import type { ReactNode } from 'react'
+import { maxOf } from '../../base/arrays.ts'
 import type { LogDirDescription } from '../../browser.ts'
 import { useLogDirs } from '../cluster/queries.ts'
 import { formatBytes, formatDuration, sumOf } from '../ui/format.ts'
@@ -26,7 +27,7 @@ export function RemoteStats({
 }): ReactNode {
   if (remote.length === 0) return null
   const lagBytes = sumOf(remote.map(({ uploadLagBytes }) => uploadLagBytes))
-  const lagMs = Math.max(...remote.map(({ uploadLagMs }) => uploadLagMs))
+  const lagMs = maxOf(remote.map(({ uploadLagMs }) => uploadLagMs))
   return (
     <>
       <Stat

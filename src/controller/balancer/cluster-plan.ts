@@ -1,4 +1,5 @@
 /** Turns the metadata and the brokers' disk usage into the balancer's plan, or rejects the goal with the reason. Pure. */
+import { maxOf } from '../../base/arrays.ts'
 import type { BrokerImage, ClusterImage, PartitionImage } from '../../metadata/cluster-image.ts'
 import { isExcluded } from '../../metadata/config-runtime.ts'
 import { REPLICAS_PER_PARTITION_MAX } from '../../metadata/limits.ts'
@@ -95,7 +96,7 @@ export function planCluster(
         state,
         replicas,
         replicationFactor,
-        sizeBytes: Math.max(...state.replicas.map(sizeOn)),
+        sizeBytes: maxOf(state.replicas.map(sizeOn)),
       }
     }),
   )

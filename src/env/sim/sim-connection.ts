@@ -7,6 +7,7 @@
  * as its `bufferedBytes`. While a link is cut its pieces wait, as TCP's retransmission makes them, and come
  * when it heals. Over WebSocket an idle peer is pinged first, and responds if its process runs and reads.
  */
+import { pushAll } from '../../base/arrays.ts'
 import { BufferPool, holdersOf } from '../../base/buffer-pool.ts'
 import type { Connection, ConnectionBounds, Subprotocol, Transport } from '../network.ts'
 import { SIGN_OF_LIFE_FRACTION } from '../network.ts'
@@ -136,7 +137,7 @@ export class SimConnection implements Connection {
     let bytes = 0
     for (const piece of message) bytes += piece.length
     if (this.#gathered.length === 0) this.#clock.endOfTurn(() => this.#flush())
-    this.#gathered.push(lengthPrefix(bytes), ...message)
+    pushAll(this.#gathered, [lengthPrefix(bytes), ...message])
     this.#gatheredBytes += bytes
     if (this.bufferedBytes > this.#limits.sendHighWaterBytes) this.#isOverHighWater = true
   }
@@ -221,7 +222,7 @@ export class SimConnection implements Connection {
       position += piece.length
     }
     for (const callback of this.#onSent.splice(0)) callback()
-    this.#waiting.push(...this.#network.cutInPieces(bytes, PIECES_MAX, WINDOW_BYTES))
+    pushAll(this.#waiting, this.#network.cutInPieces(bytes, PIECES_MAX, WINDOW_BYTES))
     this.#waitingBytes += bytes.length
     this.#pump()
   }

@@ -8,6 +8,7 @@
  *
  * Leaders and followers behave alike: each replica compacts its own committed segments.
  */
+import { minOf } from '../../base/arrays.ts'
 import { FileError } from '../../env/index.ts'
 import { CleanerPin } from './cleaner-pin.ts'
 import {
@@ -75,7 +76,7 @@ export class LogCompaction {
     if (isWaiting && ports.clock.monotonicMs() - active.openedMs > segmentMsMax(config)) {
       await this.#core.maintain('Cannot roll a segment of', () => rollSegment(this.#core, highWatermark))
     }
-    const pinnedOffset = Math.min(...this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
+    const pinnedOffset = minOf(this.#pins.filter(({ isValid }) => isValid).map(({ offset }) => offset))
     const plan = await planCompaction(this.#core, nowMs, highWatermark, pinnedOffset)
     if (plan === null || this.copiedEndOffset === null) return plan
     // A follower that starts during the pass can still read the records that a tombstone of the dirty range supersedes.

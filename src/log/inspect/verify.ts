@@ -11,6 +11,7 @@
  * Offsets must be contiguous, because compaction leaves fillers. An interrupted segment swap is checked as startup will
  * complete it. Control plane; memory is bounded by one batch and a few buffers.
  */
+import { pushAll } from '../../base/arrays.ts'
 import type { FileSystem } from '../../env/index.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { readWhole } from '../fs/atomic-file.ts'
@@ -241,7 +242,10 @@ class LogVerifier {
       if (swap !== undefined) return true
       // An unclean shutdown may have interrupted a write of an index, which is rebuilt on demand.
       const severity: VerifyFault['severity'] = this.#expected.wasClosedCleanly ? 'damage' : 'unfinished'
-      this.#faults.push(...(await indexes.end()).map((fault) => ({ severity, ...fault })))
+      pushAll(
+        this.#faults,
+        (await indexes.end()).map((fault) => ({ severity, ...fault })),
+      )
       const fault = this.#transactions.endSegment()
       if (fault !== null) this.#faults.push({ severity, path: transactionIndex, position: null, fault })
       return true

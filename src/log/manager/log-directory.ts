@@ -13,6 +13,7 @@
  *
  * Control plane.
  */
+import { maxOf } from '../../base/arrays.ts'
 import { FileError, type FileSystem, type Logger, type Random } from '../../env/index.ts'
 import { isResourceExhausted, readCache, readWhole, writeAtomically } from '../fs/atomic-file.ts'
 import {
@@ -277,7 +278,7 @@ async function latestModifiedMs(
     const found = await files.stat(`${path}/${name}`)
     if (found !== null) times.push(found.modifiedMs)
   }
-  return times.length === 0 ? null : Math.max(...times)
+  return times.length === 0 ? null : maxOf(times)
 }
 
 interface ClaimOptions {

@@ -8,6 +8,7 @@
  *
  * The code of a struct is `read_<path>` and `write_<path>`; errors show it in stack traces as `<Message>.v<n>.js`.
  */
+import { pushAll } from '../../base/arrays.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { EncodeError } from '../../bytes/encode-error.ts'
 import type { Codec, Field, Message, Shape } from './fields.ts'
@@ -99,7 +100,7 @@ class Generator {
     const lines = [`function read${suffix(path)}(r) {`, `  const m = {`, ...parts, `  }`]
     const tagged = fields.filter(([, field]) => field.tag !== null && this.#carries(field))
     if (tagged.length > 0) {
-      lines.push(
+      pushAll(lines, [
         `  for (let left = ${this.#wire('readTagCount')}(r); left > 0; left--) {`,
         `    const tag = r.uvarint()`,
         `    const end = ${this.#wire('readTagEnd')}(r)`,
@@ -112,7 +113,7 @@ class Generator {
         `    }`,
         `    ${this.#wire('checkTagEnd')}(r, end)`,
         `  }`,
-      )
+      ])
     } else if (this.#isFlexible) lines.push(`  ${this.#wire('skipTags')}(r)`)
     lines.push(`  return m`, `}`)
     return lines.join('\n')
@@ -137,7 +138,7 @@ class Generator {
         lines.push(`  ${this.#writeStatement(here, field, value)}`)
       }
     }
-    if (this.#isFlexible) lines.push(...this.#taggedWriter(path, fields))
+    if (this.#isFlexible) pushAll(lines, this.#taggedWriter(path, fields))
     lines.push(`}`)
     return lines.join('\n')
   }

@@ -5,6 +5,7 @@
  * such as `if`, must stay the same.
  */
 import type { Schema } from '@cfworker/json-schema'
+import { maxOf, minOf, pushAll } from '../../base/arrays.ts'
 import { Comparison } from '../core/comparison.ts'
 import { isList, isObject, stringifyJson } from '../core/exact-json.ts'
 import type { Finding } from '../core/format.ts'
@@ -112,15 +113,17 @@ class Inclusion {
       ...(type === 'array' ? this.#items(reader, writer, place) : []),
     ]
     if (reader.not !== undefined && !this.#isDisjoint(reader.not, writer))
-      findings.push(
-        ...finding('NOT_TYPE_EXTENDED', 'the reader excludes values with "not" that the writer may allow'),
+      pushAll(
+        findings,
+        finding('NOT_TYPE_EXTENDED', 'the reader excludes values with "not" that the writer may allow'),
       )
     const unevaluated =
       type === 'object' ? 'unevaluatedProperties' : type === 'array' ? 'unevaluatedItems' : null
     const isContextual = reader.$recursiveRef !== undefined || reader['$dynamicRef'] !== undefined
     if (isContextual || (unevaluated !== null && reader[unevaluated] !== undefined && !isPlain(reader)))
-      findings.push(
-        ...finding(
+      pushAll(
+        findings,
+        finding(
           'SCHEMA_CHANGED',
           'a schema with dynamic references, or with "unevaluated" keywords and subschemas, must stay the same',
         ),
@@ -128,8 +131,9 @@ class Inclusion {
     for (const [appliesTo, keywords] of UNCHANGED) {
       if ((appliesTo ?? type) !== type || reader[keywords[0]!] === undefined) continue
       if (!writer.some((one) => keywords.every((keyword) => this.#hasSame(reader, one, keyword))))
-        findings.push(
-          ...finding(
+        pushAll(
+          findings,
+          finding(
             'KEYWORD_CHANGED',
             `the reader's ${keywords.map(quote).join(', ')} must be the same as the writer's`,
           ),
@@ -223,7 +227,7 @@ class Inclusion {
           rule: 'PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL',
           detail: 'the writer has this property, and the reader allows no undeclared ones',
         })
-      else findings.push(...found)
+      else pushAll(findings, found)
     }
 
     // Names that neither side declares.
@@ -250,8 +254,9 @@ class Inclusion {
         })
     }
     if (reader.propertyNames !== undefined)
-      findings.push(
-        ...this.of(
+      pushAll(
+        findings,
+        this.of(
           reader.propertyNames,
           [ONLY.get('string')!, ...writer.map((one) => one.propertyNames ?? true)],
           `${outer}/propertyNames`,
@@ -261,8 +266,8 @@ class Inclusion {
   }
 
   #items(reader: Schema, writer: readonly Schema[], place: string): Finding[] {
-    const prefixCount = Math.max(...[reader, ...writer].map(({ prefixItems = [] }) => prefixItems.length))
-    const count = Math.min(prefixCount + 1, ...writer.map(({ maxItems = Infinity }) => maxItems))
+    const prefixCount = maxOf([reader, ...writer].map(({ prefixItems = [] }) => prefixItems.length))
+    const count = Math.min(prefixCount + 1, minOf(writer.map(({ maxItems = Infinity }) => maxItems)))
     return Array.from({ length: count }, (_, index) =>
       this.of(
         schemaOfItem(reader, index),

@@ -35,7 +35,12 @@ const WRAPPERS = {
 }
 const FIELD_KINDS =
   'UNKNOWN DOUBLE FLOAT INT64 UINT64 INT32 FIXED64 FIXED32 BOOL STRING GROUP MESSAGE BYTES UINT32 ENUM SFIXED32 SFIXED64 SINT32 SINT64'
-const SOURCE = ['repeated Option options', 'SourceContext source_context', 'Syntax syntax', 'string edition']
+const SOURCE = [
+  'repeated Option options',
+  'SourceContext source_context',
+  'Syntax syntax',
+  'string edition',
+] as const
 
 /** By path without `.proto`. The directory is the package. */
 const FILES: Readonly<Record<string, readonly string[]>> = {
@@ -137,9 +142,13 @@ const FILES: Readonly<Record<string, readonly string[]>> = {
     message(
       'PostalAddress',
       'int32 revision',
-      ...'region_code language_code postal_code sorting_code administrative_area locality sublocality'
-        .split(' ')
-        .map((name) => `string ${name}`),
+      'string region_code',
+      'string language_code',
+      'string postal_code',
+      'string sorting_code',
+      'string administrative_area',
+      'string locality',
+      'string sublocality',
       'repeated string address_lines',
       'repeated string recipients',
       'string organization',

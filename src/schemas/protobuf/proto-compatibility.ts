@@ -1,4 +1,5 @@
 /** The rules of "Updating a Message Type" in Protobuf's language guide, applied to messages of the same name. */
+import { pushAll } from '../../base/arrays.ts'
 import { Comparison } from '../core/comparison.ts'
 import type { Finding } from '../core/format.ts'
 import type { ProtoSchema } from './proto-schema.ts'
@@ -72,7 +73,7 @@ export function compareProto(readerFile: ProtoSchema, writerFile: ProtoSchema): 
             `the reader's ${describe(read.type)} cannot read the writer's ${describe(written.type)} in field ${number}`,
           )
         else if ('message' in read.type && 'message' in written.type)
-          findings.push(...compare(read.type.message, written.type.message))
+          pushAll(findings, compare(read.type.message, written.type.message))
       }
       return findings
     })

@@ -12,6 +12,7 @@
  * The driver keeps no state between the steps. Each shard is asked to hold at one broker, once, so only the shard instance
  * that was drained can confirm. Control plane.
  */
+import { maxOf } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { sleep } from '../../base/wait.ts'
 import type { Calls } from '../../broker/calls/calls.ts'
@@ -202,7 +203,7 @@ export class Cuts {
     const [leaderless] = byLeader.get(null) ?? []
     if (leaderless !== undefined) throw new CutError(`${TRANSACTION_STATE_TOPIC}-${leaderless} has no leader`)
     const calls = Array.from(byLeader, ([brokerId, shards]) => this.#holdAt(brokerId!, { ...fields, shards }))
-    return Math.max(image.endOffset, ...(await Promise.all(calls)))
+    return Math.max(image.endOffset, maxOf(await Promise.all(calls)))
   }
 
   async #holdAt(brokerId: number, request: RequestOf<'HoldCommits'>): Promise<number> {

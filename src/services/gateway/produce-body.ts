@@ -1,4 +1,5 @@
 /** Parses the body of a POST into records, in the format that its `ProduceOptions` specify. */
+import { maxOf } from '../../base/arrays.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
 import type { HttpRequest } from '../../env/index.ts'
 import { NOT_BEFORE_HEADER, TIME_MS_MIN } from '../../records/not-before.ts'
@@ -246,7 +247,7 @@ function textOf(body: Uint8Array): string {
  * `idField=data.id`, that is two levels. Without the parameter, it only validates.
  */
 function parseFields(text: string, { idFields }: WebhookOptions, what?: string): unknown {
-  const depth = Math.max(0, ...idFields.map((path) => path.split('.').length))
+  const depth = Math.max(0, maxOf(idFields.map((path) => path.split('.').length)))
   return readJson(() => (depth === 0 ? scanJson(text) : parseExactly(shallowJson(text, depth))), what)
 }
 

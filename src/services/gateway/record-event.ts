@@ -5,6 +5,7 @@
  * Invariant: the event's data is one line of JSON, in which CR and LF are escaped. A record's content
  * therefore cannot inject a field or an event into the stream.
  */
+import { latin1Of } from '../../base/arrays.ts'
 import type { RecordView } from '../../records/record-reader.ts'
 
 /**
@@ -17,11 +18,6 @@ const RECORD_BYTES_MAX = 4 * 1024 * 1024
  * The estimated overhead of one record or header, in bytes. `RecordEvent.size` adds it to the sizes of keys and values.
  */
 const ITEM_BYTES = 100
-/**
- * The number of bytes that are encoded to base64 at a time. It is a multiple of 3, so that no padding appears
- * between slices, and small enough to pass as function arguments.
- */
-const BASE64_SLICE_BYTES = 6144
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const strictDecoder = new TextDecoder('utf-8', { ignoreBOM: true, fatal: true })
@@ -145,8 +141,5 @@ function sizeOf({
 function field(name: string, bytes: Uint8Array | null): Record<string, string | null> {
   const text = bytes && findText(bytes)
   if (bytes === null || text !== null) return { [name]: text }
-  let base64 = ''
-  for (let position = 0; position < bytes.length; position += BASE64_SLICE_BYTES)
-    base64 += btoa(String.fromCharCode(...bytes.subarray(position, position + BASE64_SLICE_BYTES)))
-  return { [`${name}Base64`]: base64 }
+  return { [`${name}Base64`]: btoa(latin1Of(bytes)) }
 }

@@ -6,6 +6,7 @@
  *
  * Invariant: it holds only committed records of one leader epoch, so no entry is ever wrong.
  */
+import { replaceRange } from '../../base/arrays.ts'
 import { baseOffsetAt } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { indexAfter } from '../groups/state/delivery/record-ranges.ts'
@@ -86,7 +87,7 @@ export class BatchCache {
 
   #splice(index: number, count: number, added: readonly IndexedBatch[]): void {
     const budget = this.#budget
-    for (const { memoryBytes } of this.#batches.splice(index, count, ...added))
+    for (const { memoryBytes } of replaceRange(this.#batches, index, count, added))
       budget.freeBytes += memoryBytes
     for (const { memoryBytes } of added) budget.freeBytes -= memoryBytes
     if (this.#batches.length > 0) budget.caches.add(this)

@@ -4,6 +4,7 @@
  * Invariant (docs/development/jobs-design.md J2): each deletion rests on responses that were requested for it, in the same leadership.
  * Nothing is remembered for a later check, because a queue can be moved back.
  */
+import { minOf } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { Hold, HoldSource, HoldsPort, RetentionNote } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
@@ -40,7 +41,7 @@ export class Holds implements HoldsPort {
       holds.filter(({ offset }) => offset < expiredEndOffset),
     )
     if (partition.leaderState !== leaderState) return 0
-    return Math.min(expiredEndOffset, ...holds.map(({ offset }) => offset))
+    return Math.min(expiredEndOffset, minOf(holds.map(({ offset }) => offset)))
   }
 
   describe(): RetentionNote[] {

@@ -1,4 +1,5 @@
 /** Applies the witnesses' opinions, and the services' holds, to the retention and compaction of this broker's logs (docs/development/faults.md W1). */
+import { maxOf, minOf } from '../../base/arrays.ts'
 import type { TopicOpinion } from '../../broker/retention-port.ts'
 import type { NodeParts } from '../../broker/service.ts'
 import { UNRESTRICTED } from '../../log/cleanup/cleanup-guard.ts'
@@ -81,8 +82,8 @@ export class LogGuard implements CleanupGuard<PartitionLog> {
     this.#uncompacted.delete(log)
     const timed = agreeing.filter(({ nowMs }) => nowMs > -Infinity)
     return {
-      confirmedNowMs: Math.max(...timed.map(({ nowMs }) => nowMs)),
-      horizonMsMin: Math.min(...timed.map(({ nowMs, config }) => nowMs + config.deleteRetentionMs)),
+      confirmedNowMs: maxOf(timed.map(({ nowMs }) => nowMs)),
+      horizonMsMin: minOf(timed.map(({ nowMs, config }) => nowMs + config.deleteRetentionMs)),
     }
   }
 

@@ -5,6 +5,7 @@
  *
  * @see docs/development/retention-design.md
  */
+import { maxOf, minOf } from '../../base/arrays.ts'
 import { agreedExpiry } from '../../base/expiry.ts'
 import type { Expiry } from '../../base/expiry.ts'
 import type { ExpiringState, TopicOpinion } from '../../broker/retention-port.ts'
@@ -155,7 +156,7 @@ export class Witnesses {
     const { latest } = this.#reports
     const ids = this.#preferOtherHosts([...latest.keys()])
     const hosts = new Set(ids.map((id) => (this.#isOnOtherHost(id) ? (this.#hostOf(id) ?? id) : id)))
-    return hosts.size < 2 ? -Infinity : Math.min(...ids.map((id) => latest.get(id)!.clockOffsetMs))
+    return hosts.size < 2 ? -Infinity : minOf(ids.map((id) => latest.get(id)!.clockOffsetMs))
   }
 
   get #isDedicated(): boolean {
@@ -173,7 +174,7 @@ export class Witnesses {
     const controllerIds = image().dedicatedControllers.filter(isOther)
     const clockIds = this.#preferOtherHosts([...brokerIds, ...controllerIds])
     const timeOf = (id: number): number => (clockIds.includes(id) ? this.#reports.timeOf(id) : -Infinity)
-    const controllerMs = Math.max(...controllerIds.map(timeOf))
+    const controllerMs = maxOf(controllerIds.map(timeOf))
     const brokers = this.#preferOtherHosts(brokerIds).flatMap((id) => {
       const settings = this.#reports.latest.get(id)?.settings
       return settings === undefined ? [] : [{ id, settings, nowMs: Math.max(timeOf(id), controllerMs) }]
@@ -209,5 +210,5 @@ function largerLimit(a: number, b: number): number {
 }
 
 function minOrZero(values: readonly number[]): number {
-  return values.length === 0 ? 0 : Math.min(...values)
+  return values.length === 0 ? 0 : minOf(values)
 }

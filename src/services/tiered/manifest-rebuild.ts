@@ -1,4 +1,5 @@
 /** Finds the entries for a new manifest of a tiered log, from its objects and the leader's disk. Control plane. */
+import { pushAll } from '../../base/arrays.ts'
 import { ObjectStoreError } from '../../env/object-store.ts'
 import type { ObjectStore } from '../../env/object-store.ts'
 import type { RemoteLogImage } from '../../metadata/remote-logs.ts'
@@ -48,7 +49,7 @@ export async function rebuildManifest(
     // Local retention may have advanced meanwhile.
     if ((filled[0]?.baseOffset ?? endOffset) > localOffset || filled.at(-1)!.endOffset < endOffset)
       throw changed('the log')
-    segments.push(...filled)
+    pushAll(segments, filled)
   }
   const sizeOf = (some: readonly Gap[]): number =>
     some.reduce(

@@ -2,6 +2,7 @@
  * Serves RestoreFromBucket on the active controller: checks the request, takes the bucket over unless this cluster owns it, and
  * commits the topics. A request that is refused leaves the bucket to its owner, and so does a rehearsal.
  */
+import { pushAll } from '../../base/arrays.ts'
 import { sleep } from '../../base/wait.ts'
 import { rejectRestore, restoreFromBucket } from '../../controller/bucket-restore.ts'
 import type { BucketRestore } from '../../controller/bucket-restore.ts'
@@ -131,9 +132,9 @@ export class Restorer {
         `Two clusters were in conflict over the bucket, and restore point ${source.id} can be that of either. The others stay: "millrace cluster restore-points" lists them, and --point chooses one`,
       )
     if (request.topics !== null && request.pointId === '' && request.atMs < 0 && !request.isRehearsal)
-      notes.push(...(await listAlternatives(bucket.store, source)))
+      pushAll(notes, await listAlternatives(bucket.store, source))
     if (request.topics === null && !request.isRehearsal)
-      notes.push(...(await listRemaining(bucket.store, source, controller.image)))
+      pushAll(notes, await listRemaining(bucket.store, source, controller.image))
     const schemas = isProbe ? await readSavedSchemas(bucket.manifests, source) : new Uint8Array(0)
     if (!request.validateOnly) {
       if (keepsRest) await keepBranch(bucket.store, source.generation, clock.wallTimeMs())

@@ -1,4 +1,5 @@
 /** Compares declared topics and queues with a cluster, and has the cluster validate each change. Never deletes one. */
+import { pushAll, replaceRange } from '../../base/arrays.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigEntry, NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import {
@@ -252,8 +253,8 @@ async function planChanges(
   // Partitions can be added only while the window of IDs is off.
   const endsWindow = WINDOW in set && Number(set[WINDOW]) === 0
   const growth = await planPartitions(client, declared, found, endsWindow)
-  if (endsWindow) steps.push(...growth)
-  else steps.unshift(...growth)
+  if (endsWindow) pushAll(steps, growth)
+  else replaceRange(steps, 0, 0, growth)
   // A declared list is not added to.
   return {
     declared,

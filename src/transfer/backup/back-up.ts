@@ -1,4 +1,5 @@
 /** Saves one consistent cut of a running cluster to a directory. */
+import { maxOf } from '../../base/arrays.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { CutRange } from '../../client/backup/take-cut.ts'
 import type { Client } from '../../client/client.ts'
@@ -86,7 +87,7 @@ async function backUpOnce(
       (await readFeatureLevel(client, call)) >= VersionLevel.COPIED_DEFAULTS
     const version = Math.max(
       needsFormat5(snapshot) ? 5 : isFormat4 ? 4 : BASE_FORMAT_VERSION,
-      ...sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0),
+      maxOf(sections.map(({ section, saved }) => section.formatOf?.(saved) ?? 0)),
     )
     await writer.finish({ format: FORMAT, version, ...snapshot, topics, sections: values })
     return { topics, groups: snapshot.groups, sections }

@@ -2,6 +2,7 @@
  * Checks a restore against the target cluster and changes nothing. An existing topic is accepted only by `--resume`, and only
  * if it holds a prefix of the backup.
  */
+import { pushAll } from '../../base/arrays.ts'
 import type { NewTopic, TopicListing } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
 import type { Client } from '../../client/client.ts'
@@ -133,7 +134,7 @@ export async function planRestore(
     }
     const limits = options.applyRetention === true ? {} : { ...defaults, ...configs }
     const { lifted, notes: onRetention } = liftRetention(name, limits, extent, options.dryRun ?? false)
-    notes.push(...onRetention)
+    pushAll(notes, onRetention)
     for (const key of stricterInherited(configs, accepted.own, defaults))
       if (!(key in lifted) && options.config?.has(key) !== true)
         notes.push(describeStricter(name, key, configs))
@@ -179,7 +180,7 @@ export async function planRestore(
   if (groups.length > 0) await checkGroups(client, groups, signal)
   const unstarted =
     options.groups && prefix === '' ? backup.groups.filter(({ offsets }) => offsets.length === 0) : []
-  notes.push(...(await describeRepeats(client, topics, groups, options.keepOffsets ?? false, signal)))
+  pushAll(notes, await describeRepeats(client, topics, groups, options.keepOffsets ?? false, signal))
   return {
     topics,
     notes,

@@ -1,4 +1,5 @@
 /** Copies the configs of groups, which include the settings of queues. Each config of a group is an item of its own. */
+import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { mapConcurrently } from '../../base/map-concurrently.ts'
 import type { ConfigChange, ValidatingOptions } from '../../client/admin/admin-types.ts'
@@ -151,13 +152,15 @@ async function describe(client: Client, groupIds: readonly string[], signal?: Ab
         some.map((name) => ({ type: 'group', name })),
         { signal },
       )
-      found.push(...described.map((one) => configsFrom(one, 'group')))
+      pushAll(
+        found,
+        described.map((one) => configsFrom(one, 'group')),
+      )
     } catch (error) {
       if (codeOf(error) !== 'GROUP_AUTHORIZATION_FAILED') throw error
-      found.push(
-        ...(await mapConcurrently(some, REQUESTS_AT_ONCE, (name) =>
-          readGroupConfigs(client, name, { signal }),
-        )),
+      pushAll(
+        found,
+        await mapConcurrently(some, REQUESTS_AT_ONCE, (name) => readGroupConfigs(client, name, { signal })),
       )
     }
   }

@@ -3,6 +3,7 @@
  *
  * Invariant: a copy gives no password to a name that the target's settings give rights or a login to, unless the operator asks.
  */
+import { pushAll } from '../../base/arrays.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { AdminOptions } from '../../client/admin/admin-types.ts'
 import { BackupClient } from '../../client/backup/backup-client.ts'
@@ -240,7 +241,11 @@ async function compareUsers(
     const keys = (existing.get(name) ?? []).map(({ storedKey }) => storedKey)
     if (keys.some((key) => !savedKeys.includes(key))) comparison.differing.push(JSON.stringify(name))
     else if (keys.length === 0 && protectedNames.has(name)) comparison.withheld.push(name)
-    else comparison.missing.push(...credentials.filter(({ storedKey }) => !keys.includes(storedKey)))
+    else
+      pushAll(
+        comparison.missing,
+        credentials.filter(({ storedKey }) => !keys.includes(storedKey)),
+      )
   }
   return comparison
 }

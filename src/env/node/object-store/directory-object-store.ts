@@ -279,7 +279,7 @@ export class DirectoryObjectStore implements ObjectStore {
   /** The directories between the root and an object, outermost first. */
   #directoriesOf(key: string): string[] {
     const parts = key.split('/').slice(0, -1)
-    return parts.map((_, index) => join(this.#root, ...parts.slice(0, index + 1)))
+    return parts.map((_, index) => join(this.#root, parts.slice(0, index + 1).join('/')))
   }
 
   /** Windows and some network file systems cannot sync a directory. A missing one was pruned after a remove. */

@@ -3,6 +3,7 @@ import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext } from 'node:tls'
+import { minOf } from '../../../base/arrays.ts'
 import { decodeText } from '../../../base/decode-text.ts'
 import { findPemBlocks } from '../../../base/pem.ts'
 import type { Keystore, KeystoreSources, LoadedKeystores } from '../../tls.ts'
@@ -156,6 +157,6 @@ function identityOf(blocks: readonly string[], passphrase: string): Identity {
   return {
     cert: chain.map(String).join(''),
     key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
-    expiresAtMs: Math.min(...chain.map(({ validTo }) => Date.parse(validTo))),
+    expiresAtMs: minOf(chain.map(({ validTo }) => Date.parse(validTo))),
   }
 }

@@ -15,6 +15,7 @@
  * A classic group that a member of the consumer protocol joins becomes one of that protocol, and goes back when the last such
  * member is gone, as `group.consumer.migration.policy` allows. In between its classic members are that group's. Offsets stay.
  */
+import { pushAll } from '../../../base/arrays.ts'
 import { ZERO_UUID } from '../../../bytes/uuid.ts'
 import { errorCode } from '../../../protocol/errors.ts'
 import type { ErrorName } from '../../../protocol/errors.ts'
@@ -400,7 +401,7 @@ export class GroupShard {
         else deleted.add(partitionIndex)
         return { partitionIndex, errorCode: errorCode(error) }
       })
-      records.push(...this.#offsets.remove(groupId, name, [...deleted]))
+      pushAll(records, this.#offsets.remove(groupId, name, [...deleted]))
       return { name, partitions: results }
     })
     await (records.length > 0 ? this.#context.write(records) : this.#context.read())

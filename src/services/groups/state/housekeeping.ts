@@ -9,6 +9,7 @@
  *
  * A round is done in slices, so that a shard with a great many offsets does not stop the rest of the broker.
  */
+import { pushAll } from '../../../base/arrays.ts'
 import type { Cancel } from '../../../env/index.ts'
 import type { CoordinatorRecord } from './records/coordinator-record.ts'
 import type { GroupContext } from './group-context.ts'
@@ -77,9 +78,9 @@ export class Housekeeping {
     })
     const keepsOffsets = this.#offsets.count(groupId) > records.length
     if (!keepsOffsets && (group === null || group.findDeleteFault() === null)) {
-      records.push(...groups.tombstones(groupId))
+      pushAll(records, groups.tombstones(groupId))
     } else {
-      records.push(...groups.shadowTombstones(groupId))
+      pushAll(records, groups.shadowTombstones(groupId))
     }
     if (records.length === 0) {
       groups.dropClassic(groupId)

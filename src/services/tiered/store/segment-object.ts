@@ -7,6 +7,7 @@
  * batch does not. The index lists every aborted transaction that has a record in the segment, wherever its marker is, so a
  * `read_committed` read needs no other object.
  */
+import { maxOf } from '../../../base/arrays.ts'
 import { crc32c } from '../../../bytes/crc32c.ts'
 import type { ListedObject, ObjectStore } from '../../../env/object-store.ts'
 import type { AbortedTransaction } from '../../../log/transactions/aborted-transactions.ts'
@@ -120,7 +121,7 @@ function partOf(
   indexBytes: number,
   nowMs: number,
 ): Omit<Part, 'name'> {
-  const maxTimestampMs = Math.max(...blocks.map((block) => block.maxTimestampMs))
+  const maxTimestampMs = maxOf(blocks.map((block) => block.maxTimestampMs))
   return {
     baseOffset: blocks[0]!.baseOffset,
     endOffset: blocks.at(-1)!.endOffset,

@@ -7,6 +7,7 @@
  * Candidates come from expired points and from the leaders' reports. Listings find the rest: once a day, and after a failover.
  * The last restore point of an earlier owner stays, with its objects, for the topics that have not been restored.
  */
+import { replaceRange } from '../../../base/arrays.ts'
 import { groupBy } from '../../../base/group-by.ts'
 import type { ObjectStore } from '../../../env/object-store.ts'
 import { forEachInParallel } from '../../../log/fs/parallel.ts'
@@ -119,7 +120,7 @@ export class Sweeper {
     for (const point of kept.filter(({ key }) => reasons.get(key) === 'unrestored')) {
       const later = kept.filter(({ generation }) => generation > point.generation)
       const remains = await this.#trimEarlier(point, later, sweep)
-      kept.splice(kept.indexOf(point), 1, ...(remains === null ? [] : [remains]))
+      replaceRange(kept, kept.indexOf(point), 1, remains === null ? [] : [remains])
     }
     return { points, kept, branch: found.branches.at(-1) ?? 0 }
   }

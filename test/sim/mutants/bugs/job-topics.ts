@@ -89,7 +89,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'retention-ignores-hold',
     file: 'src/services/retention/holds.ts',
-    find: '...holds.map(({ offset }) => offset)',
+    find: 'minOf(holds.map(({ offset }) => offset))',
     replace: 'Infinity',
     what: 'retention by time deletes unfinished jobs',
     breaks: ['J2'],

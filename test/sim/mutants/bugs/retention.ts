@@ -62,7 +62,7 @@ export const RETENTION_BUGS: readonly PlantedBug[] = [
   {
     id: 'tombstone-expires-by-one-clock',
     file: 'src/services/retention/log-guard.ts',
-    find: 'Math.max(...timed.map(({ nowMs }) => nowMs))',
+    find: 'maxOf(timed.map(({ nowMs }) => nowMs))',
     replace: 'Infinity',
     what: 'a clock that is ahead removes tombstones',
     ...caughtBy('W1: tombstones stay'),

@@ -2,6 +2,7 @@
  * The data that a classic-protocol member supplies about itself, in the form that a consumer-protocol group
  * stores.
  */
+import { maxOf } from '../../../../base/arrays.ts'
 import { hasSameProtocols } from '../classic/classic-member.ts'
 import type { MemberClaim } from '../classic/classic-member.ts'
 import { readSubscription } from '../classic/consumer-protocol.ts'
@@ -41,7 +42,7 @@ export function readClaim({ protocols }: MemberClaim): ReadClaim | string {
     topics,
     rackId,
     owned: subscriptions.flatMap(({ owned }) => owned),
-    ownedGeneration: Math.max(...subscriptions.map(({ generation }) => generation)),
+    ownedGeneration: maxOf(subscriptions.map(({ generation }) => generation)),
   }
 }
 

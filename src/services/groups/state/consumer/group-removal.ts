@@ -1,4 +1,5 @@
 /** The records that remove members, or a whole group, of the consumer protocol. Nothing here changes state. */
+import { pushAll } from '../../../../base/arrays.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { GroupContext } from '../group-context.ts'
 import { memberTombstones } from './consumer-member.ts'
@@ -48,7 +49,7 @@ export function groupTombstones(groupId: string, state: GroupState): Coordinator
   }
   records.push({ kind: 'ConsumerGroupTargetAssignmentMetadata', key: { groupId }, value: null })
   for (const key of memberKeys) records.push({ kind: 'ConsumerGroupMemberMetadata', key, value: null })
-  records.push(...patternTombstones(groupId, state, new Set()))
+  pushAll(records, patternTombstones(groupId, state, new Set()))
   if (state.hasPartitionMetadata) {
     records.push({ kind: 'ConsumerGroupPartitionMetadata', key: { groupId }, value: null })
   }

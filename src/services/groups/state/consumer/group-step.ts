@@ -8,6 +8,7 @@
  *   3. the target assignment, if it is behind the group's epoch
  *   4. the member's next step towards its target
  */
+import { pushAll } from '../../../../base/arrays.ts'
 import type { ClusterImage } from '../../../../metadata/cluster-image.ts'
 import type { CoordinatorRecord } from '../records/coordinator-record.ts'
 import type { GroupContext } from '../group-context.ts'
@@ -73,7 +74,7 @@ export function decideStep(input: StepInput): StepDecision {
   const { groupId, state, base, replaced, updated } = input
   const isNew = replaced === null && !state.members.has(base.memberId)
   const records: CoordinatorRecord[] = []
-  if (replaced !== null) records.push(...memberTombstones(groupId, replaced.memberId))
+  if (replaced !== null) pushAll(records, memberTombstones(groupId, replaced.memberId))
   const metadata = metadataRecord(groupId, updated)
   if (isNew || replaced !== null || !isSameMetadata(base, updated)) records.push(metadata)
   let { targets } = state
@@ -102,7 +103,7 @@ export function decideStep(input: StepInput): StepDecision {
   let isRefreshed = !input.isRefreshDue
   if (input.isRefreshDue || hasSubscriptionChanged || hasAssignorChanged) {
     const resolved = resolvePatterns(input, members)
-    records.push(...resolved.records)
+    pushAll(records, resolved.records)
     patterns = resolved.patterns
     isRefreshed = resolved.isComplete
     const hash = hashTopics(namesRead(members.values(), patterns), image)
@@ -117,7 +118,7 @@ export function decideStep(input: StepInput): StepDecision {
       else if (hasAssignorChanged) rebalanceReason = 'the members prefer another assignor'
       else if (resolved.hasChanged) rebalanceReason = 'a subscribed pattern matches other topics'
       else rebalanceReason = 'a subscribed topic was created, deleted or given more partitions'
-      records.push(...epochRecords(groupId, state, epoch, hash))
+      pushAll(records, epochRecords(groupId, state, epoch, hash))
     }
   }
 
@@ -245,7 +246,7 @@ function resolvePatterns(input: StepGround, members: ReadonlyMap<string, Consume
       value: { topics: next, version: context.image().endOffset, timestamp: context.clock.wallTimeMs() },
     })
   }
-  records.push(...patternTombstones(groupId, state, wanted))
+  pushAll(records, patternTombstones(groupId, state, wanted))
   return { records, patterns, hasChanged, isComplete }
 }
 

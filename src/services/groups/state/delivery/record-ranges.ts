@@ -7,6 +7,7 @@
  *
  * Data plane: a change costs a binary search and one splice.
  */
+import { replaceRange } from '../../../../base/arrays.ts'
 import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import type { OffsetSpan } from '../../../../bytes/offset-runs.ts'
 import { CANCELLED_STATE, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
@@ -263,7 +264,8 @@ export class RecordRanges {
     if (head.startOffset < range.startOffset) pieces.push({ ...head, endOffset: range.startOffset })
     if (range.state !== RecordState.FINISHED && !isMark) append(pieces, range)
     if (tail.endOffset > range.endOffset) append(pieces, { ...tail, startOffset: range.endOffset })
-    for (const removed of ranges.splice(first, end - first, ...pieces)) this.#tally(removed, -sizeOf(removed))
+    for (const removed of replaceRange(ranges, first, end - first, pieces))
+      this.#tally(removed, -sizeOf(removed))
     for (const added of pieces) this.#tally(added, sizeOf(added))
   }
 

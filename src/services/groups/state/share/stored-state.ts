@@ -5,6 +5,7 @@
  * The slot is part of the record key, which makes compaction safe. Updates since the last snapshot have distinct keys, so all
  * survive. Older ones may survive too, but they precede that snapshot in the log, and it replaces their effect.
  */
+import { minOf } from '../../../../base/arrays.ts'
 import { OffsetRuns } from '../../../../bytes/offset-runs.ts'
 import { ZERO_UUID } from '../../../../bytes/uuid.ts'
 import { moveBounds, moveSpans, NO_MARKS } from '../../../../protocol/messages/queue-delivery.ts'
@@ -71,7 +72,7 @@ export class StoredState {
     return Math.min(
       this.#head.nextOffset,
       this.#ranges.all[0]?.startOffset ?? Infinity,
-      ...this.#spans.keys(),
+      minOf(this.#spans.keys()),
     )
   }
 
