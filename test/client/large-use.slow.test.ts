@@ -5,9 +5,10 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Writable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { Client, silentLogger } from '../../src/index.ts'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { Client, RejectError, silentLogger } from '../../src/index.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { heldBytes } from '../support/held-memory.ts'
 import { samplesOf } from '../support/metric-samples.ts'
@@ -16,6 +17,9 @@ const MB = 1_000_000
 const RECORD_COUNT = 1_000_000
 const TOPIC_COUNT = 1_000
 const CONFIGS = { durability: 'memory' }
+
+// On a busy machine, a thousand topics take minutes to create and delete.
+vi.setConfig({ testTimeout: 600_000, hookTimeout: 600_000 })
 
 let directory
 let broker
@@ -119,6 +123,14 @@ describe('a million records', () => {
       return cache
     }))
 
+  it('pipeTo() of a member', () =>
+    check(limits, async (client) => {
+      const member = client.consumer({ ...reading, group: 'pipe' })
+      await handle(RECORD_COUNT, (write) =>
+        member.pipeTo(new Writable({ objectMode: true, write: (_, __, done) => (write(), done()) })),
+      )
+    }))
+
   it('a table of 1,000 keys', () =>
     check(limits, async (client) => {
       const table = client.table({ topic: 'records' })
@@ -165,6 +177,83 @@ it('10,000 keys with a watch, and 1,000 locks', () =>
       await Promise.all(times(100, (n) => client.lock(`lock-${first + n}`, () => undefined)))
   }))
 
+it('10,000 delayed jobs and 10,000 dead letters', () =>
+  check({ requestsMax: { Produce: 12_000, Metadata: 500 }, bytesMax: 15 * MB }, async (client) => {
+    const [admin, producer, count] = [client.admin(), client.producer(), 10_000]
+    const jobsOf = (topic) => times(count, (n) => ({ topic, value: `${n}` }))
+    for (const name of ['later', 'failing']) await admin.createQueue(name)
+    const notBefore = Date.now() + 3_600_000
+    await Promise.all(jobsOf('later').map((job) => producer.send(job, { notBefore })))
+    const jobs = await admin.listJobs('later', { limit: count })
+    expect(await admin.cancelJobs('later', jobs)).toMatchObject({ cancelledCount: count })
+
+    await producer.sendAll(jobsOf('failing'))
+    const queue = client.queue({ group: 'failing', topics: ['failing'] })
+    const reject = (counted) => () => {
+      counted()
+      throw new RejectError('invalid')
+    }
+    await handle(count, (counted) => queue.run(reject(counted), { concurrency: 200 }))
+    await queue.close()
+    const countLetters = async () => (await admin.listDeadLetters('failing', { limit: count })).length
+    await expect.poll(countLetters, { timeout: 120_000, interval: 1_000 }).toBe(count)
+    expect(await admin.redriveDeadLetters('failing', { limit: count / 2 })).toBe(count / 2)
+    expect(await admin.discardDeadLetters('failing')).toBe(count / 2)
+  }))
+
+it('300 elections, schedules and members of a service', () =>
+  check({ requestsMax: { ChangeKeys: 3_000, FindCoordinator: 200 }, bytesMax: 20 * MB }, async (client) => {
+    const count = 300
+    await client.admin().createQueue('ticks')
+    await Promise.all(times(count, (n) => client.election(`election-${n}`).campaign('me', () => undefined)))
+    const service = client.service('search')
+    await Promise.all(times(count, (n) => service.register(`host-${n}`)))
+    const tick = { topic: 'ticks', value: 'tick' }
+    await Promise.all(times(count, (n) => client.schedule(`schedule-${n}`, { cron: '0 0 1 1 *' }, tick)))
+    expect(await service.members()).toHaveLength(count)
+    await expect.poll(() => client.listSchedules(), { timeout: 120_000, interval: 1_000 }).toHaveLength(count)
+  }))
+
+it('200 schemas, and 100,000 records that use them', () =>
+  check({ requestsMax: { Produce: 1_000, Fetch: 1_000 }, bytesMax: 40 * MB }, async (client) => {
+    const registry = client.schemas()
+    await client.admin().createTopics([{ name: 'typed', configs: CONFIGS }])
+    const producer = client.producer()
+    for (let index = 0; index < 200; index++) {
+      const schema = { type: 'record', name: `Event${index}`, fields: [{ name: 'n', type: 'int' }] }
+      const serde = await registry.serde({ subject: `event-${index}`, schema, register: true })
+      await producer.sendAll(times(500, (n) => ({ topic: 'typed', value: serde.serialize({ n }) })))
+    }
+    expect(await registry.listSubjects()).toHaveLength(200)
+    const value = await registry.deserializer()
+    let sum = 0
+    for await (const record of client.consumer({
+      topics: ['typed'],
+      from: 'beginning',
+      untilEnd: true,
+      value,
+    }))
+      sum += record.value.n
+    expect(sum).toBe((200 * 499 * 500) / 2)
+  }))
+
+it('1,000 groups', () =>
+  check(
+    { requestsMax: { FindCoordinator: 5_000, OffsetFetch: 1_000, Metadata: 200 }, bytesMax: 15 * MB },
+    async (client) => {
+      const admin = client.admin()
+      const ids = times(1_000, (n) => `group-${n}`)
+      await admin.createTopics([{ name: 'read', configs: CONFIGS }])
+      await Promise.all(
+        ids.map((id) => admin.alterGroupOffsets(id, [{ topic: 'read', partition: 0, offset: 0 }])),
+      )
+      expect(await admin.describeGroups(ids)).toHaveLength(ids.length)
+      expect(await admin.listGroupOffsets(ids)).toHaveLength(ids.length)
+      await admin.deleteGroups(ids)
+      expect((await admin.listGroups()).filter(({ groupId }) => groupId.startsWith('group-'))).toEqual([])
+    },
+  ))
+
 describe('1,000 topics', () => {
   const names = times(TOPIC_COUNT, (n) => `tenant-${n}`)
   const bytesMax = 30 * MB
@@ -192,12 +281,31 @@ describe('1,000 topics', () => {
     }),
   )
 
+  const requestsMax = {
+    Metadata: 200,
+    ListOffsets: 10,
+    IncrementalAlterConfigs: 10,
+    DeleteRecords: 10,
+    DeleteTopics: 10,
+  }
+
   it('the calls of an admin', () =>
-    check({ requestsMax: { Metadata: 200, ListOffsets: 10 }, bytesMax }, async (client) => {
+    check({ requestsMax, bytesMax }, async (client) => {
       const admin = client.admin()
-      expect(await admin.describeTopics(names)).toHaveLength(TOPIC_COUNT)
-      expect(await admin.listOffsetRanges(names.map((topic) => ({ topic, partition: 0 })))).toHaveLength(
-        TOPIC_COUNT,
-      )
+      const partitions = names.map((topic) => ({ topic, partition: 0 }))
+      const resources = names.map((name) => ({ type: 'topic', name }))
+      const topics = await admin.describeTopics(names)
+      await admin.alterConfigs(resources.map((one) => ({ ...one, set: { 'retention.ms': 86_400_000 } })))
+      const results = [
+        topics,
+        await admin.describeReplicas(topics),
+        await admin.describeConfigs(resources),
+        await admin.describeProducers(partitions),
+        await admin.listOffsetRanges(partitions),
+        await admin.deleteRecords(partitions.map((one) => ({ ...one, before: 'end' }))),
+      ]
+      expect(results.map(({ length }) => length)).toEqual(results.map(() => TOPIC_COUNT))
+      await admin.createPartitions(names.map((name) => ({ name, count: 2 })))
+      await admin.deleteTopics(names)
     }))
 })
