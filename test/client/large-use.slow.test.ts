@@ -207,11 +207,16 @@ it('300 elections, schedules and members of a service', () =>
     await client.admin().createQueue('ticks')
     await Promise.all(times(count, (n) => client.election(`election-${n}`).campaign('me', () => undefined)))
     const service = client.service('search')
-    await Promise.all(times(count, (n) => service.register(`host-${n}`)))
+    const members = await Promise.all(times(count, (n) => service.register(`host-${n}`)))
     const tick = { topic: 'ticks', value: 'tick' }
-    await Promise.all(times(count, (n) => client.schedule(`schedule-${n}`, { cron: '0 0 1 1 *' }, tick)))
+    const startBytes = heldBytes()
+    const schedules = await Promise.all(
+      times(count, (n) => client.schedule(`schedule-${n}`, { cron: '0 0 1 1 *' }, tick)),
+    )
     expect(await service.members()).toHaveLength(count)
     await expect.poll(() => client.listSchedules(), { timeout: 120_000, interval: 1_000 }).toHaveLength(count)
+    expect((heldBytes() - startBytes) / count, 'bytes for each schedule').toBeLessThan(200_000)
+    await Promise.all([...members, ...schedules].map((one) => one.close()))
   }))
 
 it('200 schemas, and 100,000 records that use them', () =>
