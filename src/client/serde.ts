@@ -113,9 +113,20 @@ function parse(bytes: Uint8Array): unknown {
   return JSON.parse(decodeUtf8Anew(bytes, 0, bytes.length))
 }
 
+/** `JSON.stringify` gives no text for a function or a symbol, and a record without a value deletes its key. */
+function refuseAccidentalTombstone(value: unknown): void {
+  if (typeof value !== 'function' && typeof value !== 'symbol') return
+  const message = `Cannot encode the value as JSON: it is a ${typeof value}. Give data, or null for a tombstone`
+  throw new ClientError('CLIENT_BAD_FORMAT', message)
+}
+
 function stringify(value: unknown, readsGetters: boolean): string | undefined {
   const written = JSON.stringify(value) as string | undefined
-  if (!written?.includes('{}') && !isPromise(value)) return written
+  if (written === undefined) {
+    refuseAccidentalTombstone(value)
+    return undefined
+  }
+  if (!written.includes('{}') && !isPromise(value)) return written
   const refuse = (cause: string): never => {
     throw new ClientError('CLIENT_BAD_FORMAT', `Cannot encode the value as JSON: ${cause}`)
   }
