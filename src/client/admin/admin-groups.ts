@@ -22,7 +22,8 @@ import { findListingGap, reportListingGap } from './listing-gap.ts'
 import { abortable } from '../backoff.ts'
 import { RETRY, retry } from '../retry.ts'
 import { checkList } from '../check-options.ts'
-import { brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
+import { abortedError, brokerError, ClientError, toError } from '../client-error.ts'
+import { throwAdminFailures } from './item-failures.ts'
 import type { ItemFailure } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
@@ -68,7 +69,7 @@ export async function listGroups(
   return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async () => {
     const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())
     // An attempt without time would time out at every broker, and so hide the one that failed.
-    if (lastFailures.length > 0 && leftMs <= 1) throwFailures(attempted, lastFailures)
+    if (lastFailures.length > 0 && leftMs <= 1) throwAdminFailures(attempted, lastFailures)
     const timeoutMs = requests.attemptMs(leftMs)
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       groupsOf(requests, brokerId, options, timeoutMs),
@@ -83,7 +84,7 @@ export async function listGroups(
       return [...found.values()].sort((a, b) => compare(a.groupId, b.groupId))
     }
     const mayPass = failures.every(({ error }) => error.retriable)
-    if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)
+    if (!mayPass || clock.monotonicMs() >= deadlineMs) throwAdminFailures(attempted, failures)
     lastFailures = failures
     return RETRY
   })
@@ -342,19 +343,32 @@ export async function forEachGroup<T>(
   const results = new Map<string, T>()
   const failures = new Map<string, ItemFailure>()
   const distinct = [...new Set(groupIds)]
+  // The groups that were not attempted share one error, because creating an error for each could take minutes.
+  let stopError: ClientError | null = null
   await mapConcurrently(distinct, GROUPS_AT_ONCE, async (groupId) => {
     try {
+      stopError ??= findStopError(requests, attempted, options)
+      if (stopError !== null) throw stopError
       results.set(groupId, await ask(new GroupCoordinator(requests.cluster, groupId, kind)))
     } catch (error) {
       failures.set(groupId, asFailure(groupId, error))
     }
   })
   // In the order given, not that of the responses: the first one decides the error's code.
-  throwFailures(
+  throwAdminFailures(
     attempted,
     distinct.flatMap((groupId) => failures.get(groupId) ?? []),
   )
   return groupIds.map((groupId) => results.get(groupId)!)
+}
+
+function findStopError(
+  { cluster }: AdminRequests,
+  attempted: string,
+  { signal }: AdminOptions,
+): ClientError | null {
+  if (signal?.aborted === true) return abortedError(attempted, signal)
+  return cluster.isClosed ? new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`) : null
 }
 
 /** Runs `attempt` until it returns something else than null, or the time is over. */

@@ -4,7 +4,8 @@ import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks } from '../../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
-import { brokerError, ClientError, throwFailures } from '../client-error.ts'
+import { brokerError, ClientError } from '../client-error.ts'
+import { throwAdminFailures } from './item-failures.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
@@ -298,7 +299,7 @@ async function alterPositions(
       { topic, partition },
     ]),
   )
-  throwFailures(attempted, failures)
+  throwAdminFailures(attempted, failures)
   return storesDelivery
 }
 
@@ -323,7 +324,7 @@ export async function deleteQueueOffsets(
         signal: options.signal,
       }),
   )
-  throwFailures(
+  throwAdminFailures(
     attempted,
     failuresOf(responses, ({ topicName: topic }) => [topic, `${attempted} in topic '${topic}'`, { topic }]),
   )

@@ -15,7 +15,8 @@ import type {
   TopicListing,
   ValidatingOptions,
 } from './admin-types.ts'
-import { ClientError, throwFailures } from '../client-error.ts'
+import { ClientError } from '../client-error.ts'
+import { throwAdminFailures } from './item-failures.ts'
 import { retryThrottled } from './throttled-topics.ts'
 
 /** "The cluster's default" for a number of partitions or replicas. */
@@ -72,7 +73,7 @@ export async function createTopics(
     options.ifNotExists === true
       ? results.filter(({ errorCode }) => errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
       : results
-  throwFailures(
+  throwAdminFailures(
     attempted,
     failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`, { topic: name }]),
   )
@@ -105,7 +106,7 @@ export async function deleteTopics(
     `Cannot delete topic '${name ?? ''}'`,
     { topic: name ?? undefined },
   ])
-  throwFailures(attempted, failures)
+  throwAdminFailures(attempted, failures)
 }
 
 export async function listTopics(
@@ -141,7 +142,7 @@ export async function describeTopics(
     `Cannot describe topic '${name ?? ''}'`,
     { topic: name ?? undefined },
   ])
-  throwFailures('Cannot describe topics', failures)
+  throwAdminFailures('Cannot describe topics', failures)
   const wanted = names ?? topics.map(({ name }) => name ?? '').sort()
   return wanted.map((name) => {
     const found = topics.find((topic) => topic.name === name)
@@ -176,7 +177,7 @@ export async function createPartitions(
     }))
     return [answer.results, answer.throttleTimeMs]
   })
-  throwFailures(
+  throwAdminFailures(
     attempted,
     failuresOf(results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )
