@@ -250,6 +250,9 @@ export function throwIfAborted(signal: AbortSignal | undefined, attempted: strin
   if (signal?.aborted === true) throw abortedError(attempted, signal)
 }
 
+/** The failures that a message names. A call may have hundreds of thousands. */
+const NAMED_FAILURES_MAX = 100
+
 /** Throws one error for all failed items, with the code of the first; returns when there are none. */
 export function throwFailures(attempted: string, failures: readonly ItemFailure[]): void {
   const first = failures[0]
@@ -263,9 +266,10 @@ export function throwFailures(attempted: string, failures: readonly ItemFailure[
       ...locationOf(first.error),
     })
   }
-  const all = failures.map(({ item, error }) => `${item}: ${error.message}`).join('; ')
+  const named = failures.slice(0, NAMED_FAILURES_MAX).map(({ item, error }) => `${item}: ${error.message}`)
+  if (failures.length > named.length) named.push(`and ${failures.length - named.length} more`)
   const retriable = failures.every(({ error }) => error.retriable)
-  throw new ClientError(first.error.code, `${attempted}: ${failures.length} failed: ${all}`, {
+  throw new ClientError(first.error.code, `${attempted}: ${failures.length} failed: ${named.join('; ')}`, {
     retriable,
     failures,
     cause: first.error,

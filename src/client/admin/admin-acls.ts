@@ -11,8 +11,7 @@ import {
 } from '../../security/acl.ts'
 import type { Acl, AclMatcher } from '../../security/acl.ts'
 import { checkList, checkOptions, oneOf, show } from '../check-options.ts'
-import { brokerError, ClientError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { failuresOf } from './admin-answers.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
@@ -135,7 +134,7 @@ function throwItemFailures(
     ...result,
     item: Object.values(items[index] ?? {}).join(' '),
   }))
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(named, ({ item }) => [item, `${attemptedItem} '${item}'`, {}]),
   )

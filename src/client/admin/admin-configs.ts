@@ -1,4 +1,5 @@
 /** Administration of configurations: of topics and groups by any broker, of a broker by itself. Control plane. */
+import { throwFailures } from '../client-error.ts'
 import { checkList } from '../check-options.ts'
 import { configEntry, describeResource, failuresOf, RESOURCE_TYPES, resourceTypeOf } from './admin-answers.ts'
 import { groupBy } from '../../base/group-by.ts'
@@ -11,7 +12,6 @@ import type {
   DescribeConfigsOptions,
   ValidatingOptions,
 } from './admin-types.ts'
-import { throwAdminFailures } from './item-failures.ts'
 
 const SET = 0
 const DELETE = 1
@@ -37,7 +37,7 @@ export async function describeConfigs(
       brokerId === null
         ? await requests.ask('DescribeConfigs', 'Cannot describe configurations', options, () => body)
         : await requests.link(brokerId).request('DescribeConfigs', body, { signal: options.signal })
-    throwAdminFailures(
+    throwFailures(
       'Cannot describe configurations',
       failuresOf(answer.results, (one) => [
         one.resourceName,
@@ -88,7 +88,7 @@ export async function alterConfigs(
     // If the change for an absent broker is rejected, `link` throws the error for an unreachable broker, whose code
     // programs rely on.
     if (isAbsent && answer.responses.some(({ errorCode }) => errorCode !== 0)) requests.link(brokerId)
-    throwAdminFailures(
+    throwFailures(
       'Cannot alter configurations',
       failuresOf(answer.responses, (one) => [
         one.resourceName,

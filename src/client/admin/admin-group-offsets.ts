@@ -14,8 +14,7 @@ import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
 import type { ItemFailure } from '../client-error.ts'
-import { brokerError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
@@ -135,7 +134,7 @@ export async function alterGroupOffsets(
       }
     }
   }
-  throwAdminFailures(attempted, failures)
+  throwFailures(attempted, failures)
 }
 
 /** Cuts what is to be committed into requests that a coordinator can write at once. */
@@ -194,7 +193,7 @@ export async function deleteGroupOffsets(
           ]
     }),
   )
-  throwAdminFailures(attempted, failures)
+  throwFailures(attempted, failures)
 }
 
 function byTopic<T extends TopicPartition>(items: readonly T[]): Map<string, T[]> {

@@ -22,8 +22,7 @@ import { findListingGap, reportListingGap } from './listing-gap.ts'
 import { abortable } from '../backoff.ts'
 import { RETRY, retry } from '../retry.ts'
 import { checkList } from '../check-options.ts'
-import { abortedError, brokerError, ClientError, toError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { abortedError, brokerError, ClientError, throwFailures, toError } from '../client-error.ts'
 import type { ItemFailure } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import { readClassicAssignment } from '../group/classic-assignment.ts'
@@ -69,7 +68,7 @@ export async function listGroups(
   return retry(cluster, { attempted, signal, beforeRetry, mayRetry: () => false }, async () => {
     const leftMs = Math.max(1, deadlineMs - clock.monotonicMs())
     // An attempt without time would time out at every broker, and so hide the one that failed.
-    if (lastFailures.length > 0 && leftMs <= 1) throwAdminFailures(attempted, lastFailures)
+    if (lastFailures.length > 0 && leftMs <= 1) throwFailures(attempted, lastFailures)
     const timeoutMs = requests.attemptMs(leftMs)
     const { values, failures } = await askCoordinators(cluster, attempted, (brokerId) =>
       groupsOf(requests, brokerId, options, timeoutMs),
@@ -84,7 +83,7 @@ export async function listGroups(
       return [...found.values()].sort((a, b) => compare(a.groupId, b.groupId))
     }
     const mayPass = failures.every(({ error }) => error.retriable)
-    if (!mayPass || clock.monotonicMs() >= deadlineMs) throwAdminFailures(attempted, failures)
+    if (!mayPass || clock.monotonicMs() >= deadlineMs) throwFailures(attempted, failures)
     lastFailures = failures
     return RETRY
   })
@@ -355,7 +354,7 @@ export async function forEachGroup<T>(
     }
   })
   // In the order given, not that of the responses: the first one decides the error's code.
-  throwAdminFailures(
+  throwFailures(
     attempted,
     distinct.flatMap((groupId) => failures.get(groupId) ?? []),
   )

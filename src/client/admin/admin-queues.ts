@@ -4,8 +4,7 @@ import { errorByCode } from '../../protocol/errors.ts'
 import { unpackMarks } from '../../protocol/messages/queue-delivery.ts'
 import type { QueueDelivery } from '../../protocol/messages/queue-delivery.ts'
 import { checkList, checkOptions, checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
-import { brokerError, ClientError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
@@ -299,7 +298,7 @@ async function alterPositions(
       { topic, partition },
     ]),
   )
-  throwAdminFailures(attempted, failures)
+  throwFailures(attempted, failures)
   return storesDelivery
 }
 
@@ -324,7 +323,7 @@ export async function deleteQueueOffsets(
         signal: options.signal,
       }),
   )
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(responses, ({ topicName: topic }) => [topic, `${attempted} in topic '${topic}'`, { topic }]),
   )

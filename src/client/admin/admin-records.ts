@@ -14,8 +14,7 @@ import type {
   RemainingRecords,
 } from './admin-types.ts'
 import type { BrokerLink } from '../cluster/broker-link.ts'
-import { brokerError, ClientError, locationOf } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, ClientError, throwFailures, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { callLeaders, nameOf, orThrow } from '../cluster/leader-calls.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
@@ -70,7 +69,7 @@ export async function deleteRecords(
   const failures = [...byName].flatMap(([item, error]) =>
     error instanceof ClientError ? { item, error } : [],
   )
-  throwAdminFailures('Cannot delete records', failures)
+  throwFailures('Cannot delete records', failures)
   return deletions.map((one) => ({
     topic: one.topic,
     partition: one.partition,
@@ -134,7 +133,7 @@ export async function listOffsets(
   const failures = answers.flatMap(({ query, error }) =>
     error === null ? [] : [{ item: `${query.topic}-${query.partition}`, error }],
   )
-  throwAdminFailures('Cannot look up offsets', failures)
+  throwFailures('Cannot look up offsets', failures)
   return answers.map(({ query: { topic, partition }, offset, timestamp, leaderEpoch }) => ({
     topic,
     partition,

@@ -16,8 +16,7 @@ import type {
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions, TopicDescription } from './admin-types.ts'
 import { settledBy } from '../backoff.ts'
-import { brokerError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, throwFailures } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
@@ -42,7 +41,7 @@ export async function electLeaders(
   const isNeedless = ({ errorCode }: { readonly errorCode: number }): boolean =>
     errorByCode(errorCode).name === 'ELECTION_NOT_NEEDED'
   if (answer.errorCode !== 0) throw brokerError(attempted, answer.errorCode, results[0]?.errorMessage)
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(
       results.filter((one) => !isNeedless(one)),
@@ -78,7 +77,7 @@ export async function alterPartitionReassignments(
   const results = answer.responses.flatMap(({ name, partitions }) =>
     partitions.map((one) => ({ name, ...one })),
   )
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(results, ({ name, partitionIndex }) => [
       `${name}-${partitionIndex}`,

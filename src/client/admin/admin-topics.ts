@@ -15,8 +15,7 @@ import type {
   TopicListing,
   ValidatingOptions,
 } from './admin-types.ts'
-import { ClientError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { ClientError, throwFailures } from '../client-error.ts'
 import { retryThrottled } from './throttled-topics.ts'
 
 /** "The cluster's default" for a number of partitions or replicas. */
@@ -73,7 +72,7 @@ export async function createTopics(
     options.ifNotExists === true
       ? results.filter(({ errorCode }) => errorByCode(errorCode).name !== 'TOPIC_ALREADY_EXISTS')
       : results
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(answers, ({ name }) => [name, `Cannot create topic '${name}'`, { topic: name }]),
   )
@@ -106,7 +105,7 @@ export async function deleteTopics(
     `Cannot delete topic '${name ?? ''}'`,
     { topic: name ?? undefined },
   ])
-  throwAdminFailures(attempted, failures)
+  throwFailures(attempted, failures)
 }
 
 export async function listTopics(
@@ -142,7 +141,7 @@ export async function describeTopics(
     `Cannot describe topic '${name ?? ''}'`,
     { topic: name ?? undefined },
   ])
-  throwAdminFailures('Cannot describe topics', failures)
+  throwFailures('Cannot describe topics', failures)
   const wanted = names ?? topics.map(({ name }) => name ?? '').sort()
   return wanted.map((name) => {
     const found = topics.find((topic) => topic.name === name)
@@ -177,7 +176,7 @@ export async function createPartitions(
     }))
     return [answer.results, answer.throttleTimeMs]
   })
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(results, ({ name }) => [name, `Cannot add partitions to '${name}'`, { topic: name }]),
   )

@@ -7,8 +7,7 @@
 import { errorCode } from '../../protocol/errors.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import { checkPartitions, checkTopics, INT64_MAX } from '../check-options.ts'
-import { brokerError, ClientError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { brokerError, ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { OffsetToCommit } from '../cluster/commit-types.ts'
@@ -282,7 +281,7 @@ function checkEach<T extends TopicPartition>(
       ? []
       : [{ item, error: brokerError(`${attempted} in ${item}`, errorCode(name), null, one) }]
   })
-  throwAdminFailures(attempted, failures)
+  throwFailures(attempted, failures)
 }
 
 function topicsOf(partitions: readonly TopicPartition[]): string[] {

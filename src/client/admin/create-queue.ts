@@ -1,7 +1,6 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
 import { checkList, checkOptions, show } from '../check-options.ts'
-import { ClientError } from '../client-error.ts'
-import { throwAdminFailures } from './item-failures.ts'
+import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { ReadyLink } from '../cluster/broker-link.ts'
 import { warnIfCompacted, warnOfDropping } from '../dead-letter-warnings.ts'
@@ -294,7 +293,7 @@ async function alter(
     ],
     validateOnly: options.validateOnly ?? false,
   }))
-  throwAdminFailures(
+  throwFailures(
     attempted,
     failuresOf(responses, () => [name, attempted, type === 'topic' ? { topic: name } : {}]),
   )
@@ -385,7 +384,7 @@ async function storePositions(
           { timeoutMs, signal: options.signal },
         ),
     )
-    throwAdminFailures(
+    throwFailures(
       attempted,
       failuresOf(
         responses.flatMap((each) => each.partitions),
