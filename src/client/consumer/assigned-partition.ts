@@ -197,6 +197,14 @@ export class AssignedPartition {
     return this.leftover === null ? (this.chunks.peek()?.unreadInflatedBytes ?? 0) : this.partInflatedBytes
   }
 
+  /**
+   * @internal Whether the position is beyond the end offset of `untilEnd`. Nothing more is fetched then, because a loop
+   * that is slower than the producers would never run out of records.
+   */
+  get isPastEnd(): boolean {
+    return this.endOffset !== UNKNOWN && this.position > this.endOffset
+  }
+
   /** @internal Ends the retry backoff, if there is one. */
   endBackoff(): void {
     this.cancelBackoff?.()

@@ -86,7 +86,10 @@ export interface ConsumerOptions<K = RecordBytes | null, V = RecordBytes | null>
    * 'end'.
    */
   readonly from?: StartPosition | undefined
-  /** Ends the loop once every partition has reached the end offset that it had when it was assigned. Default false. */
+  /**
+   * Ends the loop once every partition has reached the end offset that it had when it was assigned. Later records that
+   * are already prefetched are delivered too. Default false.
+   */
   readonly untilEnd?: boolean | undefined
   /**
    * What to do when the consumer's position is no longer in the log, because records were deleted or the log was

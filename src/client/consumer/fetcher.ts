@@ -301,7 +301,14 @@ export class Fetcher {
     const { partition, generation } = fetch.requested[0]!
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
     const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
-    if (isStopped || error !== null || failureCount > 0 || link.ready?.throttleMs() !== 0) return null
+    if (
+      isStopped ||
+      partition.isPastEnd ||
+      error !== null ||
+      failureCount > 0 ||
+      link.ready?.throttleMs() !== 0
+    )
+      return null
     // Send no guess if the partition's buffer will be full once the fetch in flight has returned.
     if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
       return null
@@ -534,10 +541,16 @@ export class Fetcher {
 }
 
 /**
- * Whether a partition needs a fetch: it is not stopped, has no error, has a known fetch offset, and has no valid fetch
- * in flight.
+ * Whether a partition needs a fetch: it is neither stopped nor past its end, has no error, has a known fetch offset,
+ * and has no valid fetch in flight.
  */
 function canBeFetched(partition: AssignedPartition): boolean {
   const { isStopped, error, fetchOffset, inFlightGeneration, generation } = partition
-  return !isStopped && error === null && fetchOffset !== UNKNOWN && inFlightGeneration !== generation
+  return (
+    !isStopped &&
+    !partition.isPastEnd &&
+    error === null &&
+    fetchOffset !== UNKNOWN &&
+    inFlightGeneration !== generation
+  )
 }

@@ -14,6 +14,7 @@ import type { ConsumedBytes, RecordBytes } from '../consumed-bytes.ts'
 import { wrapAsync } from '../consumer/async-deserializers.ts'
 import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import { isUnknownTopic } from '../consumer/topic-matcher.ts'
 import { LATEST, lookUpOffsets } from '../offset-lookup.ts'
 import { keyPartitioner } from '../producer/partitioner.ts'
 import { runtime } from '../runtime.ts'
@@ -274,8 +275,7 @@ export class Table<K = string, V = ConsumedBytes> {
         return
       } catch (error) {
         // The consumer outlasts outages, except while it looks for a partition's start.
-        const isOutage =
-          error instanceof ClientError && error.retriable && error.code !== 'UNKNOWN_TOPIC_OR_PARTITION'
+        const isOutage = error instanceof ClientError && error.retriable && !isUnknownTopic(error)
         if (!isOutage || this.#cluster.nodes.size === 0 || this.signal.aborted) throw error
         await pause(this.#cluster.ports.clock, RETRY_MS, 'Cannot read the table', this.signal)
       }

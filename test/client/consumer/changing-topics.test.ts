@@ -1,0 +1,31 @@
+/** Readers without a group whose topic keeps growing, or is deleted. */
+import { expect, it } from 'vitest'
+import { repeat, startScene } from '../group/service-scene.ts'
+
+it('ends an untilEnd loop that is slower than the producer', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(repeat('v', 20))
+  const consumer = scene.world.client('a').consumer({ topics: ['t'], from: 'beginning', untilEnd: true })
+  const producer = scene.driver.producer()
+  const offsets = []
+  await scene.world.run(async () => {
+    for await (const { offset } of consumer) {
+      if (offsets.push(offset) === 200) break
+      await producer.send({ topic: 't', value: 'v' })
+      await scene.sleep(50)
+    }
+  })
+  expect(offsets).toEqual(offsets.map((_, index) => index))
+  expect(offsets.length).toBeGreaterThanOrEqual(20)
+  expect(offsets.length).toBeLessThan(50)
+})
+
+it('fails a table whose topic is deleted', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.world.run(scene.driver.producer().send({ topic: 't', key: 'k', value: 'v' }))
+  const table = scene.world.client('a').table({ topic: 't' })
+  await scene.world.run(table.ready())
+  await scene.world.run(scene.admin.deleteTopics(['t']))
+  await scene.world.run(scene.sleep(20_000))
+  expect(() => table.get('k')).toThrow(expect.objectContaining({ code: 'UNKNOWN_TOPIC_ID' }))
+})
