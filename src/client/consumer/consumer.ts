@@ -98,6 +98,8 @@ interface Member {
   readonly slice: TimeSlice
   /** Called when the offsets `[from, to)` were skipped because a record failed to deserialize. */
   onSkipped(partition: TopicPartition, from: number, to: number): void
+  /** Called before each batch of a partition whose position was last set by an automatic offset reset. */
+  onReset(partition: TopicPartition, origin: Origin): void
   /** Whether only a pattern selects the topic. */
   isMatched(topic: string): boolean
 }
@@ -574,6 +576,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       }
       const { topic, highWatermark, nextOffset } = chunk
       const batch = { topic, partition: partition.partition, records, nextOffset, highWatermark }
+      if (partition.origin.isReset) this.#member?.onReset(partition, partition.origin)
       this.#report(batch)
       return { partition, generation: partition.generation, chunk, batch, index: 0 }
     }

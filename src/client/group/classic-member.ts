@@ -101,6 +101,11 @@ export class ClassicMember {
     this.#purpose = `fetches ${coordinator.cluster.ports.random.uuid()}`
   }
 
+  /** The subscription that the member's assignment reflects; null while a join is due. */
+  get joinedSubscription(): SubscriptionFields | null {
+    return this.#mustJoin ? null : this.#topics.subscription
+  }
+
   /** Whether the coordinator has recently confirmed the membership; see `Membership.hasLiveSession`. */
   get hasLiveSession(): boolean {
     return this.#nowMs() < this.#liveUntilMs

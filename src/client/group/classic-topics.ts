@@ -39,6 +39,11 @@ export class ClassicTopics {
     return this.#subscribed
   }
 
+  /** The subscription of the last lookup; null before the first. */
+  get subscription(): SubscriptionFields | null {
+    return this.#subscription
+  }
+
   find(name: string): Topic | undefined {
     return this.#known.get(name)
   }

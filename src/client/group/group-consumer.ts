@@ -44,7 +44,7 @@ import type { CommittedOffset, OffsetOptions } from './offsets.ts'
 import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
-import { PatternAssignment } from './pattern-assignment.ts'
+import { ExpectedAssignment } from './expected-assignment.ts'
 import { isDeliverable, Progress } from './progress.ts'
 import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
@@ -93,7 +93,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #closing = new AbortController()
   readonly #autoCommit: AutoCommit
   readonly #baseline: PartitionBaseline
-  readonly #patterns: PatternAssignment
+  readonly #expected: ExpectedAssignment
   readonly #slice: TimeSlice
   readonly #idle: IdleTimer
   readonly #handlers: RunningHandlers
@@ -151,6 +151,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       group: config.group,
       slice: this.#slice,
       onSkipped: (partition, from, to) => this.#skipped(partition, from, to),
+      onReset: (partition, origin) => {
+        const owned = this.#progress.get(partition)
+        if (owned !== null) this.#progress.noteOrigin(owned, origin)
+      },
       isMatched: (topic) => !this.#topics.includes(topic),
     })
     // Start with an empty assignment, so that loops wait until the group assigns partitions.
@@ -169,6 +173,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         if (!this.#engine.retriesCopies) this.#rebalance.resumeDelivery()
       },
       onConfirmed: () => this.#rebalance.resumeDelivery(),
+      onSubscribed: () => this.#rebalance.start(),
       onUnreachable: (error) => this.#unreachable(error),
       onFailed: (error) => this.#failed(error),
     })
@@ -203,7 +208,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       onPartitionsAdded: (partitions) => this.#pauseNewPartitions(partitions),
       onSettled: () => this.#settled(),
     })
-    this.#patterns = new PatternAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
+    this.#expected = new ExpectedAssignment({ ...ports, coordinator, rebalance: this.#rebalance })
     if (topics !== undefined) this.subscribe(topics)
     this.#autoCommit.schedule()
   }
@@ -243,15 +248,15 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     this.#isSettled = false
     this.#topics = fields.subscribedTopicNames
     this.#baseline.subscribe(fields)
-    this.#patterns.subscribe(fields)
+    this.#expected.subscribe(fields)
     this.#membership.subscribe(fields)
     this.#reconnect()
     this.#idle.reset()
   }
 
   /**
-   * Resolves when the member has its first assignment, which may be empty, and its start positions. With a
-   * pattern, it first waits up to 15 s for the group to assign the matching topics.
+   * Resolves when the member has an assignment for its current subscription, which may be empty, and its start
+   * positions. It first waits up to 15 s for the group to assign the subscribed topics.
    *
    * @throws {ClientError} If the member cannot join.
    */
@@ -264,7 +269,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       await abortable(settled, 'Cannot join the group', options.signal)
     }
     this.#checkOpen()
-    await this.#patterns.whenAssigned(options.signal)
+    await this.#expected.whenAssigned(options.signal)
     this.#checkOpen()
     await this.#engine.ready(options)
   }
@@ -744,6 +749,8 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   }
 
   #settled(): void {
+    // Wait for `onSubscribed` if this assignment may belong to an earlier subscription.
+    if (!this.#membership.isSubscriptionAccepted) return
     if (!this.#isSettled && this.#topics.length > 0 && this.#progress.all().length === 0)
       // The member has subscribed to topics by name but received no partitions. Warn in the background if those topics
       // do not exist. Ignore a failure of that lookup, because other requests will report a broker failure.

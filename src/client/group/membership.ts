@@ -64,6 +64,8 @@ export interface MembershipHost {
    * confirms that the member is still in the group.
    */
   onConfirmed(): void
+  /** Called when the group has accepted a new subscription. No `onTarget` comes with it if the assignment is unchanged. */
+  onSubscribed(): void
   /** Called when joining fails and the client has never reached a broker. No heartbeat is sent until `resume`. */
   onUnreachable(error: ClientError): void
   /** Called after an error that a retry cannot fix. The member sends no further heartbeats. */
@@ -125,6 +127,7 @@ export class Membership {
   #epoch = JOINING
   #incarnation = 0
   #subscription: SubscriptionFields | null = null
+  /** The last subscription that the group has accepted. */
   #sentSubscription: SubscriptionFields | null = null
   #owned: readonly TopicIdPartitions[] = []
   #sentOwned: readonly TopicIdPartitions[] | null = null
@@ -164,6 +167,11 @@ export class Membership {
 
   get memberId(): string {
     return this.#classic?.memberId ?? this.#memberId
+  }
+
+  /** Whether the group has accepted the subscription that was last passed to `subscribe`. */
+  get isSubscriptionAccepted(): boolean {
+    return this.#sentSubscription === this.#subscription
   }
 
   get isClassic(): boolean {
@@ -337,7 +345,6 @@ export class Membership {
     if (incarnation !== this.#incarnation) return 0
     if (response.errorCode !== 0) return this.#handleErrorResponse(response)
     this.#sentOwned = owned
-    this.#sentSubscription = subscription
     this.#mustSendAllFields = false
     this.#confirmed()
     this.#liveUntilMs = sentMs + response.heartbeatIntervalMs + HEARTBEAT_TIMEOUT_MS
@@ -345,6 +352,7 @@ export class Membership {
     this.#memberId = response.memberId ?? this.#memberId
     this.#epoch = response.memberEpoch
     if (response.assignment !== null) this.#host.onTarget(response.assignment.topicPartitions, false)
+    this.#accepted(subscription)
     return response.heartbeatIntervalMs
   }
 
@@ -353,6 +361,7 @@ export class Membership {
     try {
       const pauseMs = await classic.step(this.#subscription!)
       this.#confirmed()
+      this.#accepted(classic.joinedSubscription)
       return pauseMs
     } catch (error) {
       if (this.#closing.signal.aborted) return null
@@ -365,6 +374,12 @@ export class Membership {
       this.#host.onFenced(error)
       return this.#backOff(error, 'warn')
     }
+  }
+
+  #accepted(subscription: SubscriptionFields | null): void {
+    if (subscription === null || subscription === this.#sentSubscription) return
+    this.#sentSubscription = subscription
+    this.#host.onSubscribed()
   }
 
   #confirmed(): void {

@@ -322,7 +322,9 @@ export class GroupOffsets {
       const response = await this.#coordinator
         .request('OffsetCommit', bodyFor, { timeoutMs, signal: limits.signal })
         .catch((error: unknown) => {
-          this.#delayed.noteUnanswered(sent)
+          // A request that could not be encoded was not sent.
+          if (!(error instanceof ClientError && error.code === 'CLIENT_BAD_ARGUMENT'))
+            this.#delayed.noteUnanswered(sent)
           throw error
         })
       let hasDeletedTopic = false

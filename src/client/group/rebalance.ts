@@ -105,7 +105,7 @@ export class Rebalance {
     // partitions without P, so send that heartbeat now.
     const owned = byTopicId(progress.all())
     if (hasPartitionOutside(granted, [...target, ...owned])) membership.setOwned(owned)
-    this.#start()
+    this.start()
   }
 
   /**
@@ -120,7 +120,7 @@ export class Rebalance {
     if (lost.length > 0) this.#report('lost', lost)
     engine.unassign(lost)
     progress.remove(lost)
-    this.#start()
+    this.start()
     abortHandlers(lost) // This comes last, because it runs the application's abort listeners synchronously.
   }
 
@@ -157,11 +157,12 @@ export class Rebalance {
     if (all.length > 0) await this.#revoke(all)
   }
 
-  #start(): void {
+  /** Starts reconciling in the background. That ends with `onSettled` even if the target is unchanged. */
+  start(): void {
     this.#needsAnotherStep = true
     this.#running ??= this.#run().finally(() => {
       this.#running = null
-      if (this.#needsAnotherStep && !this.#ports.signal.aborted) this.#start()
+      if (this.#needsAnotherStep && !this.#ports.signal.aborted) this.start()
     })
   }
 

@@ -1,8 +1,8 @@
 /**
- * Waits until a group's assignment reflects a member's patterns. Under the consumer protocol, the coordinator evaluates
- * a pattern in the background (KIP-848), so the first assignment may lack the matching topics. No response says that
- * the evaluation has ended. The member therefore evaluates the pattern too, and compares the result with the
- * assignments.
+ * Waits until a group's assignment reflects a member's subscription. Under the consumer protocol (KIP-848), an
+ * assignment may lack subscribed topics for two reasons: the coordinator evaluates a pattern in the background, and it
+ * adds partitions only after the member has revoked others. No response says that an assignment is final. The member
+ * therefore looks up the subscribed partitions itself, and compares them with the assignments.
  */
 import { brokerError, ClientError } from '../client-error.ts'
 import { abortable, settledBy } from '../backoff.ts'
@@ -24,7 +24,7 @@ const WAIT_MS_MAX = 15_000
 
 const ATTEMPTED = 'Cannot join the group'
 
-interface PatternPorts {
+interface ExpectedPorts {
   readonly coordinator: GroupCoordinator
   readonly membership: Membership
   readonly progress: Progress
@@ -33,12 +33,12 @@ interface PatternPorts {
   readonly signal: AbortSignal
 }
 
-export class PatternAssignment {
-  readonly #ports: PatternPorts
+export class ExpectedAssignment {
+  readonly #ports: ExpectedPorts
   #subscription: SubscriptionFields | null = null
   #waiting: Promise<void> | null = null
 
-  constructor(ports: PatternPorts) {
+  constructor(ports: ExpectedPorts) {
     this.#ports = ports
   }
 
@@ -48,14 +48,20 @@ export class PatternAssignment {
   }
 
   /**
-   * Resolves when this member owns each matching partition or another member has been given it, or after `WAIT_MS_MAX`.
-   * The member must have joined. It waits once for each subscription.
+   * Resolves when this member owns each subscribed partition or another member has been given it, or after
+   * `WAIT_MS_MAX`. The member must have joined. It waits once for each subscription.
    *
    * @throws {ClientError} `CLIENT_ABORTED`.
    */
   async whenAssigned(signal: AbortSignal | undefined): Promise<void> {
     const subscription = this.#subscription
-    if (subscription === null || subscription.patterns.length === 0 || this.#ports.membership.isClassic)
+    const { membership, progress } = this.#ports
+    if (subscription === null || membership.isClassic) return
+    const owned = new Set(progress.all().map(({ topic }) => topic))
+    if (
+      subscription.patterns.length === 0 &&
+      subscription.subscribedTopicNames.every((one) => owned.has(one))
+    )
       return
     await abortable((this.#waiting ??= this.#wait(subscription)), ATTEMPTED, signal)
   }
