@@ -282,7 +282,8 @@ export class Fetcher {
       const { maxWaitMs } = this.#config
       const hasFullBuffers =
         brokersWithFullBuffers?.has(sourceOf(this.#cluster, plan.partitions[0]!, nowMs)) === true
-      const waitMs = hasFullBuffers ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
+      const isBrief = hasFullBuffers || plan.partitions.some(needsTopicId)
+      const waitMs = isBrief ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
       this.#fetch(link, plan, Math.max(bytesMax, largest), waitMs, nowMs)
     }
     if (this.#config.rack !== null) return
@@ -553,4 +554,13 @@ function canBeFetched(partition: AssignedPartition): boolean {
     fetchOffset !== UNKNOWN &&
     inFlightGeneration !== generation
   )
+}
+
+/**
+ * Whether this is a partition's first fetch at a position that is not tied to a topic ID yet. Only the response ties
+ * it, so the fetch must be brief. If the topic were recreated during a long poll, the consumer would apply the old
+ * offset to the new topic, and skip its first records.
+ */
+function needsTopicId({ topicId, fetchOffset, needsPromptFetch }: AssignedPartition): boolean {
+  return topicId === null && fetchOffset > 0 && needsPromptFetch
 }

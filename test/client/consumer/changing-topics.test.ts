@@ -29,3 +29,16 @@ it('fails a table whose topic is deleted', async () => {
   await scene.world.run(scene.sleep(20_000))
   expect(() => table.get('k')).toThrow(expect.objectContaining({ code: 'UNKNOWN_TOPIC_ID' }))
 })
+
+it('notices a topic that is recreated right after the consumer has started at its end', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.send(repeat('old', 10))
+  const consumer = scene.world.client('a').consumer({ topics: ['t'], onOutOfRange: 'beginning' })
+  await scene.world.run(consumer.ready())
+  const first = consumer.records().next()
+  await scene.world.run(scene.sleep(200))
+  await scene.world.run(scene.admin.deleteTopics(['t']))
+  await scene.world.run(scene.admin.createTopics([{ name: 't', partitions: 1 }]))
+  await scene.send(repeat('new', 15))
+  expect((await scene.world.run(first)).value.offset).toBe(0)
+})
