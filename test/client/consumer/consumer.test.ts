@@ -128,6 +128,13 @@ describe('Consumer', () => {
     expect(broker.connections.length).toBeLessThanOrEqual(8) // one for requests, two lanes, and a new second lane a round
   })
 
+  it('makes only its first fetch brief, to learn the topic ID of its start offset', async () => {
+    const { broker, consumer } = await start([log('a')], { topics: ['t'], maxWaitMs: 60_000 })
+    await broker.settled(consumer.ready())
+    await broker.pass(1_000)
+    expect(broker.requestsOf('Fetch').map(({ maxWaitMs }) => maxWaitMs)).toEqual([10, 60_000])
+  })
+
   it('resume takes effect at once, though a long poll for other partitions is under way', async () => {
     const { broker, consumer, take } = await start([log('a'), new ScriptedLog()], {
       topics: ['t'],
