@@ -282,7 +282,8 @@ export class Fetcher {
       const { maxWaitMs } = this.#config
       const hasFullBuffers =
         brokersWithFullBuffers?.has(sourceOf(this.#cluster, plan.partitions[0]!, nowMs)) === true
-      const waitMs = hasFullBuffers ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
+      const isBrief = hasFullBuffers || plan.partitions.some(needsTopicId)
+      const waitMs = isBrief ? Math.min(FULL_BUFFER_WAIT_MS, maxWaitMs) : maxWaitMs
       this.#fetch(link, plan, Math.max(bytesMax, largest), waitMs, nowMs)
     }
     if (this.#config.rack !== null) return
@@ -301,7 +302,14 @@ export class Fetcher {
     const { partition, generation } = fetch.requested[0]!
     if (fetch.next !== null || fetch.requested.length > 1 || generation !== partition.generation) return null
     const { fetchOffset, highWatermark, bufferedBytes, isStopped, error, failureCount } = partition
-    if (isStopped || error !== null || failureCount > 0 || link.ready?.throttleMs() !== 0) return null
+    if (
+      isStopped ||
+      partition.isPastEnd ||
+      error !== null ||
+      failureCount > 0 ||
+      link.ready?.throttleMs() !== 0
+    )
+      return null
     // Send no guess if the partition's buffer will be full once the fetch in flight has returned.
     if (bufferedBytes + fetch.maxBytes >= PARTITION_FETCHES_AHEAD * this.#config.partitionBytesMax)
       return null
@@ -534,10 +542,25 @@ export class Fetcher {
 }
 
 /**
- * Whether a partition needs a fetch: it is not stopped, has no error, has a known fetch offset, and has no valid fetch
- * in flight.
+ * Whether a partition needs a fetch: it is neither stopped nor past its end, has no error, has a known fetch offset,
+ * and has no valid fetch in flight.
  */
 function canBeFetched(partition: AssignedPartition): boolean {
   const { isStopped, error, fetchOffset, inFlightGeneration, generation } = partition
-  return !isStopped && error === null && fetchOffset !== UNKNOWN && inFlightGeneration !== generation
+  return (
+    !isStopped &&
+    !partition.isPastEnd &&
+    error === null &&
+    fetchOffset !== UNKNOWN &&
+    inFlightGeneration !== generation
+  )
+}
+
+/**
+ * Whether this is a partition's first fetch at a position that is not tied to a topic ID yet. Only the response ties
+ * it, so the fetch must be brief. If the topic were recreated during a long poll, the consumer would apply the old
+ * offset to the new topic, and skip its first records.
+ */
+function needsTopicId({ topicId, fetchOffset, needsPromptFetch }: AssignedPartition): boolean {
+  return topicId === null && fetchOffset > 0 && needsPromptFetch
 }
