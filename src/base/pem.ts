@@ -8,7 +8,8 @@ export function findPemBlocks(text: string): string[] {
   return Array.from(plain.matchAll(PEM_BLOCK), ([block, label = '', body = '']) => {
     // The headers of a traditional encrypted key need their own lines.
     if (body.includes('Proc-Type:')) return `${block.replace(/^ +/gm, '')}\n`
-    const lines = body.replace(/\s|\\[rn]/g, '').replace(/.{1,64}/g, '$&\n')
+    // A backslash escapes a line break, or continues a line of a properties file.
+    const lines = body.replace(/\s|\\+[rn]?/g, '').replace(/.{1,64}/g, '$&\n')
     return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
   })
 }

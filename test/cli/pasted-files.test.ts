@@ -5,6 +5,7 @@ import { afterAll, expect, it } from 'vitest'
 import { readCommandConfig } from '../../cli/command-config.ts'
 import { securityOptions } from '../../cli/connect-security.ts'
 import { readPasswordFromStdin } from '../../cli/security/secret-input.ts'
+import { clientOptions, contextOptions } from '../../src/env/node/tls/context.ts'
 import { loadKeystores } from '../../src/env/node/tls/keystores.ts'
 import { createAuthority, issueCertificate } from '../../src/env/node/tls/local-ca.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -29,6 +30,8 @@ it.each([
   ['indented', (text) => text.replace(/^/gm, '    ')],
   ['on one line', (text) => text.replaceAll('\n', ' ')],
   ['with escaped line ends', (text) => text.replaceAll('\n', '\\r\\n')],
+  ['with continued lines', (text) => text.replaceAll('\n', ' \\\n')],
+  ['with escaped and continued lines', (text) => text.replaceAll('\n', '\\n\\\n')],
   ['with no-break spaces', (text) => text.replace(/^/gm, ' ').replaceAll(' ', '\u00a0')],
   ['in UTF-16', (text) => utf16(`\ufeff${text}`)],
   ['in big-endian UTF-16 without a mark', (text) => utf16(text).swap16()],
@@ -39,6 +42,14 @@ it.each([
   expect((await keystoreOf(change(`${key}\n${cert}`))).credentials).toEqual(
     (await keystoreOf(`${key}\n${cert}`)).credentials,
   )
+
+  const library = { ca: [change(authority.cert)], cert: change(cert), key: change(key) }
+  expect(contextOptions(library)).toEqual(contextOptions({ ca: authority.cert, cert, key }))
+  expect(clientOptions(library, 'localhost').secureContext).toBeDefined()
+})
+
+it('the library refuses a certificate chain that ends within a block', () => {
+  expect(() => clientOptions({ cert: cert + authority.cert.slice(0, 200), key }, 'localhost')).toThrow()
 })
 
 it('a file without usable PEM is named as the cause', async () => {

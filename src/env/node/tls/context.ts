@@ -4,6 +4,8 @@ import { isIP } from 'node:net'
 import { createSecureContext } from 'node:tls'
 import { types } from 'node:util'
 import type { ConnectionOptions, SecureContext, SecureContextOptions } from 'node:tls'
+import { decodeText } from '../../../base/decode-text.ts'
+import { findPemBlocks } from '../../../base/pem.ts'
 import type { ServerIdentityCheck, TlsOptions } from '../../tls.ts'
 import { IDENTITY_REFUSED } from './errors.ts'
 
@@ -12,12 +14,12 @@ const clientContexts = new WeakMap<TlsOptions, SecureContext>()
 export function contextOptions(tls: TlsOptions): SecureContextOptions {
   const { ca, cert, key, pfx, passphrase, ciphers, versions = ['TLSv1.2', 'TLSv1.3'] } = tls
   return {
-    ca: ca === undefined ? undefined : [ca].flat().map((each) => Buffer.from(each)),
+    ca: ca === undefined ? undefined : [ca].flat().map(toPem),
     // As in Java, every certificate of a truststore is an anchor: also an issuing CA, or the other end's own.
     allowPartialTrustChain: ca !== undefined,
-    cert: toBuffer(cert),
-    key: toBuffer(key),
-    pfx: toBuffer(pfx),
+    cert: cert === undefined ? undefined : toPem(cert),
+    key: key === undefined ? undefined : toPem(key),
+    pfx: pfx === undefined ? undefined : Buffer.from(pfx),
     passphrase,
     ciphers,
     minVersion: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
@@ -36,7 +38,7 @@ export function clientOptions(tls: TlsOptions, host: string): ConnectionOptions 
     secureContext = createSecureContext(contextOptions(tls))
     clientContexts.set(tls, secureContext)
   }
-  if (tls.cert !== undefined) checkValidity(new X509Certificate(tls.cert))
+  if (tls.cert !== undefined) checkValidity(new X509Certificate(toPem(tls.cert)))
   return {
     secureContext,
     servername: tls.servername ?? (isIP(host) === 0 ? host : ''),
@@ -71,6 +73,14 @@ export function checkValidity({ validFrom, validTo }: X509Certificate): void {
   if (Date.parse(validFrom) > Date.now()) throw new Error(`the certificate is not valid before ${validFrom}`)
 }
 
-function toBuffer(content: string | Uint8Array | undefined): Buffer | undefined {
-  return content === undefined ? undefined : Buffer.from(content)
+/** Restores pasted PEM. Content without a block, or with an incomplete one, stays as it is, for OpenSSL to judge. */
+function toPem(content: string | Uint8Array): Buffer {
+  try {
+    const text = typeof content === 'string' ? content : decodeText(content)
+    const blocks = findPemBlocks(text)
+    const isComplete = blocks.length > 0 && blocks.length === text.split('-----BEGIN').length - 1
+    return Buffer.from(isComplete ? blocks.join('') : content)
+  } catch {
+    return Buffer.from(content) // It is not text.
+  }
 }
