@@ -17,3 +17,11 @@ export function millraceCommand(command: string, names: string | readonly string
   const rest = list.some((name) => name.startsWith('-')) ? [flags, '--', ...words] : [...words, flags]
   return ['millrace', command, ...rest].filter((part) => part !== '').join(' ')
 }
+
+/**
+ * For a name that any client can choose. It is replaced with `NAME` if a terminal would not show it, if it would end the backticks
+ * around the command, or if it could start another command in a shell with other quoting rules, such as PowerShell.
+ */
+export function nameOrPlaceholder(name: string): string {
+  return /^[^\p{C}\p{Zl}\p{Zp}`;&|<>()]+$/u.test(name) ? name : 'NAME'
+}

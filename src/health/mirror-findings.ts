@@ -1,5 +1,5 @@
 /** Health findings about the mirrors that copy into a cluster. */
-import { millraceCommand } from '../base/shell-command.ts'
+import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import { humanCount } from '../base/human-count.ts'
 import type { Finding } from './finding.ts'
 import { isStale, MIRROR_STATUS_PREFIX } from './mirror-status.ts'
@@ -13,8 +13,7 @@ export interface MirrorFacts {
 
 export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] {
   return statuses.flatMap((status): Finding[] => {
-    // It goes into commands that an operator may paste.
-    const name = /^\w[\w.-]*$/.test(status.name) ? status.name : 'NAME'
+    const name = nameOrPlaceholder(status.name)
     const errors = status.findings.filter(({ severity }) => severity === 'error')
     const stuck = status.partitions.filter(({ isStuck }) => isStuck)
     if (isStale(status, nowMs) && status.updatedMs > 0) {
@@ -25,7 +24,7 @@ export function findMirrorProblems({ statuses, nowMs }: MirrorFacts): Finding[] 
           status: 'degraded',
           name: 'mirror-inactive',
           message: `Mirror ${status.name} has no active instance: its last status is ${humanCount(Math.round((nowMs - status.updatedMs) / 1000))} s old`,
-          advice: `Start \`millrace mirror run ${name}\`. If it has ended for good, run \`${millraceCommand('kv delete', MIRROR_STATUS_PREFIX + name)}\``,
+          advice: `Start \`${millraceCommand('mirror run', name)}\`. If it has ended for good, run \`${millraceCommand('kv delete', MIRROR_STATUS_PREFIX + name)}\``,
           partitions: [],
         },
       ]

@@ -1,5 +1,5 @@
 /** Health findings about queues. */
-import { millraceCommand } from '../base/shell-command.ts'
+import { millraceCommand, nameOrPlaceholder } from '../base/shell-command.ts'
 import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
 import type { Finding } from './finding.ts'
@@ -10,6 +10,8 @@ type Note = Omit<Finding, 'status' | 'name'>
 
 /** The counts of lost jobs never fall, so their note ends three days after the last loss, which covers a weekend. */
 const LOSS_NOTE_MS = 3 * 86_400_000
+/** The queue names for which the default, `NAME-dead-letters`, is a legal topic name. */
+const NAMES_DEAD_LETTER_TOPIC = /^[\w.-]{1,236}$/
 
 export function findDeadLetterFailures(queues: readonly QueueDescription[]): Finding[] {
   return queues.flatMap(({ groupId, partitions }): Finding[] => {
@@ -48,13 +50,16 @@ export function countLostJobs({ dropped, expired = 0 }: QueueDescription): numbe
   return dropped === undefined ? null : dropped + expired
 }
 
-function lossNotes({ groupId, partitions }: QueueDescription, nowMs: number): Note[] {
+function lossNotes({ groupId, settings, partitions }: QueueDescription, nowMs: number): Note[] {
   const recent = partitions.filter(({ lastLossMs = nowMs }) => nowMs - lastLossMs < LOSS_NOTE_MS)
   return (['dropped', 'expired'] as const).flatMap((kind) => {
     const affected = recent.filter((partition) => (partition[kind] ?? 0) > 0)
     if (affected.length === 0) return []
     const jobs = countJobs(partitions.reduce((sum, partition) => sum + (partition[kind] ?? 0), 0))
-    const remedy = `Run \`${millraceCommand('queue create', argumentOf(groupId), `--topic ${affected[0]!.topic}`)}\``
+    const { topic } = affected[0]!
+    const needsName = (settings.deadLetterTopic ?? '') === '' && !NAMES_DEAD_LETTER_TOPIC.test(groupId)
+    const flags = `--topic ${topic}${needsName ? ` --dead-letter-topic ${topic}-dead-letters` : ''}`
+    const remedy = `Run \`${millraceCommand('queue create', nameOrPlaceholder(groupId), flags)}\``
     const [message, advice] =
       kind === 'dropped'
         ? [
@@ -75,7 +80,7 @@ function pauseNotes({ groupId, settings, depth }: QueueDescription): Note[] {
   return [
     {
       message,
-      advice: `Run \`${millraceCommand('queue resume', argumentOf(groupId))}\` to deliver its jobs again`,
+      advice: `Run \`${millraceCommand('queue resume', nameOrPlaceholder(groupId))}\` to deliver its jobs again`,
       partitions: [],
     },
   ]
@@ -87,7 +92,7 @@ function hotKeyNotes({ groupId, partitions }: QueueDescription): Note[] {
       ? []
       : {
           message: `Queue ${groupId} has a hot key with ${countJobs(hotKey.count)} in line, from job ${topic}:${partition}:${hotKey.offset} on, which can stall the other keys of its partition`,
-          advice: `See that job with \`${millraceCommand('queue jobs', argumentOf(groupId))}\`, and cancel it if it keeps failing. Otherwise use finer keys`,
+          advice: `See that job with \`${millraceCommand('queue jobs', nameOrPlaceholder(groupId))}\`, and cancel it if it keeps failing. Otherwise use finer keys`,
           partitions: [`${topic}-${partition}`],
         },
   )
@@ -95,9 +100,4 @@ function hotKeyNotes({ groupId, partitions }: QueueDescription): Note[] {
 
 function countJobs(count: number): string {
   return count === 1 ? '1 job' : `${humanCount(count)} jobs`
-}
-
-/** Any client can choose a group ID. One that could end the quoted command, or that a terminal would not show, is left out. */
-function argumentOf(groupId: string): string {
-  return /^[\p{L}\p{N}_ ./:,@+=-]+$/u.test(groupId) ? groupId : 'NAME'
 }
