@@ -100,7 +100,8 @@ export class LogScrub {
     const endPosition = cursor.position + SCRUB_READ_BYTES
     while (!cursor.isAtEnd && cursor.position < endPosition) {
       const batch = await cursor.batch()
-      if (typeof batch === 'string') break
+      // A large batch comes alone, because it may be too large to send, or leave no room for others in a message.
+      if (typeof batch === 'string' || (batches.length > 0 && batch.length > SCRUB_READ_BYTES)) break
       batches.push(batch)
       cursor.advance(batch)
     }

@@ -9,6 +9,7 @@ import type {
   ReadReplicaResponse,
   ReadReplicaResponseInput,
 } from '../../protocol/messages/read-replica.ts'
+import { REPLICATED_BATCH_BYTES_MAX } from '../../replication/batch-limit.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import type { BrokerServices } from '../../broker/services.ts'
@@ -33,6 +34,8 @@ async function handleReadReplica(
     const { batches, endOffset } = await found.log.scrub.read(offset)
     if (batches.length === 0) return errorResponse('OFFSET_NOT_AVAILABLE')
     const sizeBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
+    // A larger response would close the connection that other repairs share. A replica that cannot send a batch is not complete either.
+    if (sizeBytes > REPLICATED_BATCH_BYTES_MAX) return errorResponse('MESSAGE_TOO_LARGE')
     return { errorCode: errorCode('NONE'), endOffset, sizeBytes, records: isCheckOnly ? [] : batches }
   } catch (error) {
     return errorResponse(
