@@ -1,23 +1,41 @@
 # The named jobs of .ci/run: what is too long for every commit. `job_NAME N` runs shard N, which should take less than an hour
 # on two cores, except `soak`. .github/workflows/ci.yml gets the shards from `.ci/run list`.
 
-JOBS=(compat kafka outbox chaos mutants sweeps package kubernetes nodes systems long soak)
+JOBS=(extended compat kafka outbox chaos mutants sweeps package kubernetes nodes systems long soak)
 # The supported versions of Node beside that of the image: one shard of `nodes` each.
 OTHER_NODES=(oldest 22 24)
-declare -A SHARD_COUNTS=([compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
+declare -A SHARD_COUNTS=([extended]=1 [compat]=4 [kafka]=4 [outbox]=1 [chaos]=2 [mutants]=6 [sweeps]=15 [package]=2 [kubernetes]=3 [nodes]=${#OTHER_NODES[@]} [systems]=5 [long]=4 [soak]=1)
 # What a release must pass on one commit (CONTRIBUTING.md). `sweeps-10` has 500 seeds, none of which `commit` runs.
-RELEASE=(commit compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 package kubernetes-2 nodes-1 systems)
+RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 package kubernetes-2 nodes-1 systems)
 
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 OUTAGES=test/compat/outages/every-client.test.ts
 TEST_NODE=test/e2e/kubernetes/node
 STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
 
+# The slow tests that `commit` leaves to the job `extended`, so that it stays under 45 minutes. Each feature keeps other tests in `commit`.
+EXTENDED=(
+  test/bench/compare/generators.slow.test.ts
+  test/broker/hostile.slow.test.ts
+  test/cli/{backup/cluster,cluster/quorum-recover}.slow.test.ts
+  test/client/large-use.slow.test.ts
+  test/controller/balancer-scale.slow.test.ts
+  test/e2e/{bank,bench-command,client-soak,cluster-cli,cluster-five,coordination,crowds,exactly-once,mirror,resize}.slow.test.ts
+  test/e2e/{browser-groups,browser-tokens,browser-transactions,gateway-browser}.slow.test.ts
+  test/e2e/{schema-import,secure-migration,secured-procedures,start-processes,tiered-storage,walk-through}.slow.test.ts
+  test/e2e/console/{mirrors,open,schemas,secured}.slow.test.ts
+  test/e2e/{deploy/prometheus,service/shutdown}.slow.test.ts
+  test/limits/{http-routes,small-heap,workloads}.slow.test.ts
+  test/package/client-package.slow.test.ts
+)
+
 # shards_of <job...>
 shards_of() {
   local job
   for job in "$@"; do seq -f "$job-%g" "${SHARD_COUNTS[$job]}"; done
 }
+
+job_extended() { vitest_step extended 5400 'the slow tests that a commit leaves out' "${SLOW[@]}" "${EXTENDED[@]}"; }
 
 job_compat() {
   case $1 in
