@@ -39,6 +39,8 @@ import { Service } from './keys/service.ts'
 import { Table } from './table/table.ts'
 import type { TableOptions } from './table/table-types.ts'
 import { loadModule } from '../base/module-loads.ts'
+import { copyArgument } from './copy-argument.ts'
+import { copyJob } from './schedule/copy-job.ts'
 import type {
   ListSchedulesOptions,
   Schedule,
@@ -129,6 +131,8 @@ export class Client {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `UNKNOWN_TOPIC_OR_PARTITION` and others. Once it has started, it retries failures.
    */
   async schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule> {
+    const ownOptions = copyArgument(options)
+    const job = copyJob(record)
     const { Scheduler } = await loadModule(() => import('./schedule/scheduler.ts'))
     const parts = {
       cluster: this.#cluster,
@@ -136,7 +140,7 @@ export class Client {
       admin: this.admin(),
       onClosed: this.#onClosed,
     }
-    return this.#opened(new Scheduler(parts, name, options, record)).start()
+    return this.#opened(new Scheduler(parts, name, ownOptions, job)).start()
   }
 
   /** Lists the schedules that have been started and not removed, whether or not an instance runs. @throws {ClientError} */

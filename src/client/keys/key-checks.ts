@@ -47,14 +47,14 @@ export function checkRevision(name: string, revision: number): number {
   return wholeNumber(name, revision, 0, Number.MAX_SAFE_INTEGER)
 }
 
-/** @param payload - A serialized value. */
+/** @param payload - A serialized value. Bytes are copied, because a request is encoded later and their owner may reuse them. */
 export function valueBytes(key: string, payload: unknown): Uint8Array {
   const bytes = typeof payload === 'string' ? encoder.encode(payload) : payload
   if (!isBytes(bytes))
     throw badArgument(
       `Cannot use ${show(payload)} as the value of ${show(key)}: expected text or a Uint8Array`,
     )
-  if (bytes.length <= VALUE_BYTES_MAX) return bytes
+  if (bytes.length <= VALUE_BYTES_MAX) return bytes === payload ? new Uint8Array(bytes) : bytes
   const message = `Cannot use the value of ${show(key)}: it has ${bytes.length} bytes, and the limit is ${VALUE_BYTES_MAX}`
   throw new CoordinationError('TOO_LARGE', message)
 }

@@ -20,7 +20,6 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { Keys } from '../keys/keys.ts'
 import { Producer } from '../producer/producer.ts'
 import { producerConfig } from '../producer/producer-options.ts'
-import { recordFault } from '../producer/record-checks.ts'
 import { RecordEncoder } from '../producer/record-encoder.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
@@ -82,7 +81,7 @@ export class Scheduler implements Schedule {
   #isRemoved = false
   #running: Promise<void> = Promise.resolve()
 
-  /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+  /** @param record - From `copyJob`. @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
   constructor(parts: SchedulerParts, name: string, options: ScheduleOptions, record: ScheduledRecord) {
     this.#attempted = `Cannot run schedule ${show(name)}`
     if (typeof name !== 'string' || name === '' || utf8Size(name) > NAME_BYTES_MAX)
@@ -91,8 +90,6 @@ export class Scheduler implements Schedule {
     oneOf('missed', options.missed ?? 'latest', ['latest', 'skip'])
     if (!['function', 'undefined'].includes(typeof options.onError))
       throw this.#invalid('onError is not a function')
-    const fault = recordFault(record, null)
-    if (fault !== null) throw fault
     // A record that cannot be sent must fail now, and not at the first tick.
     for (const part of ['key', 'value'] as const) {
       const payload: unknown = record[part] ?? ''

@@ -80,11 +80,13 @@ export class RegistryRequests {
   ): Promise<T> {
     const { ports, config } = this.cluster
     const { signal, timeoutMs = config.requestTimeoutMs } = options
+    // The body may contain the application's objects, which can change during a wait.
+    const text = body && JSON.stringify(body)
     if (this.#remote === null) await this.cluster.connect(signal)
     const deadlineMs = ports.clock.monotonicMs() + timeoutMs
     for (let count = 1; ; count++) {
       const leftMs = Math.max(1, Math.ceil(deadlineMs - ports.clock.monotonicMs()))
-      const attempt = { method, target, body: body && JSON.stringify(body), timeoutMs: leftMs, signal }
+      const attempt = { method, target, body: text, timeoutMs: leftMs, signal }
       const delayMs = backoffMs(config.backoff, count, ports.random)
       try {
         if (this.cluster.isClosed)

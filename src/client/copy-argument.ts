@@ -1,0 +1,16 @@
+/** Copies an argument that is read after its call has returned, because the application may change it meanwhile. Control plane. */
+import { isBytes } from '../bytes/is-bytes.ts'
+
+/** Copies bytes, arrays and plain objects at any depth. Anything else, such as a signal or a cyclic reference, is shared. */
+export function copyArgument<T>(value: T, ancestors: readonly unknown[] = []): T {
+  // The `slice` of a `Buffer` would not copy.
+  if (isBytes(value)) return Uint8Array.prototype.slice.call(value) as T
+  if (typeof value !== 'object' || value === null || ancestors.includes(value)) return value
+  const path = [...ancestors, value]
+  if (Array.isArray(value)) return value.map((item: unknown) => copyArgument(item, path)) as T
+  // Another realm, such as Jest's, has its own `Object.prototype`.
+  const prototype: unknown = Object.getPrototypeOf(value)
+  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) return value
+  const entries = Object.entries(value as Record<string, unknown>)
+  return Object.fromEntries(entries.map(([name, item]) => [name, copyArgument(item, path)])) as T
+}
