@@ -8,6 +8,11 @@ export class IterableWeakMap<K extends object, V> {
   /** The number of references at which those of collected keys are removed. */
   #sweepAtCount = SWEEP_COUNT_MIN
 
+  /** @internal */
+  get(key: K): V | undefined {
+    return this.#entries.get(key)?.value
+  }
+
   set(key: K, value: V): void {
     const reference = this.#entries.get(key)?.reference ?? new WeakRef(key)
     this.#entries.set(key, { reference, value })

@@ -38,6 +38,8 @@ export interface KeyCall extends KeyCallOptions {
   readonly onDoubt?: () => void
   /** The `Cluster.generation` of the leases that the request names. Another cluster can have other leases with their IDs. @internal */
   readonly generation?: number
+  /** Called just before each attempt is sent. Its error fails the attempt. @internal */
+  readonly check?: (() => void) | undefined
   readonly purpose?: Purpose
   /** How long the request itself lets the broker wait. */
   readonly expectedMs?: number
@@ -134,6 +136,7 @@ export class KeyLink {
       after,
       version = 0,
       generation,
+      check,
     }: KeyCall,
     deadlineMs: number,
     expectedMs: number,
@@ -149,6 +152,7 @@ export class KeyLink {
       if (isOver || signal?.aborted === true) throw new ClientError('CLIENT_ABORTED', `${attempted}: aborted`)
       if (generation !== undefined && generation !== this.cluster.generation)
         throw new CoordinationError('LEASE_EXPIRED', `${attempted}: the client has moved to another cluster`)
+      check?.()
       attempt.wasSent = true
       return body
     }

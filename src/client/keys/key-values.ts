@@ -6,6 +6,8 @@ import { ASYNC_SCHEMA_CAUSE, isDeferred } from '../async-serde.ts'
 import { checkOptions, functionOf, show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
 import { runtime } from '../runtime.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { SchemaIdGuard } from '../producer/schema-id-guard.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 import { badArgument, valueBytes } from './key-checks.ts'
 import type { WireEntry } from './key-session.ts'
@@ -29,6 +31,11 @@ export class KeyValues<V, In> {
       throw badArgument(
         `Cannot use onDeserializeError: ${show(this.#policy)}, expected 'throw', 'skip' or a function`,
       )
+  }
+
+  /** Has the client check the schema ID that the serializer writes, if any. @internal */
+  guardSchemaId(cluster: Cluster): void {
+    if (this.#serialize !== undefined) SchemaIdGuard.of(cluster).addSerializer(this.#serialize)
   }
 
   bytesOf(key: string, value: In): Uint8Array {

@@ -38,8 +38,10 @@ import type {
   WatchOptions,
 } from './key-types.ts'
 import { KeyValues } from './key-values.ts'
+import { KeptLease } from './lease-keeper.ts'
 import { claimOf } from './lock.ts'
 import { RevisionStream } from './revision-stream.ts'
+import { withSchemaIdCheck } from './schema-id-check.ts'
 
 type ChangeRequest = RequestInputOf<'ChangeKeys'>
 
@@ -63,6 +65,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   constructor(session: KeySession, options?: KeysOptions<V & In>) {
     this.#session = session
     this.#values = new KeyValues(session.link.cluster.ports.logger, options)
+    this.#values.guardSchemaId(session.link.cluster)
   }
 
   /** The key's entry, or null if it does not exist. */
@@ -86,7 +89,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   async put(key: string, value: In, options: PutOptions = {}): Promise<number> {
     const call = callOf(`Cannot put ${show(key)}`, options, PUT_OPTIONS)
     const changes = [this.#changeOf({ key, value, lease: options.lease, ttlMs: options.ttlMs })]
-    return (await this.#change({ changes }, call, options)).revision
+    return (await this.#change({ changes }, call, options, [options.lease])).revision
   }
 
   /** Deletes a key. @returns Whether it existed. */
@@ -111,6 +114,7 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
       request,
       callOf('Cannot compare and set', options, WRITE_OPTIONS),
       options,
+      changes.map((change) => ('lease' in change ? change.lease : undefined)),
     )
     if (conflictIndex < 0) return { succeeded: true, revision }
     const { key } = request.conditions[conflictIndex]!
@@ -226,11 +230,26 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     request: ChangeRequest,
     call: KeyCall,
     options: KeyWriteOptions,
+    leases: readonly (Lease | undefined)[] = [],
   ): Promise<ResponseOf<'ChangeKeys'>> {
     const token = options.token === undefined ? NO_TOKEN : checkRevision('token', options.token)
     const isNew = token !== NO_TOKEN || request.changes?.some(({ ttlMs = 0 }) => ttlMs > 0) === true
     const version = isNew ? TOKEN_VERSION : 0
-    return this.#session.link.call('ChangeKeys', { ...request, token }, { ...call, write: 'once', version })
+    const { link } = this.#session
+    const values = (request.changes ?? []).map(({ value }) => value)
+    return withSchemaIdCheck(link.cluster, call.attempted, values, (checkSchemaIds) => {
+      const check = (): void => {
+        // The client may have moved to another cluster, where the lease's ID belongs to someone else.
+        const ended = leases.find((lease) => lease instanceof KeptLease && lease.isOfPreviousCluster)
+        if (ended !== undefined)
+          throw new CoordinationError(
+            'LEASE_EXPIRED',
+            `${call.attempted}: lease ${ended.id} belongs to a cluster that the client has left`,
+          )
+        checkSchemaIds?.()
+      }
+      return link.call('ChangeKeys', { ...request, token }, { ...call, write: 'once', version, check })
+    })
   }
 
   #conditionOf(condition: KeyCondition<In>): { key: string; revision?: number; value?: Uint8Array } {

@@ -47,6 +47,11 @@ export class KeptLease implements Lease {
     return this.#ending.signal
   }
 
+  /** @internal */
+  get isOfPreviousCluster(): boolean {
+    return this.#generation !== this.#keeper.generation
+  }
+
   /** Also true when the time is over and the timer is late, as after a suspension. */
   hasEnded(): boolean {
     if (this.#generation !== this.#keeper.generation) {

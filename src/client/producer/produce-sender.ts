@@ -247,6 +247,8 @@ export class ProduceSender {
       this.#cluster.metadata.updateSoon('no leader')
       return Math.min(queue.notBeforeMs, expiresAtMs)
     }
+    // The new route may have shown that the cluster was reset.
+    if (!this.#schemaIds.mayProduce()) return expiresAtMs
     const { target } = route
     const ready = target.link.ready
     if (ready === null) {
@@ -289,6 +291,7 @@ export class ProduceSender {
     }
     const route = { target, topicId: info.topicId }
     queue.belongsTo(info.topicId)
+    this.#schemaIds.noteTopic(topic, info.topicId)
     this.#routes.set(queue, route)
     return route
   }

@@ -3,10 +3,13 @@
  * another cluster, no batch is sent until each serializer has found its schema in the new registry. Control plane.
  *
  * Records are recognized by their bytes, so that this also covers a serializer that the application has wrapped or calls itself.
+ * Such a serializer may be another client's, so a serializer in use is offered to every guard of the process. A guard takes it up only
+ * if its own cluster has replaced the one that issued the ID.
  *
  * Invariant: the serializers change their IDs in the same turn in which the unsent records with the old IDs fail.
  */
 import { isBytes } from '../../bytes/is-bytes.ts'
+import { IterableWeakMap } from '../../env/iterable-weak-map.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
@@ -15,18 +18,28 @@ import type { Payload } from '../serde.ts'
 /** Marks a serializer with its `SchemaIdHolder`, for the producers of other clients. */
 export const SCHEMA_ID_HOLDER = Symbol.for('millrace.schemaIdHolder')
 
+/** A cluster whose registry has issued an ID. */
+export interface Issuer {
+  readonly clusterId: string | null
+  /** Of its brokers. */
+  readonly urls: readonly string[]
+}
+
 /** The ID that the serializers of one schema write. */
 export interface SchemaIdHolder {
   readonly id: number
-  /** The cluster whose registry issued the ID. Null for a registry with a URL. */
-  readonly clusterId: string | null
+  /** Null for a registry with a URL. */
+  readonly issuer: Issuer | null
+  /** Makes it call `SchemaIdGuard.offer` at its next use. */
+  offerAgain(): void
   /**
    * Looks the schema up again. It never rejects.
    *
+   * @param cluster - The producer's. It serves the lookup if the serializer's own client is closed.
    * @param hasMoved - False if the producer's cluster has never been the registry's, so that an unreachable registry proves nothing.
    * @returns A function that applies the result, and returns the valid ID or null.
    */
-  check(hasMoved: boolean): Promise<() => number | null>
+  check(cluster: Cluster, hasMoved: boolean): Promise<() => number | null>
 }
 
 /** The error for a record with this key and value, or null if it has no outdated schema ID. */
@@ -35,11 +48,21 @@ export type FindStaleId = (key: Payload, value: Payload) => ClientError | null
 /** What was true when a holder was added or last checked. */
 interface Checked {
   readonly id: number
+  readonly issuer: Issuer | null
   readonly generation: number
+  /** -1 if the ID must be checked once in any case. */
+  readonly resetCount: number
+  /** The cluster for which the ID was valid. */
   readonly clusterId: string | null
 }
 
-const guards = new WeakMap<Cluster, SchemaIdGuard>()
+/** Beyond this, the oldest topic ID is forgotten. */
+const TOPICS_MAX = 10_000
+
+const guards = new IterableWeakMap<SchemaIdGuard, null>()
+const guardsByCluster = new WeakMap<Cluster, SchemaIdGuard>()
+/** The holders that every guard has been offered. */
+const offered = new IterableWeakMap<SchemaIdHolder, null>()
 
 export class SchemaIdGuard {
   /** The producers with work. Each is called after a check, with null if no ID has changed. */
@@ -47,18 +70,52 @@ export class SchemaIdGuard {
   readonly #cluster: Cluster
   /** One for each schema that the client's serializers have used. */
   readonly #holders = new Map<SchemaIdHolder, Checked>()
+  /** Other clients' holders, which this client may or may not use. */
+  readonly #offers = new IterableWeakMap<SchemaIdHolder, Checked>()
+  /** The clusters that the client has written to. */
+  readonly #clusterIds = new Set<string | null>()
+  readonly #topicIds = new Map<string, string>()
+  /** How often a topic has had a new ID. That is the only sign of a reset that keeps the cluster ID. */
+  #resetCount = 0
   /** The `Cluster.generation` for which no holder needs a check, or -1. */
   #generation = -1
   #checking: Promise<void> | null = null
 
   static of(cluster: Cluster): SchemaIdGuard {
-    const guard = guards.get(cluster) ?? new SchemaIdGuard(cluster)
-    guards.set(cluster, guard)
-    return guard
+    return guardsByCluster.get(cluster) ?? new SchemaIdGuard(cluster)
+  }
+
+  /**
+   * Tells every guard that the holder is in use.
+   *
+   * @param isDisconnected - Whether its client has lost its connection or is closed, and so may have missed a reset.
+   */
+  static offer(holder: SchemaIdHolder, isDisconnected: boolean): void {
+    offered.set(holder, null)
+    for (const [guard] of guards) {
+      if (guard.#cluster.isClosed) guards.delete(guard)
+      else if (!guard.#holders.has(holder) && guard.#offers.get(holder) === undefined) {
+        guard.#offers.set(holder, { ...guard.#stateOf(holder), ...(isDisconnected && { resetCount: -1 }) })
+        guard.#generation = -1
+      }
+    }
+  }
+
+  /** An open client that uses the holder, or null. */
+  static findOpenUser(holder: SchemaIdHolder): Cluster | null {
+    for (const [guard] of guards)
+      if (!guard.#cluster.isClosed && guard.#holders.has(holder)) return guard.#cluster
+    return null
   }
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
+    guardsByCluster.set(cluster, this)
+    guards.set(this, null)
+    for (const [holder] of offered) {
+      offered.delete(holder)
+      holder.offerAgain()
+    }
   }
 
   /** Whether batches may be sent. If not, a check is in progress. */
@@ -68,23 +125,45 @@ export class SchemaIdGuard {
 
   /** @param generation - The `Cluster.generation` in which the holder got its ID. */
   add(holder: SchemaIdHolder, generation: number): void {
-    this.#holders.set(holder, { id: holder.id, generation, clusterId: holder.clusterId })
+    this.#holders.set(holder, { ...this.#stateOf(holder), generation })
     this.#generation = -1
   }
 
   /** Adds the holder of a serializer that another client has created. */
   addSerializer(serialize: object): void {
     const holder = (serialize as { readonly [SCHEMA_ID_HOLDER]?: SchemaIdHolder })[SCHEMA_ID_HOLDER]
-    if (holder !== undefined && !this.#holders.has(holder)) this.add(holder, this.#cluster.generation)
+    if (holder === undefined || this.#holders.has(holder)) return
+    // It is checked once even in the same cluster, which may have been reset before this client knew it.
+    const last = this.#offers.get(holder) ?? this.#stateOf(holder)
+    this.#takeUp(holder, last.issuer === null ? last : { ...last, resetCount: -1 })
+  }
+
+  /** Call it before the first batch for a topic after each change of the metadata. */
+  noteTopic(name: string, topicId: string): void {
+    if ((this.#topicIds.get(name) ?? topicId) !== topicId) {
+      this.#topicIds.clear()
+      this.#resetCount++
+      this.#generation = -1
+    }
+    if (this.#topicIds.set(name, topicId).size > TOPICS_MAX)
+      this.#topicIds.delete(this.#topicIds.keys().next().value!)
   }
 
   /** Starts a check if one is due. Returns the check in progress, or null. */
   check(): Promise<void> | null {
     if (this.#checking !== null) return this.#checking
     const { generation, clusterId } = this.#cluster
-    const due = [...this.#holders].filter(
-      ([, last]) => last.generation !== generation || (last.clusterId ?? clusterId) !== clusterId,
-    )
+    if (clusterId !== null && !this.#clusterIds.has(clusterId)) {
+      this.#clusterIds.add(clusterId)
+      this.#topicIds.clear()
+    }
+    const isDue = (last: Checked): boolean =>
+      last.generation !== generation ||
+      last.resetCount !== this.#resetCount ||
+      (last.clusterId ?? clusterId) !== clusterId
+    for (const [holder, last] of this.#offers)
+      if (isDue(last) && this.#follows(last.issuer)) this.#takeUp(holder, last)
+    const due = [...this.#holders].filter(([, last]) => isDue(last))
     if (due.length > 0) this.#checking = this.#checkAll(due)
     else this.#generation = generation
     return this.#checking
@@ -92,15 +171,16 @@ export class SchemaIdGuard {
 
   async #checkAll(due: readonly (readonly [SchemaIdHolder, Checked])[]): Promise<void> {
     const { generation, clusterId } = this.#cluster
+    const resetCount = this.#resetCount
     const results: (() => number | null)[] = []
     // One at a time, so that schemas that are registered again keep the order of their versions.
-    for (const [holder, last] of due) results.push(await holder.check(last.generation !== generation))
+    for (const [holder, last] of due) results.push(await holder.check(this.#cluster, this.#hasMoved(last)))
     const staleIds = new Set<number>()
     for (const [index, [holder, last]] of due.entries()) {
       const written = [last.id, holder.id]
       const validId = results[index]!()
       for (const id of written) if (id !== validId) staleIds.add(id)
-      this.#holders.set(holder, { id: holder.id, generation, clusterId })
+      this.#holders.set(holder, { ...this.#stateOf(holder), generation, resetCount, clusterId })
     }
     this.#checking = null
     const findStaleId: FindStaleId = (key, value) => {
@@ -110,6 +190,31 @@ export class SchemaIdGuard {
       return new ClientError('CLIENT_BAD_FORMAT', message, { retriable: true })
     }
     for (const watcher of [...this.watchers]) watcher(staleIds.size === 0 ? null : findStaleId)
+  }
+
+  #stateOf({ id, issuer }: SchemaIdHolder): Checked {
+    const { generation } = this.#cluster
+    return { id, issuer, generation, resetCount: this.#resetCount, clusterId: issuer?.clusterId ?? null }
+  }
+
+  #takeUp(holder: SchemaIdHolder, last: Checked): void {
+    this.#offers.delete(holder)
+    this.#holders.set(holder, last)
+    this.#generation = -1
+  }
+
+  /** Whether the client has written to the issuer, or has a broker at one of its addresses. */
+  #follows(issuer: Issuer | null): boolean {
+    if (issuer === null) return false
+    if (this.#clusterIds.has(issuer.clusterId)) return true
+    return [...this.#cluster.nodes.values()].some(({ address }) => issuer.urls.includes(address.url))
+  }
+
+  #hasMoved(last: Checked): boolean {
+    const { generation, clusterId } = this.#cluster
+    if (last.issuer?.clusterId !== clusterId && this.#follows(last.issuer)) return true
+    // A registry that served another cluster before the move is a central one.
+    return last.generation !== generation && last.issuer?.clusterId === last.clusterId
   }
 }
 

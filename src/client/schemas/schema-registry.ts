@@ -3,6 +3,7 @@ import { loadModule } from '../../base/module-loads.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
+import { copyArgument } from '../copy-argument.ts'
 import { isRequested, rejectDryRun } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { RegistryRequests } from './registry-requests.ts'
@@ -60,12 +61,14 @@ export class SchemaRegistry {
 
   /** Registers or finds a schema, and returns a serializer and deserializer for it. `T` is not checked against the schema. */
   async serde<T = unknown>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
-    return (await this.#loadSerdes()).serde<T>(options)
+    const copy = copyArgument(options)
+    return (await this.#loadSerdes()).serde<T>(copy)
   }
 
   /** Returns a deserializer for values of any schema and format. */
   async deserializer<T = unknown>(options: SchemaDeserializerOptions = {}): Promise<SchemaDeserializer<T>> {
-    return (await this.#loadSerdes()).deserializer<T>(options)
+    const copy = copyArgument(options)
+    return (await this.#loadSerdes()).deserializer<T>(copy)
   }
 
   /**
@@ -79,7 +82,8 @@ export class SchemaRegistry {
 
   /** Returns a function that encodes JSON text as `toJson` prints it, and throws `CLIENT_BAD_FORMAT` for text that does not fit. */
   async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
-    return (await this.#loadSerdes()).jsonEncoder(options)
+    const copy = copyArgument(options)
+    return (await this.#loadSerdes()).jsonEncoder(copy)
   }
 
   /** Adds a version to a subject, unless the subject has the schema already. Returns the schema's ID. */
@@ -292,7 +296,13 @@ export class SchemaRegistry {
 
   #loadSerdes(): Promise<SchemaSerdes> {
     return (this.#serdes ??= loadModule(() => import('./schema-serdes.ts')).then(
-      ({ SchemaSerdes }) => new SchemaSerdes(this, this.#requests.cluster, this.#requests.url),
+      ({ SchemaSerdes }) =>
+        new SchemaSerdes(
+          this,
+          this.#requests.cluster,
+          this.#requests.url,
+          (cluster) => new SchemaRegistry(cluster, undefined),
+        ),
       (error: unknown) => {
         this.#serdes = null // In a browser, the download may succeed the next time.
         throw error

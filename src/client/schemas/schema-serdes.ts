@@ -27,6 +27,7 @@ import type {
   SchemaSerdeOptions,
 } from './schema-types.ts'
 import { SerializerId } from './serializer-id.ts'
+import type { FindId } from './serializer-id.ts'
 
 const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
   AVRO: async () => (await import('../../schemas/avro/avro-codecs.ts')).avroCodecs,
@@ -58,9 +59,17 @@ export class SchemaSerdes {
   readonly #cluster: Cluster
   /** Null for the cluster's own registry. */
   readonly #url: string | null
+  /** Returns the registry of another client's cluster. */
+  readonly #registryOf: (cluster: Cluster) => SchemaRegistry
   readonly #jsonDecoders: SchemaDecoders
 
-  constructor(registry: SchemaRegistry, cluster: Cluster, url: string | null) {
+  constructor(
+    registry: SchemaRegistry,
+    cluster: Cluster,
+    url: string | null,
+    registryOf: (cluster: Cluster) => SchemaRegistry,
+  ) {
+    this.#registryOf = registryOf
     this.#url = url
     this.#registry = registry
     this.#cluster = cluster
@@ -121,8 +130,8 @@ export class SchemaSerdes {
     )
     const guard = SchemaIdGuard.of(this.#cluster)
     // Older serializers give up their IDs first, so that this one's records are not taken for theirs.
-    if (generation > 0)
-      await abortable(guard.check() ?? Promise.resolve(), `Cannot use schema ${id}`, options.signal)
+    const checking = guard.check()
+    if (checking !== null) await abortable(checking, `Cannot use schema ${id}`, options.signal)
     const holder = this.#holderOf(options, schema, source)
     holder.set(id)
     guard.add(holder, generation)
@@ -150,13 +159,21 @@ export class SchemaSerdes {
     const holders = serializerIds.get(this.#cluster) ?? new Map<string, SerializerId>()
     const key = JSON.stringify([this.#url, subject, registers, source])
     const callOptions = { subject, timeoutMs }
-    // Equal text may refer to versions that differ between the registries.
-    const isSame = async (found: RegisteredSchema, text = found.schema): Promise<boolean> =>
-      JSON.stringify({ ...(await this.#sourceOf(found, callOptions)), text }) === JSON.stringify(source)
-    const find = async (lastId: number): Promise<number> => {
-      const last = await orNull(this.#registry.getSchema(lastId, callOptions))
+    const find: FindId = async (cluster, lastId, mayBeCentral) => {
+      const serdes =
+        cluster === this.#cluster
+          ? this
+          : new SchemaSerdes(this.#registryOf(cluster), cluster, null, this.#registryOf)
+      // Equal text may refer to versions that differ between the registries.
+      const isSame = async (found: RegisteredSchema, text = found.schema): Promise<boolean> =>
+        JSON.stringify({ ...(await serdes.#sourceOf(found, callOptions)), text }) === JSON.stringify(source)
+      const last = await orNull(serdes.#registry.getSchema(lastId, callOptions))
       if (last !== null && (await isSame(last))) return lastId
-      const found = await this.#resolve({ ...schema, ...callOptions, normalize, version: undefined, register: registers })
+      const wanted = { ...schema, ...callOptions, normalize, version: undefined }
+      const found = await (mayBeCentral && last === null
+        ? orNull(serdes.#resolve({ ...wanted, register: false }))
+        : serdes.#resolve({ ...wanted, register: registers }))
+      if (found === null) return null
       if (await isSame(found, source.text)) return found.id
       const message = `Cannot use schema ${found.id} of '${subject}': it refers to other schemas than before`
       throw new ClientError('CLIENT_BAD_FORMAT', message)

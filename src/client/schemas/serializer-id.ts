@@ -6,26 +6,34 @@
 import { schemaPrefix } from '../../records/schema-id.ts'
 import { ClientError, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
-import type { SchemaIdHolder } from '../producer/schema-id-guard.ts'
+import { SchemaIdGuard } from '../producer/schema-id-guard.ts'
+import type { Issuer, SchemaIdHolder } from '../producer/schema-id-guard.ts'
 import { SchemaRegistryError } from './schema-registry-error.ts'
 
 /** The least time between lookups of a missing schema, in ms. */
 const RETRY_MS = 1000
 
+/**
+ * Returns a schema's present ID in a client's registry, given the last one. With `mayBeCentral`, it registers nothing and returns
+ * null if that registry has neither the schema nor the ID.
+ */
+export type FindId = (cluster: Cluster, lastId: number, mayBeCentral: boolean) => Promise<number | null>
+
 export class SerializerId implements SchemaIdHolder {
   id = 0
-  clusterId: string | null = null
-  readonly #cluster: Cluster
+  issuer: Issuer | null = null
+  /** The client that created the serializers or, once that is closed, one that uses them. */
+  #cluster: Cluster
   readonly #isRemote: boolean
-  readonly #find: (id: number) => Promise<number>
-  /** Null while the schema has no valid ID, because of `#failure`. */
+  readonly #find: FindId
+  /** Null until the guards know that the ID is in use, and while there is a failure. */
   #prefix: Uint8Array | null = null
+  /** Why the schema has no valid ID. */
   #failure: Error | null = null
   /** On the monotonic clock; Infinity during a lookup. */
   #retryAtMs = 0
 
-  /** @param find - Returns the schema's present ID, given the last one. */
-  constructor(cluster: Cluster, isRemote: boolean, find: (id: number) => Promise<number>) {
+  constructor(cluster: Cluster, isRemote: boolean, find: FindId) {
     this.#cluster = cluster
     this.#isRemote = isRemote
     this.#find = find
@@ -33,26 +41,45 @@ export class SerializerId implements SchemaIdHolder {
 
   /** The first bytes of a record. Data plane. @throws {ClientError} `CLIENT_BAD_FORMAT`. */
   get prefix(): Uint8Array {
-    return this.#prefix ?? this.#refuse()
+    return this.#prefix ?? this.#offer()
   }
 
   set(id: number): number {
     this.id = id
-    this.clusterId = this.#isRemote ? null : this.#cluster.clusterId
-    this.#prefix = schemaPrefix(id)
+    const { clusterId, nodes } = this.#cluster
+    const urls = Array.from(nodes.values(), ({ address }) => address.url)
+    this.issuer = this.#isRemote ? null : { clusterId, urls }
+    this.#prefix = this.#failure = null
     return id
   }
 
-  async check(hasMoved: boolean): Promise<() => number | null> {
+  offerAgain(): void {
+    this.#prefix = null
+  }
+
+  async check(producers: Cluster, hasMoved: boolean): Promise<() => number | null> {
+    const isOrphaned = this.#cluster.isClosed && !this.#isRemote
+    const cluster = isOrphaned ? producers : this.#cluster
+    const isIssuer = this.issuer?.clusterId === producers.clusterId
+    const keep = (): number | null => (this.#failure === null ? this.id : null)
     try {
-      const id = await this.#find(this.id)
-      return () => this.set(id)
+      const id = await this.#find(cluster, this.id, isOrphaned && !hasMoved && !isIssuer)
+      if (id === null) return keep
+      return () => {
+        this.#cluster = cluster
+        return this.set(id)
+      }
     } catch (thrown) {
       const isRefusal = thrown instanceof SchemaRegistryError && !thrown.retriable
-      const isMissing = isRefusal || (thrown instanceof ClientError && thrown.code === 'CLIENT_BAD_FORMAT')
+      const isDenied = isRefusal && !hasMoved && [401, 403].includes(thrown.status)
+      const isMissing =
+        (isRefusal && !isDenied) || (thrown instanceof ClientError && thrown.code === 'CLIENT_BAD_FORMAT')
       // A registry outside the producer's cluster has probably kept its IDs, and its outage must not stop the producer.
-      if (!isMissing && (this.#isRemote || !hasMoved)) return () => this.id
+      // Nor may a client that closes during the lookup decide for the others.
+      if (!isMissing && (this.#isRemote || !hasMoved || producers.isClosed)) return keep
+      if (cluster.isClosed && !producers.isClosed && !this.#isRemote) return this.check(producers, hasMoved)
       return () => {
+        this.#cluster = cluster
         this.#prefix = null
         this.#failure = toError(thrown)
         return null
@@ -60,16 +87,23 @@ export class SerializerId implements SchemaIdHolder {
     }
   }
 
-  #refuse(): never {
+  #offer(): Uint8Array {
+    const { isClosed, metadataLink } = this.#cluster
+    SchemaIdGuard.offer(this, isClosed || (metadataLink?.ready ?? null) === null)
+    if (this.#failure !== null) this.#refuse(this.#failure)
+    return (this.#prefix = schemaPrefix(this.id))
+  }
+
+  #refuse(cause: Error): never {
     const { clock } = this.#cluster.ports
     if (clock.monotonicMs() >= this.#retryAtMs) {
       this.#retryAtMs = Infinity
-      void this.check(true).then((apply) => {
+      void this.check(SchemaIdGuard.findOpenUser(this) ?? this.#cluster, true).then((apply) => {
         apply()
         this.#retryAtMs = clock.monotonicMs() + RETRY_MS
       })
     }
-    const message = `Cannot use schema ${this.id}: the client has moved to another cluster, and has not found the schema there. Register it, and send again. ${this.#failure!.message}`
-    throw new ClientError('CLIENT_BAD_FORMAT', message, { cause: this.#failure })
+    const message = `Cannot use schema ${this.id}: the client has moved to another cluster, and has not found the schema there. Register it, and send again. ${cause.message}`
+    throw new ClientError('CLIENT_BAD_FORMAT', message, { cause })
   }
 }

@@ -277,7 +277,10 @@ describe('a serializer that outlives its cluster', () => {
   const payment = { account: 7, cents: 2500 }
 
   /** East has the schema as ID 1. West has the given subjects, in this order. */
-  async function startMoved(subjectsInWest, { serdeOptions = {}, producerOf, isOwnClient = true } = {}) {
+  async function startMoved(
+    subjectsInWest,
+    { serdeOptions = {}, producerOf, isOwnClient = true, closesOwner = false } = {},
+  ) {
     const { world, connect, moveTo } = await start()
     const register = (cluster, subject) =>
       world.run(
@@ -289,8 +292,9 @@ describe('a serializer that outlives its cluster', () => {
     await register(world.east, 'own')
     for (const subject of subjectsInWest) await register(world.west, subject)
     const client = connect('app')
-    const schemas = (isOwnClient ? client : connect('other')).schemas()
-    const serde = await world.run(schemas.serde({ subject: 'own', ...serdeOptions }))
+    const owner = isOwnClient ? client : connect('other')
+    const serde = await world.run(owner.schemas().serde({ subject: 'own', ...serdeOptions }))
+    if (closesOwner) await world.run(owner.close())
     const producer = producerOf?.(client, serde) ?? client.producer({ value: serde })
     await world.run(producer.send(record(payment)))
     await moveTo(world.west)
@@ -318,6 +322,8 @@ describe('a serializer that outlives its cluster', () => {
     return { world, client, connect, serde, send, register, stored: () => world.run(stored()) }
   }
   const STALE = expect.stringMatching(/schema ID/)
+  const CLOSED = { isOwnClient: false, closesOwner: true }
+  const wrapped = (client, serde) => client.producer({ value: { serialize: (one) => serde.serialize(one) } })
 
   it.each([
     ['in a batch', {}],
@@ -326,14 +332,11 @@ describe('a serializer that outlives its cluster', () => {
       { producerOf: (client, value) => client.producer({ value, bufferBytesMax: 1 }) },
     ],
     ['compressed', { producerOf: (client, value) => client.producer({ value, compression: 'gzip' }) }],
-    [
-      'by a wrapper',
-      {
-        producerOf: (client, serde) =>
-          client.producer({ value: { serialize: (one) => serde.serialize(one) } }),
-      },
-    ],
+    ['by a wrapper', { producerOf: wrapped }],
     ['for another client', { isOwnClient: false }],
+    ['by a wrapper for another client', { isOwnClient: false, producerOf: wrapped }],
+    ['after its client has closed', CLOSED],
+    ['by a wrapper after its client has closed', { ...CLOSED, producerOf: wrapped }],
   ])('fails the records with the old ID, %s, and then writes the new one', async (_, options) => {
     const { serde, send, stored } = await startMoved(['other', 'own'], options)
     expect(await send(3)).toEqual([STALE, STALE, STALE])
@@ -342,8 +345,8 @@ describe('a serializer that outlives its cluster', () => {
     expect(await stored()).toEqual([payment])
   })
 
-  it('fails nothing if the new cluster has the same ID', async () => {
-    const { send, stored } = await startMoved(['own', 'other'])
+  it.each([{}, CLOSED])('fails nothing if the new cluster has the same ID: %o', async (options) => {
+    const { send, stored } = await startMoved(['own', 'other'], options)
     expect(await send(2)).toEqual(['sent', 'sent'])
     expect(await stored()).toEqual([payment, payment])
   })
@@ -366,18 +369,134 @@ describe('a serializer that outlives its cluster', () => {
     expect(await stored()).toEqual([null, payment])
   })
 
-  it('is checked for a client that has only known the new cluster', async () => {
-    const { connect, serde, send, stored } = await startMoved(['other', 'own'])
-    const producer = connect('new').producer({ value: serde })
-    expect([...(await send(1, producer)), ...(await send(1, producer))]).toEqual([STALE, 'sent'])
-    expect(await stored()).toEqual([payment])
+  it('keeps the ID of a closed client in an unrelated cluster that does not use that ID', async () => {
+    const { world, connect } = await start()
+    const owner = connect('owner')
+    const value = await world.run(owner.schemas().serde({ subject: 'own', ...OWN }))
+    await world.run(owner.close())
+    const { client } = world.side(world.west)
+    await world.run(client.producer({ value }).send(record(payment)))
+    expect(await world.run(client.schemas().listSubjects())).toEqual([])
   })
+
+  it('fails no record of a client that writes to another cluster at the same time', async () => {
+    const { world } = await start()
+    const [east, west] = [world.east, world.west].map((cluster) => world.side(cluster).client)
+    const producers = [
+      east.producer({ value: await world.run(east.schemas().serde({ subject: 'own', ...OWN })) }),
+      west.producer({ value: await world.run(west.schemas().serde({ subject: 'other', ...SWAPPED })) }),
+    ]
+    await world.run(producers[0].send(record(payment)))
+    await world.run(east.close())
+    expect(await world.run(producers[1].send(record(payment)))).toMatchObject({ offset: 0 })
+  })
+
+  it('is checked when a topic has a new ID, as after a reset that keeps the cluster ID', async () => {
+    const { world, connect } = await start()
+    const client = connect('app')
+    const schemas = world.side(world.east).client.schemas()
+    const producer = client.producer({
+      value: await world.run(client.schemas().serde({ subject: 'own', ...OWN })),
+    })
+    await world.run(producer.send(record(payment)))
+    for (const permanent of [false, true]) await world.run(schemas.delete('own', { permanent }))
+    await world.run(world.admin(world.east).deleteTopics(['orders']))
+    await world.east.createTopic('orders', { partitions: 1 })
+    await world.run(producer.send(record(payment)).catch(() => producer.send(record(payment))))
+    expect(await world.run(schemas.listSubjects())).toEqual(['own'])
+  })
+
+  it("checks a closed client's wrapped serde once, even in a cluster with the same ID", async () => {
+    const { world, connect } = await start()
+    const owner = connect('owner')
+    const serde = await world.run(owner.schemas().serde({ subject: 'own', ...OWN }))
+    for (const permanent of [false, true]) await world.run(owner.schemas().delete('own', { permanent }))
+    await world.run(owner.close())
+    const client = connect('app')
+    const producer = wrapped(client, serde)
+    await world.run(producer.send(record(payment)).catch(() => producer.send(record(payment))))
+    expect(await world.run(client.schemas().listSubjects())).toEqual(['own'])
+  })
+
+  it('writes no key with the old ID', async () => {
+    const { world, client, serde } = await startMoved(['other', 'own'])
+    const keys = client.keys({ value: serde })
+    await world.run(keys.get('k'))
+    await expect(world.run(keys.put('k', payment))).rejects.toMatchObject({ code: 'CLIENT_BAD_FORMAT' })
+    await world.run(keys.put('k', payment))
+    const { value } = await world.run(client.keys().get('k'))
+    expect(await world.run(serde.decode(value))).toEqual(payment)
+  })
+
+  it.each([{}, CLOSED])(
+    'is checked for a client that has only known the new cluster: %o',
+    async (options) => {
+      const { connect, serde, send, stored } = await startMoved(['other', 'own'], options)
+      const producer = connect('new').producer({ value: serde })
+      expect([...(await send(1, producer)), ...(await send(1, producer))]).toEqual([STALE, 'sent'])
+      expect(await stored()).toEqual([payment])
+    },
+  )
 
   it('does not fail the records of a new serializer that has its old ID', async () => {
     const { world, client, send } = await startMoved(['other', 'own'])
     const value = await world.run(client.schemas().serde({ subject: 'other' }))
     expect(await send(1, client.producer({ value }))).toEqual(['sent'])
   })
+})
+
+it('puts no key with a lease of the new cluster that has the ID of its own', async () => {
+  const { world, connect, moveTo } = await start()
+  const keys = connect('app').keys()
+  const lease = await world.run(keys.lease({ ttlMs: 600_000 }))
+  const west = world.side(world.west).client.keys()
+  expect((await world.run(west.lease({ ttlMs: 600_000 }))).id).toBe(lease.id)
+  await moveTo(world.west)
+  await world.run(keys.get('k'))
+  await expect(world.run(keys.put('k', 'v', { lease }))).rejects.toMatchObject({ code: 'LEASE_EXPIRED' })
+})
+
+it('reads the arguments of keys, schedules and schemas during the call', async () => {
+  const { world, connect } = await start()
+  const client = connect('app')
+  const buffer = Buffer.alloc(1)
+  const keys = client.keys({ value: { serialize: (one) => buffer.fill(one), deserialize: text.deserialize } })
+  const names = ['a', 'b']
+  await world.run(
+    keys.compareAndSet(
+      [],
+      names.map((key) => ({ key, value: key })),
+    ),
+  )
+  expect.soft((await world.run(keys.list())).entries.map(({ value }) => value)).toEqual(names)
+
+  const schemas = connect('cold').schemas()
+  const options = { subject: '', schema: { type: 'record', name: '', fields: [] } }
+  const create = (name) => {
+    options.subject = options.schema.name = name
+    return schemas.serde(options)
+  }
+  await world.run(Promise.all(names.map(create)))
+  expect.soft(await world.run(schemas.listSubjects())).toEqual(names)
+
+  await world.run(client.admin().createQueue('jobs'))
+  const job = { topic: 'jobs', value: buffer, headers: new Map() }
+  const schedule = (name) => {
+    buffer.fill(name)
+    job.headers.set('name', name)
+    return client.schedule(name, { cron: '* * * * * *' }, job)
+  }
+  const schedules = await world.run(Promise.all(names.map(schedule)))
+  await world.pass(3000)
+  await world.run(Promise.all(schedules.map((one) => one.close())))
+  const read = async () => {
+    const seen = new Set()
+    const from = { topics: ['jobs'], from: 'beginning', untilEnd: true, key: text, value: text }
+    for await (const { key, value, headers } of client.consumer(from))
+      seen.add(key + value + String.fromCharCode([...headers].find((one) => one.key === 'name').value[0]))
+    return [...seen].sort()
+  }
+  expect(await world.run(read())).toEqual(['aaa', 'bbb'])
 })
 
 it('makes a call that is not retried succeed in the new cluster', async () => {
