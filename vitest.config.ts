@@ -38,6 +38,8 @@ const LONG = ['test/**/*.long.test.ts']
 const COMPAT = ['test/compat/**/*.test.ts']
 /** Quick tests that mock a module or a global that the product uses. They run on the source instead of the build. */
 const MOCKED = ['test/env/node/sync-without-room.test.ts', 'test/protocol/schema/interpreter.test.ts']
+/** The files that .ci/run leaves to another job. The flag `--exclude` does not reach projects. */
+const EXCLUDED = process.env['EXCLUDED_TESTS']?.split(' ') ?? []
 /** Simulated clusters allocate many short-lived objects; with the default size, collection takes a tenth of the time. */
 const LARGE_NURSERY = ['--min-semi-space-size=32', '--max-semi-space-size=64']
 
@@ -57,7 +59,7 @@ export default defineConfig(({ mode }) => {
         'test/support/quiet-logs.ts',
       ],
       // The projects add their own lists to this one.
-      exclude: [...configDefaults.exclude],
+      exclude: [...configDefaults.exclude, ...EXCLUDED],
       server: { deps: { external: [BUILT] } },
       // One more than the cores that it is made for: tests with real processes wait a good deal.
       maxWorkers: 3,
