@@ -172,7 +172,8 @@ it('10,000 keys with a watch, and 1,000 locks', () =>
       await Promise.all(times(500, (n) => keys.put(`large/${first + n}`, 'v')))
     expect((await keys.list('large/')).entries).toHaveLength(10_000)
     let count = 0
-    for await (const _ of keys.watch('large/', { afterRevision: 0 })) if (++count === 10_000) break
+    for await (const change of keys.watch('large/', { afterRevision: 0 }))
+      if (change && ++count === 10_000) break
     for (let first = 0; first < 1_000; first += 100)
       await Promise.all(times(100, (n) => client.lock(`lock-${first + n}`, () => undefined)))
   }))
