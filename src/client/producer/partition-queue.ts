@@ -206,9 +206,10 @@ export class PartitionQueue {
   /** Puts the halves of a batch that is to be retried in its place; its numbers are theirs. */
   replace(batch: ProducerBatch, head: ProducerBatch, tail: ProducerBatch): void {
     remove(this.#inFlight, batch)
+    // The next whole number belongs to the next batch, which may not have been sent yet.
     const nextOrder = [...this.#inFlight, ...this.#retries].reduce(
       (lowest, { order }) => (order > batch.order ? Math.min(lowest, order) : lowest),
-      batch.order + 1,
+      Math.floor(batch.order) + 1,
     )
     head.order = batch.order
     tail.order = (batch.order + nextOrder) / 2

@@ -40,4 +40,27 @@ describe('PartitionQueue', () => {
     if (producerEpoch > 0) queue.startOver({ producerId: 7, producerEpoch })
     expect(sendTwo(nowMs)).toHaveLength(1)
   })
+
+  it('retries the parts of a batch that was split repeatedly before a later batch', () => {
+    const { queue, sendTwo } = start()
+    const create = () => new ProducerBatch('t', 0, new BatchBuilder(), 0)
+    queue.acknowledged(sendTwo(0)[0]!, 0)
+    const sent = sendTwo(0)
+    let last = sent.pop()!
+    for (const batch of sent) queue.acknowledged(batch, 0)
+    for (let count = 0; count < 3; count++) {
+      const [head, tail] = [create(), create()]
+      queue.replace(last, head, tail)
+      queue.sent(head, true)
+      queue.acknowledged(head, 0)
+      queue.sent(tail, true)
+      last = tail
+    }
+    const later = sendTwo(0)
+    const parts = [create(), create()] as const
+    queue.replace(last, parts[0], parts[1])
+    for (const batch of later) queue.retry(batch)
+    const expected = [...parts, ...later]
+    expect(queue.unsent().map((batch) => expected.indexOf(batch))).toEqual([0, 1, 2, 3])
+  })
 })
