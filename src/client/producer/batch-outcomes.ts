@@ -247,8 +247,13 @@ export class BatchOutcomes {
    * never renumbered. If it was written after all, under a higher limit, the leader rejects them as out of sequence.
    */
   #tooLarge(queue: PartitionQueue, batch: ProducerBatch, error: ClientError): void {
-    if (batch.recordCount < 2 || batch.isAtomic || batch.hasOutcome || batch.predecessorFailure !== null) {
+    if (batch.recordCount < 2 || batch.isAtomic || batch.hasOutcome) {
       this.fail(queue, batch, error)
+      return
+    }
+    if (batch.predecessorFailure !== null) {
+      // Its parts must not be sent, so nothing can show whether an earlier attempt was written.
+      this.fail(queue, batch, batch.mayBeInLog ? deliveryUnknown(batch, error) : error)
       return
     }
     const [head, tail] = splitBatch(

@@ -379,7 +379,7 @@ describe('Producer', () => {
 
   describe('after a change of leader, with a batch that is too large', () => {
     /** The second leader takes 200 bytes and checks sequence numbers. `written` is what it has from the first. */
-    async function sendAfterChange(values: string[], written: string[] = []) {
+    async function sendAfterChange(values: string[], written: string[] = [], isConditional = false) {
       const log = [...written]
       let [epoch, sequence] = [0, log.length]
       const { broker, producer } = await start({
@@ -393,8 +393,8 @@ describe('Producer', () => {
           return produced(request, 'NONE', log.push(...valuesOf(request)) - recordCount)
         },
       })
-      const sends = values.map((value) =>
-        send(producer, value).then(
+      const sends = values.map((value, index) =>
+        producer.send({ topic: 't', value }, isConditional ? { expectedOffset: index } : {}).then(
           ({ offset }) => offset,
           ({ code }) => code,
         ),
@@ -415,6 +415,12 @@ describe('Producer', () => {
     it('writes nothing again if the first leader took it under a higher limit', async () => {
       const outcomes = small.map(() => 'CLIENT_DELIVERY_UNKNOWN')
       expect(await sendAfterChange(small, small)).toEqual({ outcomes, log: small })
+    })
+
+    it('reports no record with an expected offset as rejected if the first leader took it', async () => {
+      const outcomes = small.map(() => 'CLIENT_DELIVERY_UNKNOWN')
+      const values = small.map((value) => value.slice(20))
+      expect(await sendAfterChange(values, values, true)).toEqual({ outcomes, log: values })
     })
   })
 
