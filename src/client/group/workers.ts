@@ -212,8 +212,9 @@ export class Workers<K, V> {
       if (this.#isStopping || partition.isPaused || partition.generation !== generation) return
       if (turnEndMs === Infinity) turnEndMs = slice.checkedAtMs + TURN_MS
       else if (slice.checkedAtMs >= turnEndMs && this.#isFull) return
-      const record = records[current.index]!
-      const inFlight = progress.begin(owned, record.offset, slice)
+      let record = records[current.index]!
+      const { offset, timestamp } = record
+      const inFlight = progress.begin(owned, offset, slice)
       if (inFlight === null) return // The partition is being revoked, or was lost.
       const followingOffset = records[++current.index]?.offset ?? nextOffset
       partition.position = followingOffset
@@ -221,7 +222,7 @@ export class Workers<K, V> {
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {
         turn.inFlight = inFlight
-        turn.offset = record.offset
+        turn.offset = offset
         turn.dueMs = owned.inFlightSinceMs + limitMs
         const signal = signals.next(slice.checkedAtMs)
         try {
@@ -231,10 +232,14 @@ export class Workers<K, V> {
             if (turn.isAbandoned) return
             // If the partition was lost, the handler may have returned early because of its signal, so the record does
             // not count as processed.
-            if (lost.aborted) step = this.#afterAbort(owned, record)
+            if (lost.aborted) {
+              record = asDelivered(record, owned, offset, timestamp)
+              step = this.#afterAbort(owned, record)
+            }
           }
         } catch (thrown) {
           if (turn.isAbandoned) return
+          record = asDelivered(record, owned, offset, timestamp)
           step = this.#afterFailure(current, owned, record, signal, thrown)
         }
         turn.dueMs = Infinity
@@ -249,12 +254,13 @@ export class Workers<K, V> {
   /** Stops waiting for a hung handler, and treats the handler as aborted, so that its record is delivered again. */
   #abandon(turn: Turn<K, V>): void {
     const { current, owned, inFlight } = turn
-    const record = current.batch.records[current.index - 1]!
+    const last = current.batch.records[current.index - 1]!
     turn.isAbandoned = true
     // The member must lose the partition before the worker is freed. Otherwise the next worker would continue after
     // this record, which was never processed. The handler timeout causes that loss, but the timer in `Progress` may not
     // have fired yet, so check the timeout now.
     this.#ports.progress.checkNow()
+    const record = asDelivered(last, owned, turn.offset, last.timestamp)
     this.#ports.onAbandoned(record)
     this.#afterAbort(owned, record)
     this.#release(inFlight!)
@@ -337,4 +343,19 @@ export class Workers<K, V> {
     this.#ports.progress.release(inFlight)
     this.#ports.onReleased(inFlight)
   }
+}
+
+/**
+ * Returns the record, or a corrected copy if its handler has overwritten a field that identifies it. Those fields decide
+ * where the partition continues, how attempts are counted, and which record becomes a dead letter.
+ */
+function asDelivered<K, V>(
+  record: ConsumerRecord<K, V>,
+  { topic, partition }: TopicPartitionState,
+  offset: number,
+  timestamp: number,
+): ConsumerRecord<K, V> {
+  const isSamePartition = record.topic === topic && record.partition === partition
+  if (isSamePartition && record.offset === offset && record.timestamp === timestamp) return record
+  return { ...record, topic, partition, offset, timestamp }
 }
