@@ -16,10 +16,8 @@ type SentOffset = OffsetToCommit & { readonly owned: TopicPartitionState }
 
 /** The commits of one partition that may still arrive. */
 interface Delayed {
-  readonly lowestOffset: number
-  readonly highestOffset: number
-  /** When the last of them can no longer arrive, on the monotonic clock. */
-  readonly untilMs: number
+  /** Their offsets, each with the time after which it can no longer arrive, on the monotonic clock. */
+  readonly untilMs: Map<number, number>
   /** The last commit that succeeded or got no response. */
   newest: SentOffset
 }
@@ -33,12 +31,10 @@ export class DelayedCommits {
   }
 
   noteUnanswered(offsets: readonly SentOffset[]): void {
-    const untilMs = this.#clock.monotonicMs() + DELAY_MS_MAX
+    const endMs = this.#clock.monotonicMs() + DELAY_MS_MAX
     for (const newest of offsets) {
-      const known = this.#partitions.get(newest.owned)
-      const lowestOffset = Math.min(newest.offset, known?.lowestOffset ?? Infinity)
-      const highestOffset = Math.max(newest.offset, known?.highestOffset ?? 0)
-      this.#partitions.set(newest.owned, { lowestOffset, highestOffset, untilMs, newest })
+      const untilMs = this.#partitions.get(newest.owned)?.untilMs ?? new Map<number, number>()
+      this.#partitions.set(newest.owned, { untilMs: untilMs.set(newest.offset, endMs), newest })
     }
   }
 
@@ -51,8 +47,7 @@ export class DelayedCommits {
   isAtRisk(owned: TopicPartitionState): boolean {
     const known = this.#partitions.get(owned)
     if (known === undefined || owned.isUnassigned) return false
-    const { lowestOffset, highestOffset, newest } = known
-    return lowestOffset !== newest.offset || highestOffset !== newest.offset
+    return known.untilMs.size > 1 || !known.untilMs.has(known.newest.offset)
   }
 
   /**
@@ -63,10 +58,11 @@ export class DelayedCommits {
   findRepair(owned: TopicPartitionState, groupOffset: number): SentOffset | null {
     const known = this.#partitions.get(owned)
     if (known === undefined) return null
-    const { lowestOffset, highestOffset, untilMs, newest } = known
-    if (groupOffset !== newest.offset && groupOffset >= lowestOffset && groupOffset <= highestOffset)
-      return newest
-    if (this.#clock.monotonicMs() >= untilMs) this.#partitions.delete(owned)
+    const { untilMs, newest } = known
+    if (groupOffset !== newest.offset && untilMs.has(groupOffset)) return newest
+    const nowMs = this.#clock.monotonicMs()
+    for (const [offset, endMs] of untilMs) if (nowMs >= endMs) untilMs.delete(offset)
+    if (untilMs.size === 0) this.#partitions.delete(owned)
     return null
   }
 }

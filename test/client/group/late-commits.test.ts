@@ -197,3 +197,20 @@ it('keeps a rewind on purpose after a commit has timed out', async () => {
   await scene.world.run(consumer.close())
   expect(await scene.committed()).toBe(10)
 })
+
+it("keeps a transaction's offset that lies between two commits that have timed out", async () => {
+  await using scene = await startScene({ t: 1 })
+  const consumer = scene.member({ commit: 'manual' })
+  await scene.world.run(consumer.ready())
+  for (const offset of [10, 50]) {
+    await scene.world.run(consumer.committed())
+    scene.world.broker(1).pause()
+    await expect(scene.world.run(consumer.commit(at(offset), { timeoutMs: 1_000 }))).rejects.toThrow()
+    scene.world.broker(1).resume()
+  }
+  await scene.world.run(consumer.commit(at(100)))
+  const producer = scene.driver.producer({ transactionalId: 'x' })
+  await scene.world.run(producer.transaction((tx) => tx.sendOffsets(consumer.groupMetadata(), at(30))))
+  await scene.world.run(consumer.close())
+  expect(await scene.committed()).toBe(30)
+})
