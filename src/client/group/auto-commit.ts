@@ -6,6 +6,7 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { GroupConfig } from './group-options.ts'
 import type { Membership } from './membership.ts'
 import type { GroupOffsets, OwnedOffset } from './offsets.ts'
+import { isUncommitted } from './progress.ts'
 import type { Progress, TopicPartitionState } from './progress.ts'
 import type { AssignmentEngine } from './rebalance.ts'
 
@@ -35,7 +36,7 @@ export class AutoCommit {
     this.#cancelCommit()
   }
 
-  /** Returns the processed offsets of these partitions that are not committed yet. */
+  /** Returns the processed offsets of these partitions; see `Progress.toCommit`. */
   offsetsToCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     for (const owned of partitions) {
       // Count the offset at which reading started as processed, so that it is committed even before the first record.
@@ -58,13 +59,21 @@ export class AutoCommit {
     try {
       if (this.#ports.config.isAuto) {
         offsets = this.offsetsToCommit(partitions)
-        await this.#ports.offsets.commit(offsets, { timeoutMs: this.#ports.config.handlerTimeoutMs })
+        await this.#ports.offsets.commit(
+          offsets,
+          { timeoutMs: this.#ports.config.handlerTimeoutMs },
+          isUncommitted,
+        )
         offsets = []
       } else await this.#ports.offsets.settled()
       await this.#ports.offsets.undoDelayed(partitions)
     } catch (thrown) {
       const error = toError(thrown)
-      const fields = { group: this.#ports.config.group, uncommitted: describeUncommitted(offsets), error }
+      const fields = {
+        group: this.#ports.config.group,
+        uncommitted: describeUncommitted(offsets.filter(isUncommitted)),
+        error,
+      }
       this.#ports.cluster.ports.logger.warn(
         'Cannot commit offsets; processed records may be delivered again',
         {

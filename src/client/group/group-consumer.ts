@@ -45,7 +45,7 @@ import type { GroupMetadata, OffsetToCommit } from '../cluster/commit-types.ts'
 import { applicationMetadata } from '../offset-metadata.ts'
 import { PartitionBaseline } from './partition-baseline.ts'
 import { ExpectedAssignment } from './expected-assignment.ts'
-import { isDeliverable, Progress } from './progress.ts'
+import { isDeliverable, isUncommitted, Progress } from './progress.ts'
 import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
 import { warnOfMissingTopics } from './topic-names.ts'
@@ -447,7 +447,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         ? this.#autoCommit.offsetsToCommit(this.#progress.all())
         : offsets.map((one) => ({ ...one, owned: this.#owned(one, 'commit') }))
     for (const { offset } of given) wholeNumber('an offset', offset, 0, INT64_MAX)
-    const isSent = this.#lateCommits.filterFor(given)
+    const isSent = offsets === undefined ? isUncommitted : this.#lateCommits.filterFor(given)
     if (offsets !== undefined) this.#progress.noteManualCommit(given)
     await this.#offsets.commit(given, options, isSent)
   }

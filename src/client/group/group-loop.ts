@@ -83,8 +83,11 @@ export function groupLoop<T extends TopicPartition>(
     const { owned } = inFlight
     const isInFlight = owned.inFlightId === inFlight.workId
     progress.release(inFlight)
-    const { committed } = owned
-    const from = committed === null || committed === before ? offset : Math.max(offset, committed)
+    const { committed, manualCommitOffset } = owned
+    // A commit from before a backward seek may have ended since the delivery. The seek has reset `manualCommitOffset`.
+    const doneOffset =
+      committed === null || committed === before ? 0 : Math.min(committed, manualCommitOffset)
+    const from = Math.max(offset, doneOffset)
     if (isInFlight && from < nextOffset) ports.seek(owned, from)
   }
 

@@ -88,6 +88,14 @@ export function isDeliverable({
   return !isPaused && !isAwaitingOnAssigned && !isRevoking && !lost.signal.aborted
 }
 
+/**
+ * Whether an offset differs from its partition's committed offset. Test this when the earlier commits have ended: after
+ * a backward seek, one of them can move the group away from an offset that is committed now.
+ */
+export function isUncommitted({ offset, owned }: OwnedOffset): boolean {
+  return offset !== owned.committed
+}
+
 /** The failed attempts of one record. */
 export interface RecordFailure {
   readonly offset: number
@@ -283,13 +291,11 @@ export class Progress {
     await new Promise<void>((resolve) => this.#waiters.push({ partitions, resolve }))
   }
 
-  /** Returns the processed offsets of these partitions that differ from their committed offsets. */
+  /** Returns the known processed offsets of these partitions. Commit only those for which `isUncommitted` holds. */
   toCommit(partitions: readonly TopicPartitionState[]): OwnedOffset[] {
     return partitions.flatMap((owned) => {
-      const { topic, partition, processedOffset, committed } = owned
-      return processedOffset === null || processedOffset === committed
-        ? []
-        : [{ topic, partition, offset: processedOffset, owned }]
+      const { topic, partition, processedOffset } = owned
+      return processedOffset === null ? [] : [{ topic, partition, offset: processedOffset, owned }]
     })
   }
 
