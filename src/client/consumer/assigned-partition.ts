@@ -105,8 +105,8 @@ export class AssignedPartition {
   /**
    * The ID of the topic that `position` belongs to. A different ID under the same name reveals a recreated topic.
    * - With a group, the ID comes from the group's assignment.
-   * - Without a group, the ID is stored when a fetch response arrives. The field is null before that, and a seek resets
-   *   it to null.
+   * - Without a group, the ID is stored when a fetch response arrives, or by `PositionResolver.learnTopicIds`. The
+   *   field is null before that, and a seek resets it to null.
    */
   topicId: string | null
   /**

@@ -324,6 +324,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   /** Stops delivering these partitions (default: all) until `resume`. Prefetched records are kept. */
   pause(partitions: readonly TopicPartition[] = this.assignment): void {
     for (const { topic, partition } of partitions) this.#get(topic, partition).isPaused = true
+    if (this.#member === null) this.#resolver.learnTopicIds()
     // Other partitions may have been waiting for the buffer space that the paused ones occupy.
     this.#fetcher.schedule()
   }
@@ -748,6 +749,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   #progressed(): void {
     // An offset reset leaves the position unknown, so look up the start or end offset of the log.
     if (this.#partitions.some(({ position }) => position === UNKNOWN)) this.#resolver.start()
+    if (this.#member === null) this.#resolver.learnTopicIds()
     this.#fetcher.schedule()
     this.#wakeUp()
   }

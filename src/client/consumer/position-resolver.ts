@@ -6,10 +6,12 @@
  */
 import { groupBy } from '../../base/group-by.ts'
 import { AssignedPartition } from './assigned-partition.ts'
+import type { Origin } from './assigned-partition.ts'
 import { RETRY, retry } from '../retry.ts'
 import { toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerConfig } from './consumer-options.ts'
+import { hasTopicId } from '../cluster/topic-info.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { Fetcher } from './fetcher.ts'
 import type { OffsetQuery } from '../offset-lookup.ts'
@@ -53,6 +55,8 @@ export class PositionResolver {
   #startError: Error | null = null
   #isStartErrorReported = false
   #hasFoundTopics = false
+  /** The start positions and seek targets for which `learnTopicIds` has requested metadata. */
+  readonly #checkedOrigins = new WeakSet<Origin>()
 
   constructor(cluster: Cluster, config: ResolverConfig, topics: TopicMatcher, host: ResolverHost) {
     this.#cluster = cluster
@@ -84,7 +88,31 @@ export class PositionResolver {
     // Keep the topics in the metadata cache, even while nothing is fetched.
     for (const { topic } of this.#host.partitions()) this.#cluster.findTopic(topic)
     if (this.#hasFoundTopics && this.#starting === null && this.#newPartitions().length > 0) this.start()
+    this.learnTopicIds()
     this.#host.fetcher.schedule()
+  }
+
+  /**
+   * Ties a position to its topic's ID if no fetch response does so, because the partition is paused or its first fetch
+   * has failed. Otherwise the position would be applied to a recreated topic, whose first records would be skipped.
+   * The metadata is updated first, because the cached ID may belong to a topic that was replaced earlier.
+   */
+  learnTopicIds(): void {
+    const origins = new Map<AssignedPartition, Origin>()
+    for (const one of this.#host.partitions()) {
+      const isWaiting = one.topicId === null && one.fetchOffset > 0 && (one.isPaused || hasFailed(one))
+      if (isWaiting && !this.#checkedOrigins.has(one.origin)) origins.set(one, one.origin)
+    }
+    if (origins.size === 0 || this.#starting !== null || this.#host.signal.aborted) return
+    for (const origin of origins.values()) this.#checkedOrigins.add(origin)
+    const onUpdated = (): void => {
+      for (const [one, origin] of origins) {
+        const info = this.#cluster.findTopic(one.topic)
+        if (one.origin === origin && info !== null && hasTopicId(info)) one.topicId ??= info.topicId
+      }
+    }
+    // Ignore a failure, because fetches report the outage.
+    this.#cluster.metadata.update('partition lookup').then(onUpdated, () => undefined)
   }
 
   /** The partitions of the consumer's topics that are in the metadata but not assigned yet. */
@@ -124,6 +152,7 @@ export class PositionResolver {
         this.#isStartOutdated = false
         if (this.#mustStartAgain && this.#startError === null) this.start()
         this.#host.fetcher.assign(this.#host.partitions())
+        this.learnTopicIds()
         this.#host.onResolved()
       })
   }
@@ -185,4 +214,12 @@ export class PositionResolver {
       ? Promise.resolve([])
       : lookUpOffsets(this.#cluster, queries, { isReadCommitted, deadlineMs, signal })
   }
+}
+
+/**
+ * Whether the partition's last fetch has failed. An unknown topic does not count: the topic may have been recreated
+ * before the position was set, and the broker that supplies the metadata may not know that yet.
+ */
+function hasFailed({ failureCount, unknownSinceMs }: AssignedPartition): boolean {
+  return failureCount > 0 && unknownSinceMs === Infinity
 }

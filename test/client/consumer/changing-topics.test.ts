@@ -42,3 +42,26 @@ it('notices a topic that is recreated right after the consumer has started at it
   await scene.send(repeat('new', 15))
   expect((await scene.world.run(first)).value.offset).toBe(0)
 })
+
+it.each([
+  ['after', 0],
+  ['before', 10],
+])('handles a topic that is recreated %s a paused partition is assigned', async (when, expected) => {
+  await using scene = await startScene({ t: 1 })
+  const client = scene.world.client('a')
+  await scene.world.run(client.producer().sendAll(repeat({ topic: 't', value: 'old' }, 10)))
+  const recreate = async () => {
+    await scene.world.run(scene.admin.deleteTopics(['t']))
+    await scene.world.run(scene.admin.createTopics([{ name: 't', partitions: 1 }]))
+    await scene.send(repeat('new', 15))
+  }
+  if (when === 'before') await recreate()
+  const consumer = client.consumer({ onOutOfRange: 'beginning' })
+  consumer.assign([{ topic: 't', partition: 0, from: 10 }])
+  consumer.pause()
+  const first = consumer.records().next()
+  await scene.world.run(scene.sleep(500))
+  if (when === 'after') await recreate()
+  consumer.resume()
+  expect((await scene.world.run(first)).value.offset).toBe(expected)
+})
