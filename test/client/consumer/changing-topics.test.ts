@@ -65,3 +65,26 @@ it.each([
   consumer.resume()
   expect((await scene.world.run(first)).value.offset).toBe(expected)
 })
+
+it('notices a topic that is recreated while the first fetch fails', async () => {
+  await using scene = await startScene({ other: 1 }, { brokers: 3 })
+  const topic = { name: 't', replicationFactor: 1, configs: { 'min.insync.replicas': '1' } }
+  await scene.world.run(scene.admin.createTopics([{ ...topic, partitions: 3 }]))
+  const partitions = [0, 1, 2]
+  for (const partition of partitions) await scene.send(repeat('old', 10), partition)
+  scene.world.broker(1).kill()
+  const consumer = scene.world.client('a').consumer({ onOutOfRange: 'beginning' })
+  consumer.assign(partitions.map((partition) => ({ topic: 't', partition, from: 10 })))
+  await scene.world.run(scene.sleep(5_000))
+  await scene.world.run(scene.admin.deleteTopics(['t']))
+  await scene.world.run(scene.sleep(100))
+  await scene.world.run(scene.admin.createTopics([{ ...topic, partitions: 3, replicationFactor: 2 }]))
+  for (const partition of partitions) await scene.send(repeat('new', 15), partition)
+  const seen = []
+  const reading = (async () => {
+    for await (const { offset } of consumer) seen.push(offset)
+  })()
+  await scene.world.run(() => seen.filter((offset) => offset === 14).length === 3)
+  await scene.world.run(Promise.all([consumer.close(), reading]))
+  expect(seen).toHaveLength(45)
+})
