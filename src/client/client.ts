@@ -39,8 +39,8 @@ import { Service } from './keys/service.ts'
 import { Table } from './table/table.ts'
 import type { TableOptions } from './table/table-types.ts'
 import { loadModule } from '../base/module-loads.ts'
-import { copyArgument } from './copy-argument.ts'
-import { copyJob } from './schedule/copy-job.ts'
+import { copyOptions } from './copy-argument.ts'
+import { copyJob, SCHEDULE_OPTIONS } from './schedule/copy-job.ts'
 import type {
   ListSchedulesOptions,
   Schedule,
@@ -131,7 +131,7 @@ export class Client {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `UNKNOWN_TOPIC_OR_PARTITION` and others. Once it has started, it retries failures.
    */
   async schedule(name: string, options: ScheduleOptions, record: ScheduledRecord): Promise<Schedule> {
-    const ownOptions = copyArgument(options)
+    const ownOptions = copyOptions(options, SCHEDULE_OPTIONS)
     const job = copyJob(record)
     const { Scheduler } = await loadModule(() => import('./schedule/scheduler.ts'))
     const parts = {

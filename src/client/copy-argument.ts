@@ -14,3 +14,10 @@ export function copyArgument<T>(value: T, ancestors: readonly unknown[] = []): T
   const entries = Object.entries(value as Record<string, unknown>)
   return Object.fromEntries(entries.map(([name, item]) => [name, copyArgument(item, path)])) as T
 }
+
+/** Also reads each known option by name, because a proxy or an instance of a class may not list it. */
+export function copyOptions<T>(options: T, known: Readonly<Record<string, true>>): T {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
+  const named = Object.keys(known).map((name) => [name, (options as Record<string, unknown>)[name]] as const)
+  return copyArgument({ ...Object.fromEntries(named), ...options })
+}

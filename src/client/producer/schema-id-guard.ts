@@ -56,6 +56,8 @@ interface Checked {
   readonly clusterId: string | null
 }
 
+type Due = readonly [SchemaIdHolder, Checked]
+
 /** Beyond this, the oldest topic ID is forgotten. */
 const TOPICS_MAX = 10_000
 
@@ -65,11 +67,13 @@ const guardsByCluster = new WeakMap<Cluster, SchemaIdGuard>()
 const offered = new IterableWeakMap<SchemaIdHolder, null>()
 
 export class SchemaIdGuard {
-  /** The producers with work. Each is called after a check, with null if no ID has changed. */
+  /** The producers with work. Each passes its unsent records to `findStaleId`, which is null after a check that changed no ID. */
   readonly watchers = new Set<(findStaleId: FindStaleId | null) => void>()
   readonly #cluster: Cluster
   /** One for each schema that the client's serializers have used. */
   readonly #holders = new Map<SchemaIdHolder, Checked>()
+  /** The holders whose check waits for their next use. */
+  readonly #deferred = new Map<SchemaIdHolder, Checked>()
   /** Other clients' holders, which this client may or may not use. */
   readonly #offers = new IterableWeakMap<SchemaIdHolder, Checked>()
   /** The clusters that the client has written to. */
@@ -93,7 +97,9 @@ export class SchemaIdGuard {
   static offer(holder: SchemaIdHolder, isDisconnected: boolean): void {
     offered.set(holder, null)
     for (const [guard] of guards) {
+      const deferred = guard.#deferred.get(holder)
       if (guard.#cluster.isClosed) guards.delete(guard)
+      else if (deferred !== undefined) guard.#takeUp(holder, deferred)
       else if (!guard.#holders.has(holder) && guard.#offers.get(holder) === undefined) {
         guard.#offers.set(holder, { ...guard.#stateOf(holder), ...(isDisconnected && { resetCount: -1 }) })
         guard.#generation = -1
@@ -125,14 +131,13 @@ export class SchemaIdGuard {
 
   /** @param generation - The `Cluster.generation` in which the holder got its ID. */
   add(holder: SchemaIdHolder, generation: number): void {
-    this.#holders.set(holder, { ...this.#stateOf(holder), generation })
-    this.#generation = -1
+    this.#takeUp(holder, { ...this.#stateOf(holder), generation })
   }
 
   /** Adds the holder of a serializer that another client has created. */
   addSerializer(serialize: object): void {
     const holder = (serialize as { readonly [SCHEMA_ID_HOLDER]?: SchemaIdHolder })[SCHEMA_ID_HOLDER]
-    if (holder === undefined || this.#holders.has(holder)) return
+    if (holder === undefined || this.#holders.has(holder) || this.#deferred.has(holder)) return
     // It is checked once even in the same cluster, which may have been reset before this client knew it.
     const last = this.#offers.get(holder) ?? this.#stateOf(holder)
     this.#takeUp(holder, last.issuer === null ? last : { ...last, resetCount: -1 })
@@ -169,9 +174,12 @@ export class SchemaIdGuard {
     return this.#checking
   }
 
-  async #checkAll(due: readonly (readonly [SchemaIdHolder, Checked])[]): Promise<void> {
+  async #checkAll(candidates: readonly Due[]): Promise<void> {
     const { generation, clusterId } = this.#cluster
     const resetCount = this.#resetCount
+    // The caller may be a producer that is in the middle of choosing its batches.
+    await Promise.resolve()
+    const due = this.#deferUnused(candidates, generation)
     const results: (() => number | null)[] = []
     // One at a time, so that schemas that are registered again keep the order of their versions.
     for (const [holder, last] of due) results.push(await holder.check(this.#cluster, this.#hasMoved(last)))
@@ -192,6 +200,29 @@ export class SchemaIdGuard {
     for (const watcher of [...this.watchers]) watcher(staleIds.size === 0 ? null : findStaleId)
   }
 
+  /**
+   * A new topic ID mostly means that the topic was recreated. Its schemas may have been deleted on purpose, so a serializer that the
+   * application has dropped must not register its schema again. Returns the holders that need their check now.
+   */
+  #deferUnused(candidates: readonly Due[], generation: number): readonly Due[] {
+    const mayWait = ([, last]: Due): boolean =>
+      last.generation === generation && ![-1, this.#resetCount].includes(last.resetCount)
+    if (!candidates.some(mayWait)) return candidates
+    const unsentIds = new Set<number>()
+    const collect: FindStaleId = (key, value) => {
+      unsentIds.add(idOf(key)).add(idOf(value))
+      return null
+    }
+    for (const watcher of [...this.watchers]) watcher(collect)
+    for (const [holder, last] of candidates.filter(mayWait)) {
+      if (unsentIds.has(last.id) || unsentIds.has(holder.id)) continue
+      this.#holders.delete(holder)
+      this.#deferred.set(holder, last)
+      holder.offerAgain()
+    }
+    return candidates.filter(([holder]) => !this.#deferred.has(holder))
+  }
+
   #stateOf({ id, issuer }: SchemaIdHolder): Checked {
     const { generation } = this.#cluster
     return { id, issuer, generation, resetCount: this.#resetCount, clusterId: issuer?.clusterId ?? null }
@@ -199,6 +230,7 @@ export class SchemaIdGuard {
 
   #takeUp(holder: SchemaIdHolder, last: Checked): void {
     this.#offers.delete(holder)
+    this.#deferred.delete(holder)
     this.#holders.set(holder, last)
     this.#generation = -1
   }

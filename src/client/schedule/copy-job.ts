@@ -1,8 +1,15 @@
-/** A schedule sends its job as it was at the call of `client.schedule()`, whatever the application changes later. */
+/** A schedule uses its job and options as they were at the call of `client.schedule()`, whatever the application changes later. */
 import { copyArgument } from '../copy-argument.ts'
 import { headerPairs } from '../producer/header-pairs.ts'
 import { recordFault } from '../producer/record-checks.ts'
-import type { ScheduledRecord } from './schedule-types.ts'
+import type { ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
+
+export const SCHEDULE_OPTIONS = {
+  cron: true,
+  timeZone: true,
+  missed: true,
+  onError: true,
+} as const satisfies Record<keyof ScheduleOptions, true>
 
 /** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
 export function copyJob(record: ScheduledRecord): ScheduledRecord {

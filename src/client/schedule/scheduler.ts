@@ -23,13 +23,10 @@ import { producerConfig } from '../producer/producer-options.ts'
 import { RecordEncoder } from '../producer/record-encoder.ts'
 import { isBytes } from '../../bytes/is-bytes.ts'
 import { utf8Size } from '../../bytes/utf8.ts'
+import { SCHEDULE_OPTIONS } from './copy-job.ts'
 import { CronTicks } from './cron-ticks.ts'
 import type { Schedule, ScheduledRecord, ScheduleOptions } from './schedule-types.ts'
 
-const OPTIONS = { cron: true, timeZone: true, missed: true, onError: true } as const satisfies Record<
-  keyof ScheduleOptions,
-  true
->
 /** Leaves space for the time in an ID. */
 const NAME_BYTES_MAX = 200
 /** A tick that is later than this counts as missed. A failover is much shorter. */
@@ -86,7 +83,7 @@ export class Scheduler implements Schedule {
     this.#attempted = `Cannot run schedule ${show(name)}`
     if (typeof name !== 'string' || name === '' || utf8Size(name) > NAME_BYTES_MAX)
       throw this.#invalid(`expected a name of 1 to ${NAME_BYTES_MAX} bytes`)
-    checkOptions('the options of a schedule', options, OPTIONS)
+    checkOptions('the options of a schedule', options, SCHEDULE_OPTIONS)
     oneOf('missed', options.missed ?? 'latest', ['latest', 'skip'])
     if (!['function', 'undefined'].includes(typeof options.onError))
       throw this.#invalid('onError is not a function')

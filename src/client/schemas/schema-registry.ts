@@ -3,10 +3,11 @@ import { loadModule } from '../../base/module-loads.ts'
 import { schemaIdAt } from '../../records/schema-id.ts'
 import { isObject } from '../../schemas/core/exact-json.ts'
 import { contextOf } from '../../schemas/core/subject-contexts.ts'
-import { copyArgument } from '../copy-argument.ts'
+import { copyOptions } from '../copy-argument.ts'
 import { isRequested, rejectDryRun } from '../validate-only.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { RegistryRequests } from './registry-requests.ts'
+import { DESERIALIZER_OPTIONS, SERDE_OPTIONS } from './serde-options.ts'
 import {
   hasId,
   isInteger,
@@ -61,13 +62,13 @@ export class SchemaRegistry {
 
   /** Registers or finds a schema, and returns a serializer and deserializer for it. `T` is not checked against the schema. */
   async serde<T = unknown>(options: SchemaSerdeOptions): Promise<SchemaSerde<T>> {
-    const copy = copyArgument(options)
+    const copy = copyOptions(options, SERDE_OPTIONS)
     return (await this.#loadSerdes()).serde<T>(copy)
   }
 
   /** Returns a deserializer for values of any schema and format. */
   async deserializer<T = unknown>(options: SchemaDeserializerOptions = {}): Promise<SchemaDeserializer<T>> {
-    const copy = copyArgument(options)
+    const copy = copyOptions(options, DESERIALIZER_OPTIONS)
     return (await this.#loadSerdes()).deserializer<T>(copy)
   }
 
@@ -82,7 +83,7 @@ export class SchemaRegistry {
 
   /** Returns a function that encodes JSON text as `toJson` prints it, and throws `CLIENT_BAD_FORMAT` for text that does not fit. */
   async jsonEncoder(options: SchemaSerdeOptions): Promise<(json: string) => Uint8Array> {
-    const copy = copyArgument(options)
+    const copy = copyOptions(options, SERDE_OPTIONS)
     return (await this.#loadSerdes()).jsonEncoder(copy)
   }
 

@@ -26,6 +26,7 @@ import type {
   SchemaSerde,
   SchemaSerdeOptions,
 } from './schema-types.ts'
+import { DESERIALIZER_OPTIONS, SERDE_OPTIONS } from './serde-options.ts'
 import { SerializerId } from './serializer-id.ts'
 import type { FindId } from './serializer-id.ts'
 
@@ -36,20 +37,6 @@ const CODECS: Readonly<Record<SchemaType, () => Promise<FormatCodecs>>> = {
 }
 
 const JSON_STYLE: ValueStyle = { isJson: true, usesBigInt: false }
-const COMMON_OPTIONS = { timeoutMs: true, signal: true, int64: true } as const
-const SERDE_OPTIONS: Readonly<Record<keyof SchemaSerdeOptions, true>> = {
-  ...COMMON_OPTIONS,
-  subject: true,
-  type: true,
-  schema: true,
-  references: true,
-  normalize: true,
-  metadata: true,
-  ruleSet: true,
-  register: true,
-  version: true,
-  message: true,
-}
 
 /** By client, and then by registry, subject and schema: serializers that are created for each request share one. */
 const serializerIds = new WeakMap<Cluster, Map<string, SerializerId>>()
@@ -91,7 +78,7 @@ export class SchemaSerdes {
   }
 
   async deserializer<T>(options: SchemaDeserializerOptions): Promise<SchemaDeserializer<T>> {
-    checkOptions('the options of a deserializer', options, { ...COMMON_OPTIONS, reader: true, subject: true })
+    checkOptions('the options of a deserializer', options, DESERIALIZER_OPTIONS)
     const style = styleOf(options)
     if (options.reader === undefined) return this.#deserializer<T>(null, style, options)
     const reader = await this.#sourceOf(toSchema(0, toBody(options.reader)), options)
@@ -158,8 +145,8 @@ export class SchemaSerdes {
     const registers = options.schema !== undefined && options.register !== false
     const holders = serializerIds.get(this.#cluster) ?? new Map<string, SerializerId>()
     const key = JSON.stringify([this.#url, subject, registers, source])
-    const callOptions = { subject, timeoutMs }
-    const find: FindId = async (cluster, lastId, mayBeCentral) => {
+    const find: FindId = async (cluster, lastId, mayBeCentral, signal) => {
+      const callOptions = { subject, timeoutMs, signal }
       const serdes =
         cluster === this.#cluster
           ? this

@@ -12,12 +12,19 @@ import { SchemaRegistryError } from './schema-registry-error.ts'
 
 /** The least time between lookups of a missing schema, in ms. */
 const RETRY_MS = 1000
+/** How long the registry of an unrelated cluster may hold up a client's writes, in ms. */
+const UNRELATED_WAIT_MS = 5000
 
 /**
  * Returns a schema's present ID in a client's registry, given the last one. With `mayBeCentral`, it registers nothing and returns
  * null if that registry has neither the schema nor the ID.
  */
-export type FindId = (cluster: Cluster, lastId: number, mayBeCentral: boolean) => Promise<number | null>
+export type FindId = (
+  cluster: Cluster,
+  lastId: number,
+  mayBeCentral: boolean,
+  signal: AbortSignal,
+) => Promise<number | null>
 
 export class SerializerId implements SchemaIdHolder {
   id = 0
@@ -62,8 +69,11 @@ export class SerializerId implements SchemaIdHolder {
     const cluster = isOrphaned ? producers : this.#cluster
     const isIssuer = this.issuer?.clusterId === producers.clusterId
     const keep = (): number | null => (this.#failure === null ? this.id : null)
+    const isUnrelated = cluster !== producers && !this.#isRemote && !hasMoved && !isIssuer
+    const limit = new AbortController()
+    const cancel = isUnrelated ? producers.ports.clock.after(UNRELATED_WAIT_MS, () => limit.abort()) : null
     try {
-      const id = await this.#find(cluster, this.id, isOrphaned && !hasMoved && !isIssuer)
+      const id = await this.#find(cluster, this.id, isOrphaned && !hasMoved && !isIssuer, limit.signal)
       if (id === null) return keep
       return () => {
         this.#cluster = cluster
@@ -84,6 +94,8 @@ export class SerializerId implements SchemaIdHolder {
         this.#failure = toError(thrown)
         return null
       }
+    } finally {
+      cancel?.()
     }
   }
 

@@ -406,6 +406,37 @@ describe('a serializer that outlives its cluster', () => {
     expect(await world.run(schemas.listSubjects())).toEqual(['own'])
   })
 
+  it('is not registered again for a recreated topic until it is used', async () => {
+    const { world, connect } = await start()
+    const client = connect('app')
+    const schemas = client.schemas()
+    const old = await world.run(schemas.serde({ subject: 'own', ...OWN }))
+    const producer = client.producer({ value: old })
+    await world.run(producer.send(record(payment)))
+    for (const permanent of [false, true]) await world.run(schemas.delete('own', { permanent }))
+    await world.run(world.admin(world.east).deleteTopics(['orders']))
+    await world.east.createTopic('orders', { partitions: 1 })
+    const value = await world.run(schemas.serde({ subject: 'own', ...SWAPPED }))
+    const current = client.producer({ value })
+    await world.run(current.send(record(payment)).catch(() => current.send(record(payment))))
+    expect((await world.run(schemas.getVersion('own'))).id).toBe(value.id)
+    await world.run(producer.send(record(payment)).catch(() => undefined))
+    expect((await world.run(schemas.getVersion('own'))).id).toBe(old.id)
+  })
+
+  it('waits only briefly for the registry of an unrelated cluster that is down', async () => {
+    const { world, connect } = await start()
+    const value = await world.run(
+      connect('owner')
+        .schemas()
+        .serde({ subject: 'own', ...OWN }),
+    )
+    world.killAll(world.east, 'crash')
+    const { client } = world.side(world.west)
+    const sending = client.producer({ value }).send(record(payment))
+    expect(await world.run(sending, 8000)).toMatchObject({ offset: 0 })
+  })
+
   it("checks a closed client's wrapped serde once, even in a cluster with the same ID", async () => {
     const { world, connect } = await start()
     const owner = connect('owner')
@@ -497,6 +528,32 @@ it('reads the arguments of keys, schedules and schemas during the call', async (
     return [...seen].sort()
   }
   expect(await world.run(read())).toEqual(['aaa', 'bbb'])
+})
+
+it('registers the metadata that a definition had during the call', async () => {
+  const { world, connect } = await start()
+  const schemas = connect('app').schemas()
+  const definition = { schema: '"int"', metadata: { properties: { owner: '' } } }
+  const register = (name) => {
+    definition.metadata.properties.owner = name
+    return schemas.register(name, definition)
+  }
+  await world.run(Promise.all(['a', 'b'].map(register)))
+  expect((await world.run(schemas.getVersion('a'))).metadata.properties).toEqual({ owner: 'a' })
+})
+
+it('reads the options of schedules and serdes that a proxy does not list', async () => {
+  const { world, connect } = await start()
+  const client = connect('app')
+  const unlisted = (options) => new Proxy({}, { get: (_, name) => options[name] })
+  await world.run(client.schemas().register('a', { schema: '"long"' }))
+  const serde = await world.run(client.schemas().serde(unlisted({ subject: 'a' })))
+  const { decode } = await world.run(client.schemas().deserializer(unlisted({ int64: 'bigint' })))
+  expect(await world.run(decode(serde.serialize(1)))).toBe(1n)
+  await world.run(client.admin().createQueue('jobs'))
+  const options = unlisted({ cron: '@daily', timeZone: 'Asia/Tokyo' })
+  const schedule = await world.run(client.schedule('a', options, { topic: 'jobs', value: '' }))
+  expect(schedule.next().getUTCHours()).toBe(15)
 })
 
 it('makes a call that is not retried succeed in the new cluster', async () => {
