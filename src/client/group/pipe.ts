@@ -4,6 +4,7 @@
  *
  * Invariant: a record counts as processed only after its write has completed.
  */
+import { isThenable } from '../../base/object-contents.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import type { NodeWritable, StreamWriter } from '../../env/streams.ts'
 import { checkObject, checkOptions, flag, show } from '../check-options.ts'
@@ -56,7 +57,9 @@ export async function pipeRecords<K, V>(
   writer.closed.then(onClosed, onClosed)
   try {
     await run(async (record) => {
-      const chunk = map === undefined ? record : await map(record)
+      let chunk: unknown = map === undefined ? record : map(record)
+      // A needless `await` would let `map` run for another partition, and change an object that it reuses.
+      if (isThenable(chunk)) chunk = await chunk
       if (chunk !== undefined && chunk !== null) await writer.write(chunk)
     }, stop.signal)
     if (state.isClosed) await writer.closed

@@ -68,6 +68,26 @@ describe.each([
   })
 })
 
+it('writes the result of map before it maps a record of another partition', async () => {
+  await client.admin().createTopics([{ name: 'wide', partitions: 4 }])
+  const values = Array.from({ length: 400 }, (_, index) => String(index))
+  await client.producer().sendAll(values.map((value) => ({ topic: 'wide', partition: value % 4, value })))
+  const stop = new AbortController()
+  const written = []
+  const write = ({ value }, _encoding, done) => {
+    if (written.push(value) === values.length) stop.abort()
+    done()
+  }
+  const row = {}
+  await client
+    .consumer({ group: 'wide', topics: ['wide'], from: 'beginning' })
+    .pipeTo(new Writable({ objectMode: true, write }), {
+      map: ({ value }) => Object.assign(row, { value: String(value) }),
+      signal: stop.signal,
+    })
+  expect(written.sort((a, b) => a - b)).toEqual(values)
+})
+
 it('fails when the destination is destroyed during a write that never completes', async () => {
   const sink = new Writable({ objectMode: true, write: () => sink.destroy() })
   await expect(consumer.pipeTo(sink)).rejects.toMatchObject({ code: 'ERR_STREAM_PREMATURE_CLOSE' })
