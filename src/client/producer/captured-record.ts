@@ -102,7 +102,7 @@ export class CapturedRecord<K, V> {
       const twin = findAsyncTwin(serialize)
       const result = (twin ?? serialize)(given)
       if (twin !== null && isPending(result)) this.#await(part, result)
-      else this.#store(part, result === given ? (result as Payload) : copied(result))
+      else this.#store(part, (result === given ? result : copied(result)) as Payload)
     } catch (thrown) {
       this.fail(serializerError(part, this.topic, thrown))
     }
