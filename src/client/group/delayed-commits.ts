@@ -12,7 +12,11 @@ import type { TopicPartitionState } from './progress.ts'
 /** How long a commit may still arrive, in ms. Linux stops retransmitting after about 15 minutes. */
 const DELAY_MS_MAX = 16 * 60_000
 
-type SentOffset = OffsetToCommit & { readonly owned: TopicPartitionState }
+export interface SentOffset extends OffsetToCommit {
+  readonly owned: TopicPartitionState
+  /** The partition's `rewindCount` when the commit was requested. */
+  readonly rewindCount: number
+}
 
 /** The commits of one partition that may still arrive. */
 interface Delayed {
@@ -59,7 +63,9 @@ export class DelayedCommits {
     const known = this.#partitions.get(owned)
     if (known === undefined) return null
     const { untilMs, newest } = known
-    if (groupOffset !== newest.offset && untilMs.has(groupOffset)) return newest
+    // An offset from before a backward seek must not move the group forward: the records below it are unprocessed again.
+    const wouldSkip = newest.offset > groupOffset && newest.rewindCount !== owned.rewindCount
+    if (groupOffset !== newest.offset && untilMs.has(groupOffset) && !wouldSkip) return newest
     const nowMs = this.#clock.monotonicMs()
     for (const [offset, endMs] of untilMs) if (nowMs >= endMs) untilMs.delete(offset)
     if (untilMs.size === 0) this.#partitions.delete(owned)

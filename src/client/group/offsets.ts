@@ -22,6 +22,7 @@ import type { TopicPartition } from '../cluster/topic-info.ts'
 import type { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { isRetriable } from '../cluster/group-coordinator.ts'
 import { DelayedCommits } from './delayed-commits.ts'
+import type { SentOffset } from './delayed-commits.ts'
 import { nameOf } from '../cluster/leader-calls.ts'
 import type { Membership } from './membership.ts'
 import type { TopicPartitionState } from './progress.ts'
@@ -83,7 +84,7 @@ const COMMITS_WAITING_MAX = 1000
 const UNDO_TIMEOUT_MS = 5_000
 
 /** Commits offsets in the queue of commits. `send` may be called once. */
-type CommitTask = (send: (offsets: readonly OwnedOffset[]) => Promise<void>, limits: Limits) => Promise<void>
+type CommitTask = (send: (offsets: readonly SentOffset[]) => Promise<void>, limits: Limits) => Promise<void>
 
 export class GroupOffsets {
   readonly #coordinator: GroupCoordinator
@@ -125,7 +126,8 @@ export class GroupOffsets {
     options: OffsetOptions = {},
     isSent: (one: OwnedOffset) => boolean = () => true,
   ): Promise<void> {
-    return this.#run((send) => send(offsets.filter(isSent)), options)
+    const requested = offsets.map((one) => ({ ...one, rewindCount: one.owned.rewindCount }))
+    return this.#run((send) => send(requested.filter((_, index) => isSent(offsets[index]!))), options)
   }
 
   /**
@@ -288,7 +290,7 @@ export class GroupOffsets {
 
   async #commit(
     attempted: string,
-    offsets: readonly OwnedOffset[],
+    offsets: readonly SentOffset[],
     incarnation: number,
     limits: Limits,
   ): Promise<void> {
@@ -314,9 +316,10 @@ export class GroupOffsets {
         groupInstanceId: this.#instanceId,
         topics: topics.map(({ name, topicId, items }) => ({ name, topicId, partitions: items })),
       }
-      let sent: readonly OwnedOffset[] = []
+      let sent: readonly SentOffset[] = []
       const bodyFor = (): typeof body => {
         sent = present
+        for (const { owned } of sent) owned.hasUnconfirmedCommit = true
         return body
       }
       const response = await this.#coordinator
@@ -351,7 +354,10 @@ export class GroupOffsets {
     this.#shortCloseUntilMs = -Infinity
     for (const one of offsets) this.#delayed.noteCommitted(one)
     if (outcome !== 'all') throw brokerError(attempted, UNKNOWN_TOPIC_ID)
-    for (const { owned, offset } of offsets) owned.committed = offset
+    for (const { owned, offset } of offsets) {
+      owned.committed = offset
+      owned.hasUnconfirmedCommit = false
+    }
   }
 
   /**

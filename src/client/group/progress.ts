@@ -29,6 +29,10 @@ export interface TopicPartitionState extends OwnedPartition {
    */
   processedOffset: number | null
   committed: number | null
+  /** Whether the last commit that was sent has not been confirmed. The group may then be at its offset instead. */
+  hasUnconfirmedCommit: boolean
+  /** How often the application has moved the processed offset back with a seek, or may have. */
+  rewindCount: number
   /**
    * The commit metadata to store when the application gives none. It records how many partitions the topic had when the
    * group began to read; see partition-baseline.ts.
@@ -89,11 +93,11 @@ export function isDeliverable({
 }
 
 /**
- * Whether an offset differs from its partition's committed offset. Test this when the earlier commits have ended: after
+ * Whether an offset may differ from its partition's committed offset. Test this when the earlier commits have ended: after
  * a backward seek, one of them can move the group away from an offset that is committed now.
  */
 export function isUncommitted({ offset, owned }: OwnedOffset): boolean {
-  return offset !== owned.committed
+  return offset !== owned.committed || owned.hasUnconfirmedCommit
 }
 
 /** The failed attempts of one record. */
@@ -182,6 +186,8 @@ export class Progress {
       partition,
       topicId,
       committed,
+      hasUnconfirmedCommit: false,
+      rewindCount: 0,
       processedOffset: committed,
       defaultMetadata,
       manualCommitOffset: 0,
@@ -278,6 +284,7 @@ export class Progress {
    * @param offset - The target; null if it has not been resolved to an offset yet.
    */
   seek(owned: TopicPartitionState, offset: number | null): void {
+    if (offset === null || offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
     owned.failure = null
     this.#detach(owned)
     owned.manualCommitOffset = 0

@@ -214,3 +214,62 @@ it("keeps a transaction's offset that lies between two commits that have timed o
   await scene.world.run(consumer.close())
   expect(await scene.committed()).toBe(30)
 })
+
+describe('a backward seek after a commit without a response', () => {
+  /** Commits the processed offset, and aborts that call. The request reaches the coordinator only if `arrives`. */
+  async function commitUnanswered({ world }, consumer, arrives) {
+    const { request } = ReadyLink.prototype
+    const stop = new AbortController()
+    using _ = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+      if (api !== 'OffsetCommit') return request.call(this, api, ...rest)
+      if (arrives) await request.call(this, api, ...rest)
+      stop.abort()
+      throw new ClientError('CLIENT_DISCONNECTED', 'The connection was lost', { retriable: true })
+    })
+    await expect(world.run(consumer.commit(undefined, { signal: stop.signal }))).rejects.toThrow()
+  }
+
+  /** Commits offset 3 at the second attempt, or at the first, and then processes the records below offset 9. */
+  async function startMember(scene, commit, isRetried) {
+    await scene.send(repeat('v', 10))
+    const consumer = scene.member({ commit, commitIntervalMs: 60_000 })
+    const records = consumer.records()
+    for (let offset = 0; offset <= 9; offset++) {
+      await scene.world.run(records.next())
+      if (offset !== 3) continue
+      if (isRetried) await commitUnanswered(scene, consumer, false)
+      await scene.world.run(consumer.commit())
+    }
+    return consumer
+  }
+
+  it.each(['auto', 'manual'])('is committed in %s mode if that commit was stored', async (commit) => {
+    await using scene = await startScene({ t: 1 })
+    const consumer = await startMember(scene, commit, false)
+    await commitUnanswered(scene, consumer, true)
+    consumer.seek(at(3)[0], 3)
+    if (commit === 'manual') await scene.world.run(consumer.commit())
+    await scene.world.run(consumer.close())
+    expect(await scene.committed()).toBe(3)
+  })
+
+  it('keeps the member from repeating a commit that was lost', async () => {
+    await using scene = await startScene({ t: 1 })
+    const consumer = await startMember(scene, 'manual', true)
+    await commitUnanswered(scene, consumer, false)
+    consumer.seek(at(3)[0], 3)
+    await scene.world.run(consumer.close())
+    expect(await scene.committed()).toBe(3)
+  })
+
+  it("keeps a transaction's offset that equals the offset of that commit", async () => {
+    await using scene = await startScene({ t: 1 })
+    const consumer = await startMember(scene, 'manual', true)
+    await scene.world.run(consumer.commit())
+    consumer.seek(at(3)[0], 3)
+    const producer = scene.driver.producer({ transactionalId: 'x' })
+    await scene.world.run(producer.transaction((tx) => tx.sendOffsets(consumer.groupMetadata(), at(3))))
+    await scene.world.run(consumer.close())
+    expect(await scene.committed()).toBe(3)
+  })
+})
