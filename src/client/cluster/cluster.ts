@@ -131,6 +131,11 @@ export class Cluster {
     return this.#source.generation
   }
 
+  /** Like `generation`, but it also changes after a possible reset that has kept the cluster ID. @internal */
+  get schemaGeneration(): number {
+    return this.#source.generation + this.#topics.resetCount
+  }
+
   /** The link to the broker that supplied the cached metadata. Null before the first update. @internal */
   get metadataLink(): BrokerLink | null {
     return this.#source.link

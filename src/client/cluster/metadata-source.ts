@@ -80,6 +80,9 @@ export class MetadataSource {
    */
   #probeResult: ProbeResult | null = null
   #isCutOff = false
+  /** The connection that supplied the last update, and how often it has changed. */
+  #connection: BrokerLink['ready'] = null
+  #connectionCount = 0
   /** Whether the running update requests only the topics that are not cached. */
   #isPartial = false
   /**
@@ -355,9 +358,12 @@ export class MetadataSource {
       link.address,
       ({ connectionKey }) => connected?.has(connectionKey) === true,
     )
+    if (link.ready !== this.#connection) this.#connectionCount++
+    this.#connection = link.ready
     topics.learn(
       responses.flatMap((each) => each.topics),
       nowMs,
+      this.#connectionCount,
     )
     directory.closeUnlistedLinks()
   }

@@ -58,11 +58,15 @@ export interface TopicInUse {
    * with those of the current cluster.
    */
   isOfPreviousCluster: boolean
+  /** The number of the connection that last reported `info`. */
+  connection: number
   /** When the topic was last looked up, on the monotonic clock. */
   usedAtMs: number
 }
 
 export class TopicsInUse {
+  /** How often a topic has had a new ID on a new connection, as it has after a reset that keeps the cluster ID. */
+  resetCount = 0
   readonly #topics = new Map<string, TopicInUse>()
   /**
    * The IDs of the topics that this client has deleted, oldest first. Topic IDs are never reused, so any metadata with
@@ -84,7 +88,7 @@ export class TopicsInUse {
     let topic = this.#topics.get(name)
     if (topic === undefined) {
       const unreported = { info: null, errorCode: 0, unknownSinceMs: Infinity, isGone: false }
-      topic = { ...unreported, isOfPreviousCluster: false, mayCreate: false, usedAtMs: nowMs }
+      topic = { ...unreported, isOfPreviousCluster: false, mayCreate: false, connection: 0, usedAtMs: nowMs }
       if (name.length <= TOPIC_NAME_LENGTH_MAX) this.#topics.set(name, topic)
     }
     topic.usedAtMs = nowMs
@@ -111,8 +115,12 @@ export class TopicsInUse {
     return names
   }
 
-  /** Applies the topics of a Metadata response to the cache. */
-  learn(reported: readonly ReportedTopic[], nowMs: number): void {
+  /**
+   * Applies the topics of a Metadata response to the cache.
+   *
+   * @param connection - The number of the connection that carried the response.
+   */
+  learn(reported: readonly ReportedTopic[], nowMs: number, connection: number): void {
     for (const one of reported) {
       const topic = this.#topics.get(one.name ?? '')
       if (topic === undefined) continue
@@ -120,6 +128,9 @@ export class TopicsInUse {
       topic.errorCode = isDeleted ? UNKNOWN_TOPIC : one.errorCode
       const info = isDeleted ? null : topicInfo(one.name!, one)
       if (info !== null) {
+        const hasNewId = topic.info !== null && topic.info.topicId !== info.topicId
+        if (hasNewId && topic.connection !== connection && !topic.isOfPreviousCluster) this.resetCount++
+        topic.connection = connection
         topic.info = topic.isOfPreviousCluster ? info : newestOf(topic.info, info)
         topic.isOfPreviousCluster = false
         topic.unknownSinceMs = Infinity

@@ -78,6 +78,8 @@ export class SchemaIdGuard {
   readonly #offers = new IterableWeakMap<SchemaIdHolder, Checked>()
   /** The clusters that the client has written to. */
   readonly #clusterIds = new Set<string | null>()
+  /** The issuers that have had an address in common with the client's cluster. */
+  readonly #knownIssuers = new WeakSet<Issuer>()
   readonly #topicIds = new Map<string, string>()
   /** How often a topic has had a new ID. That is the only sign of a reset that keeps the cluster ID. */
   #resetCount = 0
@@ -131,7 +133,9 @@ export class SchemaIdGuard {
 
   /** @param generation - The `Cluster.generation` in which the holder got its ID. */
   add(holder: SchemaIdHolder, generation: number): void {
-    this.#takeUp(holder, { ...this.#stateOf(holder), generation })
+    // After a reset that the client has not noticed yet, unsent records still have the earlier ID.
+    const { id } = this.#holders.get(holder) ?? holder
+    this.#takeUp(holder, { ...this.#stateOf(holder), id, generation })
   }
 
   /** Adds the holder of a serializer that another client has created. */
@@ -167,7 +171,7 @@ export class SchemaIdGuard {
       last.resetCount !== this.#resetCount ||
       (last.clusterId ?? clusterId) !== clusterId
     for (const [holder, last] of this.#offers)
-      if (isDue(last) && this.#follows(last.issuer)) this.#takeUp(holder, last)
+      if (this.#follows(last.issuer) && isDue(last)) this.#takeUp(holder, last)
     const due = [...this.#holders].filter(([, last]) => isDue(last))
     if (due.length > 0) this.#checking = this.#checkAll(due)
     else this.#generation = generation
@@ -235,11 +239,14 @@ export class SchemaIdGuard {
     this.#generation = -1
   }
 
-  /** Whether the client has written to the issuer, or has a broker at one of its addresses. */
+  /** Whether the client has left the issuer, or has had a broker at one of its addresses. Two running clusters can have the same ID. */
   #follows(issuer: Issuer | null): boolean {
     if (issuer === null) return false
-    if (this.#clusterIds.has(issuer.clusterId)) return true
-    return [...this.#cluster.nodes.values()].some(({ address }) => issuer.urls.includes(address.url))
+    const { clusterId, nodes } = this.#cluster
+    if (issuer.clusterId !== clusterId && this.#clusterIds.has(issuer.clusterId)) return true
+    if ([...nodes.values()].some(({ address }) => issuer.urls.includes(address.url)))
+      this.#knownIssuers.add(issuer)
+    return this.#knownIssuers.has(issuer)
   }
 
   #hasMoved(last: Checked): boolean {

@@ -25,7 +25,7 @@ export class SchemaDecoders {
   readonly #cluster: Cluster
   readonly #load: (id: number, options: SchemaCallOptions) => Promise<Decode>
   #entries = new Map<number, Entry>()
-  /** The `Cluster.generation` of the entries. */
+  /** The `Cluster.schemaGeneration` of the entries. */
   #generation = 0
   /** The decoders from the previous cluster. They serve the IDs that the present registry lacks. */
   #previous: ReadonlyMap<number, Entry> = new Map()
@@ -56,7 +56,7 @@ export class SchemaDecoders {
   }
 
   #find(id: number): Decode | null {
-    if (this.#generation !== this.#cluster.generation) this.#changeCluster()
+    if (this.#generation !== this.#cluster.schemaGeneration) this.#changeCluster()
     const entry = this.#entries.get(id)
     if (typeof entry === 'function' || entry === undefined) return entry ?? null
     const isCurrent = entry.untilMs > this.#cluster.ports.clock.monotonicMs()
@@ -73,7 +73,7 @@ export class SchemaDecoders {
   /** Another cluster can have another schema under an ID. Copied records may still have the previous cluster's IDs. */
   #changeCluster(): void {
     const decoders = [...this.#previous, ...this.#entries].filter(([, entry]) => typeof entry === 'function')
-    this.#generation = this.#cluster.generation
+    this.#generation = this.#cluster.schemaGeneration
     this.#previous = new Map(decoders.slice(-DECODERS_MAX))
     this.#entries = new Map()
   }

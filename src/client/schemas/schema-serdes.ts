@@ -144,7 +144,7 @@ export class SchemaSerdes {
     const { subject, timeoutMs, normalize } = options
     const registers = options.schema !== undefined && options.register !== false
     const holders = serializerIds.get(this.#cluster) ?? new Map<string, SerializerId>()
-    const key = JSON.stringify([this.#url, subject, registers, source])
+    const key = JSON.stringify([this.#url, subject, registers, source, schema.metadata, schema.ruleSet])
     const find: FindId = async (cluster, lastId, mayBeCentral, signal) => {
       const callOptions = { subject, timeoutMs, signal }
       const serdes =

@@ -12,8 +12,8 @@ const OPTIONS = { connectTimeoutMs: 1000, retryBackoffMs: 40, retryBackoffMaxMs:
 const record = (value) => ({ topic: 'orders', partition: 0, value })
 
 /** Two clusters of one broker. The name `service` leads to east, until `routes` says otherwise. */
-async function start({ hasTopicInWest = true } = {}) {
-  const world = await MirrorWorld.start({ seed: 'identity', brokers: 1 })
+async function start({ hasTopicInWest = true, settings = {} } = {}) {
+  const world = await MirrorWorld.start({ seed: 'identity', brokers: 1, settings })
   await world.east.createTopic('orders', { partitions: 1 })
   if (hasTopicInWest) await world.west.createTopic('orders', { partitions: 1 })
   const routes = { service: 'b1' }
@@ -447,6 +447,73 @@ describe('a serializer that outlives its cluster', () => {
     const producer = wrapped(client, serde)
     await world.run(producer.send(record(payment)).catch(() => producer.send(record(payment))))
     expect(await world.run(client.schemas().listSubjects())).toEqual(['own'])
+  })
+
+  describe('with one ID for two clusters', () => {
+    const settings = { 'cluster.id': 'simulated-cluster-0001' }
+    const serdeOf = (world, client, subject, schema) =>
+      world.run(client.schemas().serde({ subject, ...schema }))
+    const recreate = async (world, cluster) => {
+      await world.run(world.admin(cluster).deleteTopics(['orders']))
+      await cluster.createTopic('orders', { partitions: 1 })
+    }
+
+    it('is not registered in the cluster at other addresses', async () => {
+      const { world, connect } = await start({ settings })
+      const [east, west] = [connect('east'), connect('west', { bootstrap: `w1:${PORT}` })]
+      const producer = west.producer({ value: await serdeOf(world, west, 'other', SWAPPED) })
+      ;(await serdeOf(world, east, 'own', OWN)).serialize(payment)
+      await world.run(producer.send(record(payment)))
+      await world.run(east.close())
+      await recreate(world, world.west)
+      await world.run(producer.send(record(payment)))
+      expect(await world.run(west.schemas().listSubjects())).toEqual(['other'])
+    })
+
+    it('fails an unsent record whose serde was created again after the reset', async () => {
+      const { world, connect, moveTo } = await start({ settings })
+      await serdeOf(world, world.side(world.west).client, 'other', SWAPPED)
+      const client = connect('app')
+      const producer = client.producer({
+        value: await serdeOf(world, client, 'own', OWN),
+        mayCreateTopics: false,
+      })
+      await world.run(producer.send(record(payment)))
+      await world.run(world.admin(world.west).deleteTopics(['orders']))
+      await moveTo(world.west)
+      const sending = producer.send(record(payment)).catch(({ message }) => message)
+      await serdeOf(world, client, 'own', OWN)
+      await world.west.createTopic('orders', { partitions: 1 })
+      expect(await world.run(sending)).toEqual(STALE)
+    })
+
+    it('decodes with new schemas after a reset, but keeps them for a recreated topic', async () => {
+      const { world, connect, moveTo } = await start({ settings })
+      const client = connect('app')
+      const serde = await serdeOf(world, client, 'own', OWN)
+      const current = await serdeOf(world, world.side(world.west).client, 'other', SWAPPED)
+      const read = async () => {
+        const from = { topics: ['orders'], from: 'beginning', untilEnd: true, value: serde }
+        for await (const { value } of client.consumer(from)) return value
+      }
+      const bytes = serde.serialize(payment)
+      await world.run(serde.decode(bytes))
+      await world.run(read())
+      await recreate(world, world.east)
+      await world.run(client.producer().send(record(bytes)))
+      expect(serde.deserialize(bytes)).toEqual(payment)
+      await world.run(world.side(world.west).client.producer({ value: current }).send(record(payment)))
+      await moveTo(world.west)
+      expect(await world.run(read())).toEqual(payment)
+    })
+  })
+
+  it('keeps its ID beside a version that differs only in metadata', async () => {
+    const { world, connect } = await start()
+    const schemas = connect('app').schemas()
+    const serdeOf = (owner) =>
+      world.run(schemas.serde({ subject: 'own', ...OWN, metadata: { properties: { owner } } }))
+    expect([await serdeOf('a'), await serdeOf('b')].map(({ id }) => id)).toEqual([1, 2])
   })
 
   it('writes no key with the old ID', async () => {
