@@ -1,15 +1,19 @@
 /** Converts the values of keys, and applies the policy for one that cannot be deserialized. */
 import { logGetterWarnings } from '../../base/stored-getters.ts'
+import { within } from '../../base/wait.ts'
 import type { Logger } from '../../env/index.ts'
 import { NO_LEASE } from '../../protocol/key-limits.ts'
 import { ASYNC_SCHEMA_CAUSE, isDeferred } from '../async-serde.ts'
+import { abortable } from '../backoff.ts'
 import { checkOptions, functionOf, show } from '../check-options.ts'
 import { ClientError, toError } from '../client-error.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
 import { runtime } from '../runtime.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { SchemaIdGuard } from '../producer/schema-id-guard.ts'
 import type { Deserializer, Serializer } from '../serde.ts'
 import { badArgument, valueBytes } from './key-checks.ts'
+import type { KeyCall } from './key-link.ts'
 import type { WireEntry } from './key-session.ts'
 import type { KeyDeserializePolicy, KeyEntry, KeysOptions } from './key-types.ts'
 
@@ -50,7 +54,7 @@ export class KeyValues<V, In> {
     return valueBytes(key, payload)
   }
 
-  /** @throws {ClientError} `CLIENT_BAD_FORMAT`, also under the policy 'skip'. */
+  /** @throws {ClientError} `CLIENT_BAD_FORMAT`, also under the policy 'skip'. A `DeserializerPending` passes through. */
   getEntry({ key, value, revision, createRevision, leaseId, ttlMs }: WireEntry): KeyEntry<V> {
     const entry = {
       key,
@@ -68,6 +72,7 @@ export class KeyValues<V, In> {
     try {
       result = deserialize(entry.value)
     } catch (cause) {
+      if (cause instanceof DeserializerPending) throw cause
       const error = badFormat('deserialize', key, cause)
       if (typeof policy !== 'function') throw error
       return { ...entry, value: policy(entry, error) }
@@ -90,6 +95,27 @@ export class KeyValues<V, In> {
         })
       this.#hasWarned = true
       return null
+    }
+  }
+}
+
+/** Calls `convert` again when a deserializer has fetched the schema that it lacked. */
+export async function withSchemas<T>(cluster: Cluster, call: KeyCall, convert: () => T): Promise<T> {
+  const { attempted, signal, timeoutMs = cluster.config.requestTimeoutMs } = call
+  const { clock } = cluster.ports
+  const deadlineMs = clock.monotonicMs() + timeoutMs
+  for (;;) {
+    try {
+      return convert()
+    } catch (error) {
+      if (!(error instanceof DeserializerPending)) throw error
+      const leftMs = deadlineMs - clock.monotonicMs()
+      if (leftMs <= 0)
+        throw new ClientError('CLIENT_TIMED_OUT', `${attempted}: the schema registry has not responded`, {
+          retriable: true,
+        })
+      await abortable(within(clock, leftMs, error.ready), attempted, signal)
+      if (cluster.isClosed) throw new ClientError('CLIENT_CLOSED', `${attempted}: the client is closed`)
     }
   }
 }

@@ -17,7 +17,7 @@ import { CoordinationError } from './coordination-error.ts'
 import { badArgument, checkKey, checkPrefix, checkRevision, checkTtl } from './key-checks.ts'
 import type { KeyCall } from './key-link.ts'
 import { isApplicationKey } from './key-session.ts'
-import type { KeySession } from './key-session.ts'
+import type { KeySession, WireEntry } from './key-session.ts'
 import type {
   CompareAndSetResult,
   KeyCallOptions,
@@ -37,7 +37,7 @@ import type {
   PutOptions,
   WatchOptions,
 } from './key-types.ts'
-import { KeyValues } from './key-values.ts'
+import { KeyValues, withSchemas } from './key-values.ts'
 import { KeptLease } from './lease-keeper.ts'
 import { claimOf } from './lock.ts'
 import { RevisionStream } from './revision-stream.ts'
@@ -72,17 +72,19 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
   async get(key: string, options: KeyCallOptions = {}): Promise<KeyEntry<V> | null> {
     const call = callOf(`Cannot get ${show(checkKey(key))}`, options)
     const { entry } = await this.#session.link.call('GetKey', { key }, call)
-    return entry && this.#values.getEntry(entry)
+    return entry && this.#entryOf(entry, call)
   }
 
   /** All keys that start with `prefix`, as of one revision. */
   async list(prefix = '', options: KeyCallOptions = {}): Promise<KeyList<V>> {
     checkOptions('the options of a list', options, CALL_OPTIONS)
     const { revision, entries } = await this.#session.list(checkPrefix(prefix), false, options)
-    return {
-      revision,
-      entries: entries.filter(isApplicationKey).flatMap((entry) => this.#values.findEntry(entry) ?? []),
-    }
+    const stored = entries.filter(isApplicationKey)
+    const found: (KeyEntry<V> | null)[] = []
+    await withSchemas(this.#session.link.cluster, callOf('Cannot list keys', options), () => {
+      while (found.length < stored.length) found.push(this.#values.findEntry(stored[found.length]!))
+    })
+    return { revision, entries: found.filter((entry) => entry !== null) }
   }
 
   /** Creates or replaces a key. @returns The revision of the change. */
@@ -110,15 +112,16 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
       conditions: conditions.map((condition) => this.#conditionOf(condition)),
       changes: changes.map((change) => this.#changeOf(change)),
     }
+    const call = callOf('Cannot compare and set', options, WRITE_OPTIONS)
     const { revision, conflictIndex, conflict } = await this.#change(
       request,
-      callOf('Cannot compare and set', options, WRITE_OPTIONS),
+      call,
       options,
       changes.map((change) => ('lease' in change ? change.lease : undefined)),
     )
     if (conflictIndex < 0) return { succeeded: true, revision }
     const { key } = request.conditions[conflictIndex]!
-    return { succeeded: false, revision, key, current: conflict && this.#values.getEntry(conflict) }
+    return { succeeded: false, revision, key, current: conflict && (await this.#entryOf(conflict, call)) }
   }
 
   /**
@@ -224,6 +227,10 @@ export class Keys<V = ConsumedBytes, In = Uint8Array | string> {
     const request = { revision: wholeNumber('the revision', revision, 0, RAISED_REVISION_MAX) }
     return (await this.#session.link.call('RaiseRevision', request, { ...call, write: 'repeatable' }))
       .revision
+  }
+
+  #entryOf(entry: WireEntry, call: KeyCall): Promise<KeyEntry<V>> {
+    return withSchemas(this.#session.link.cluster, call, () => this.#values.getEntry(entry))
   }
 
   #change(

@@ -3,6 +3,7 @@ import { Deque } from '../../base/deque.ts'
 import { onAbort } from '../../base/on-abort.ts'
 import { abortable } from '../backoff.ts'
 import { ClientError, toError } from '../client-error.ts'
+import { DeserializerPending } from '../deserializer-pending.ts'
 import type { TimeSlice } from '../time-slice.ts'
 import type { PolledWatch, WireEvent } from './polled-items.ts'
 import type { WatchPoller } from './watch-poller.ts'
@@ -98,8 +99,14 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
       while (this.#buffer.count === 0 && this.#end === null)
         await new Promise<void>((resolve) => this.#readers.push(resolve))
       if (mustPause && this.#buffer.count > 0) await this.#slice.pause()
-      const events = this.#buffer.shift()
+      const events = this.#buffer.peek()
       const value = events === undefined ? null : this.#take(events)
+      if (value instanceof DeserializerPending) {
+        await abortable(value.ready, 'Cannot watch keys', this.#ending.signal).catch(() => undefined)
+        // The schema cannot be fetched after the client has closed.
+        if (this.#end === 'done') return this.return()
+        continue
+      }
       if (value !== null) return { done: false, value }
       if (events !== undefined || this.#end === null) continue
       const end = this.#end
@@ -123,16 +130,21 @@ export class RevisionStream<T> implements PolledWatch, AsyncIterableIterator<T> 
     return this
   }
 
-  #take(events: Revision): T | null {
-    const wasFull = this.isFull
-    this.#bytes -= sizeOf(events)
-    if (this.isFull !== wasFull) this.#poller.resume(this)
+  /** Converts the first revision. It stays in the buffer while its schema is being fetched. */
+  #take(events: Revision): T | DeserializerPending | null {
+    let value: T | null
     try {
-      return this.#convert(events)
+      value = this.#convert(events)
     } catch (error) {
+      if (error instanceof DeserializerPending) return error
       void this.return()
       throw error
     }
+    const wasFull = this.isFull
+    this.#buffer.shift()
+    this.#bytes -= sizeOf(events)
+    if (this.isFull !== wasFull) this.#poller.resume(this)
+    return value
   }
 
   #wake(): void {

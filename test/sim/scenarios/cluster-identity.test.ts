@@ -543,6 +543,25 @@ describe('a serializer that outlives its cluster', () => {
   })
 })
 
+it('waits for the schema of a key, instead of skipping or refusing it', async () => {
+  const { world, connect } = await start()
+  const client = connect('app')
+  const cold = async () => {
+    const value = await client.schemas().serde({ subject: 'a', schema: '"int"' })
+    return client.keys({ value, onDeserializeError: 'skip' })
+  }
+  const watch = (await world.run(cold())).watch('')
+  await world.run(watch.ready())
+  for (const value of [1, 2]) await world.run(cold().then((keys) => keys.put('k', value)))
+  expect.soft((await world.run(watch.next())).value.changes).toMatchObject([{ entry: { value: 1 } }])
+  expect.soft((await world.run(cold().then((keys) => keys.list()))).entries).toMatchObject([{ value: 2 }])
+  expect(await world.run(cold().then((keys) => keys.get('k')))).toMatchObject({ value: 2 })
+  const conflict = cold().then((keys) =>
+    keys.compareAndSet([{ key: 'k', value: 1 }], [{ key: 'k', value: 3 }]),
+  )
+  expect(await world.run(conflict)).toMatchObject({ current: { value: 2 } })
+})
+
 it('puts no key with a lease of the new cluster that has the ID of its own', async () => {
   const { world, connect, moveTo } = await start()
   const keys = connect('app').keys()
