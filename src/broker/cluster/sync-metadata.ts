@@ -15,8 +15,9 @@ const REQUEST = { topics: [{ topicName: CLUSTER_METADATA_TOPIC, partitions: [{ p
 export async function syncMetadata(
   gateway: Pick<ControllerGateway, 'call'>,
   follower: Pick<MetadataFollower, 'until'>,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<boolean> {
-  const { topics } = await gateway.call('DescribeQuorum', REQUEST, TIMEOUT_MS)
+  const { topics } = await gateway.call('DescribeQuorum', REQUEST, timeoutMs)
   const quorum = topics[0]?.partitions[0]
   if (quorum?.errorCode !== errorCode('NONE') || quorum.highWatermark < 0) return false
   await follower.until(({ endOffset }) => endOffset >= quorum.highWatermark)

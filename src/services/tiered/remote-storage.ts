@@ -25,6 +25,12 @@ import { Restorer } from './restorer.ts'
 import { Uploads } from './uploads.ts'
 import type { RetentionParts } from '../../broker/retention-port.ts'
 
+/**
+ * The request that syncs the metadata can wait behind a forwarded restore, on the same connection. Its timeout would close that
+ * connection and fail the restore, so it must outlast one.
+ */
+const SYNC_TIMEOUT_MS = 3_600_000
+
 const OWNER_RETRY_MS = 500
 
 export interface RemoteStorageParts
@@ -68,7 +74,7 @@ export class RemoteStorage {
     const { clock, logger } = env
     const image = (): typeof follower.image => follower.image
     const problems = new RemoteProblems(env)
-    const sync = (): Promise<boolean> => syncMetadata(gateway, follower)
+    const sync = (): Promise<boolean> => syncMetadata(gateway, follower, SYNC_TIMEOUT_MS)
     const bucket = new Bucket(env, config, logs.directory, { image, sync, onDefect }, problems)
     this.#env = env
     this.#parts = parts
