@@ -215,7 +215,10 @@ const ws: UserConfig = {
       platform: 'neutral',
       // A file tracer, as for Next.js's standalone output, resolves `#ws` to this copy, but Node then loads the installed ws.
       // Tracers follow this URL to it, but only if it is assigned to a variable. Nothing calls the function.
-      output: { footer: "export function locateInstalled() { const url = new URL('./installed.js', import.meta.url); return url }" },
+      output: {
+        footer:
+          "export function locateInstalled() { const url = new URL('./installed.js', import.meta.url); return url }",
+      },
     },
   },
 }
