@@ -18,7 +18,7 @@ EXTENDED=(
   test/bench/compare/generators.slow.test.ts
   test/broker/hostile.slow.test.ts
   test/cli/{backup/cluster,cluster/quorum-recover}.slow.test.ts
-  test/client/large-use.slow.test.ts
+  test/e2e/large-use.slow.test.ts
   test/controller/balancer-scale.slow.test.ts
   test/e2e/{bank,bench-command,client-soak,cluster-cli,cluster-five,coordination,crowds,exactly-once,mirror,resize}.slow.test.ts
   test/e2e/{browser-groups,browser-tokens,browser-transactions,gateway-browser}.slow.test.ts
