@@ -18,15 +18,15 @@ EXTENDED=(
   test/bench/compare/generators.slow.test.ts
   test/broker/hostile.slow.test.ts
   test/cli/{backup/cluster,cluster/quorum-recover}.slow.test.ts
-  test/e2e/large-use.slow.test.ts
   test/controller/balancer-scale.slow.test.ts
-  test/e2e/{bank,bench-command,client-soak,cluster-cli,cluster-five,coordination,crowds,exactly-once,mirror,resize}.slow.test.ts
+  test/e2e/{bank,bench-command,client-soak,cluster-cli,cluster-five,coordination,crowds,exactly-once,large-use,mirror,resize}.slow.test.ts
   test/e2e/{browser-groups,browser-tokens,browser-transactions,gateway-browser}.slow.test.ts
   test/e2e/{schema-import,secure-migration,secured-procedures,start-processes,tiered-storage,walk-through}.slow.test.ts
   test/e2e/console/{mirrors,open,schemas,secured}.slow.test.ts
-  test/e2e/{deploy/prometheus,service/shutdown}.slow.test.ts
+  test/e2e/{cluster-bad-input,conversations/conversations,deploy/helm-scripts,deploy/prometheus,service/shutdown}.slow.test.ts
   test/limits/{http-routes,small-heap,workloads}.slow.test.ts
-  test/package/client-package.slow.test.ts
+  test/package/{client-package,install}.slow.test.ts
+  test/sim/scenarios/{backup,mirror-faults,stopped-cluster}.slow.test.ts
 )
 
 # shards_of <job...>
