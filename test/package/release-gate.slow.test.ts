@@ -33,6 +33,9 @@ async function render(chart, values, flags = []) {
   expect(code, err).toBe(0)
   const objects = parseAllDocuments(out.toString()).map((document) => document.toJS())
   const { template, ...spec } = objects.find(({ kind }) => kind === 'StatefulSet').spec
+  // The API server adds these two fields before it compares an update with the stored claim templates.
+  const defaults = { apiVersion: 'v1', kind: 'PersistentVolumeClaim' }
+  spec.volumeClaimTemplates = spec.volumeClaimTemplates.map((claim) => ({ ...defaults, ...claim }))
   const [{ args: brokerArguments, ports, env, resources }] = template.spec.containers
   const names = objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`)
   return { names, env, resources, kept: { spec, brokerArguments, ports } }
