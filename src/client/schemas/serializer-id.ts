@@ -87,7 +87,8 @@ export class SerializerId implements SchemaIdHolder {
       // A registry outside the producer's cluster has probably kept its IDs, and its outage must not stop the producer.
       // Nor may a client that closes during the lookup decide for the others.
       if (!isMissing && (this.#isRemote || !hasMoved || producers.isClosed)) return keep
-      if (cluster.isClosed && !producers.isClosed && !this.#isRemote) return this.check(producers, hasMoved)
+      if (cluster.isClosed && !producers.isClosed && !this.#isRemote)
+        return await this.check(producers, hasMoved)
       return () => {
         this.#cluster = cluster
         this.#prefix = null

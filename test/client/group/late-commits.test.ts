@@ -220,13 +220,14 @@ describe('a backward seek after a commit without a response', () => {
   async function commitUnanswered({ world }, consumer, arrives) {
     const { request } = ReadyLink.prototype
     const stop = new AbortController()
-    using _ = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
+    using spy = vi.spyOn(ReadyLink.prototype, 'request').mockImplementation(async function (api, ...rest) {
       if (api !== 'OffsetCommit') return request.call(this, api, ...rest)
       if (arrives) await request.call(this, api, ...rest)
       stop.abort()
       throw new ClientError('CLIENT_DISCONNECTED', 'The connection was lost', { retriable: true })
     })
     await expect(world.run(consumer.commit(undefined, { signal: stop.signal }))).rejects.toThrow()
+    expect(spy).toHaveBeenCalled()
   }
 
   /** Commits offset 3 at the second attempt, or at the first, and then processes the records below offset 9. */
