@@ -6,6 +6,7 @@
  * is there; it is several times as fast, but a call into it costs a fixed price, so short ranges stay in
  * JavaScript. Both give the same result, which the tests check.
  */
+import ieee from 'crc-32'
 import portable from 'crc-32/crc32c.js'
 
 /**
@@ -35,4 +36,9 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, seed = 
   const crc =
     native !== null && range.length >= NATIVE_BYTES_MIN ? native(range, seed) : portable.buf(range, seed)
   return crc >>> 0
+}
+
+/** The CRC-32 of zlib, as an unsigned 32-bit integer. Its polynomial is not that of record batches. */
+export function crc32(bytes: Uint8Array): number {
+  return ieee.buf(bytes) >>> 0
 }

@@ -76,7 +76,7 @@ export interface ClientStats {
     skippedRecords: number
     /** Records copied to a dead-letter topic. */
     deadLetterRecords: number
-    /** Bytes held for records that have not been delivered yet, including decompressed batches. */
+    /** Bytes held for records that are undelivered or in a run's look-ahead, including decompressed batches. */
     bufferedBytes: number
     /** The partitions assigned to open consumers. */
     partitions: PartitionStats[]
@@ -93,4 +93,15 @@ export interface PartitionStats extends TopicPartition {
   readonly highWatermark: number | null
   /** `highWatermark` minus `position`. */
   readonly lag: number | null
+  /** With `orderByKey` or `runBatches`: the record that holds the partition's commit back, if there is one. */
+  readonly oldestUnfinished?: UnfinishedRecord
+}
+
+/** A record that a member has taken for its handler, and that the handler has not processed yet. */
+export interface UnfinishedRecord {
+  readonly offset: number
+  /** The record's timestamp, in ms since the Unix epoch. */
+  readonly timestamp: number
+  /** How often the handler has received the record. */
+  readonly deliveryCount: number
 }

@@ -3,6 +3,7 @@
 export interface Diagnostics {
   readonly send: TraceChannel
   readonly process: TraceChannel
+  readonly processBatch: TraceChannel
   channel(name: string): MessageChannel
 }
 

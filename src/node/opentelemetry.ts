@@ -3,9 +3,9 @@
  * It shares only those channels with the client, so it covers every client in the process, from whichever package or bundle.
  */
 import { context, propagation, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
-import type { Attributes, Context, Span, Tracer, TracerProvider } from '@opentelemetry/api'
+import type { Attributes, Context, Link, Span, Tracer, TracerProvider } from '@opentelemetry/api'
 import { PACKAGE_VERSION } from '../base/build-info.ts'
-import type { ProcessTrace } from '../client/group/process-tracing.ts'
+import type { ProcessBatchTrace, ProcessTrace } from '../client/group/process-tracing.ts'
 import type { Delivery } from '../client/producer/producer-options.ts'
 import type { SendTrace } from '../client/producer/send-tracing.ts'
 import { observeTraces } from '../env/node/observe-traces.ts'
@@ -15,6 +15,9 @@ export interface OpenTelemetryOptions {
   /** Default: the global provider, which may be registered later. */
   readonly tracerProvider?: TracerProvider | undefined
 }
+
+/** The default limit of OpenTelemetry's SDK on the links of a span. */
+const LINKS_MAX = 128
 
 const decoder = new TextDecoder()
 let disableCurrent: (() => void) | null = null
@@ -31,6 +34,7 @@ export function enableOpenTelemetry(options: OpenTelemetryOptions = {}): () => v
   const stops = [
     subscribe('millrace:send', (message) => startSend(tracer, message as SendTrace), noteDelivery),
     subscribe('millrace:process', (message) => startProcess(tracer, message as ProcessTrace)),
+    subscribe('millrace:processBatch', (message) => startBatch(tracer, message as ProcessBatchTrace)),
   ]
   return (disableCurrent = () => {
     for (const stop of stops) stop()
@@ -84,6 +88,28 @@ function startProcess(tracer: Tracer, message: ProcessTrace): Span {
   const parent = extractContext(record.headers)
   const span = tracer.startSpan(`process ${record.topic}`, { kind: SpanKind.CONSUMER, attributes }, parent)
   message.handler = context.bind(trace.setSpan(parent, span), message.handler)
+  return span
+}
+
+/** A batch has no single parent, so its span begins a trace, and links to the spans that sent its records. */
+function startBatch(tracer: Tracer, message: ProcessBatchTrace): Span {
+  const { clientId, group, records } = message
+  const first = records[0]!
+  const topic = records.every((record) => record.topic === first.topic) ? first.topic : undefined
+  const attributes = {
+    ...operationAttributes('process', clientId, topic),
+    'messaging.consumer.group.name': group,
+    'messaging.batch.message_count': records.length,
+  }
+  const links = new Map<string, Link>()
+  for (const { headers } of records) {
+    const sent = headers.length === 0 ? undefined : trace.getSpanContext(extractContext(headers))
+    if (sent !== undefined && links.set(sent.traceId + sent.spanId, { context: sent }).size >= LINKS_MAX)
+      break
+  }
+  const options = { kind: SpanKind.CONSUMER, attributes, links: [...links.values()] }
+  const span = tracer.startSpan(topic === undefined ? 'process' : `process ${topic}`, options, ROOT_CONTEXT)
+  message.handler = context.bind(trace.setSpan(ROOT_CONTEXT, span), message.handler)
   return span
 }
 

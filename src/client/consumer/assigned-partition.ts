@@ -12,6 +12,7 @@ import type { Cancel } from '../../env/index.ts'
 import type { ClientError, ErrorLocation } from '../client-error.ts'
 import type { ConsumerBatch, StartPosition } from './consumer-options.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
+import type { UnfinishedRecord } from '../monitor-types.ts'
 import type { FetchedChunk } from './fetched-chunk.ts'
 import { Deferral } from './deferral.ts'
 import { OffsetGuess } from './offset-guess.ts'
@@ -45,6 +46,20 @@ export interface DecodedRecords<K, V> {
   readonly batch: ConsumerBatch<K, V>
   /** The index in `batch.records` of the next record to deliver. */
   index: number
+}
+
+/** @internal The records that a group's run has taken from a partition, and has not finished (partition-window.ts). */
+export interface TakenRecords {
+  readonly heldBytes: number
+  readonly isEmpty: boolean
+  /** The offset of the first record that waits for the handler, or null. */
+  findUndeliveredOffset(): number | null
+  findOldest(): UnfinishedRecord | null
+  /** Stops the partition's delivery until the taken records have finished. */
+  holdUntilEmpty(): void
+  /** Called before the position jumps, and before the partition is unassigned. */
+  onJump(): void
+  onResume(): void
 }
 
 export class AssignedPartition {
@@ -100,6 +115,8 @@ export class AssignedPartition {
   leftover: DecodedRecords<unknown, unknown> | null = null
   /** @internal The `partInflatedBytes` of the records that were decoded last, which are in `leftover` or with a worker. */
   partInflatedBytes = 0
+  /** @internal The records below `position` that are unfinished; null unless a run with a look-ahead reads the partition. */
+  taken: TakenRecords | null = null
   chunks = new Deque<FetchedChunk>()
   bufferedBytes = 0
   /**
@@ -205,6 +222,11 @@ export class AssignedPartition {
     return this.endOffset !== UNKNOWN && this.position > this.endOffset
   }
 
+  /** @internal The offset of the next record that the application receives, or null while it is unknown. */
+  get nextOffset(): number | null {
+    return this.taken?.findUndeliveredOffset() ?? (this.position === UNKNOWN ? null : this.position)
+  }
+
   /** @internal Ends the retry backoff, if there is one. */
   endBackoff(): void {
     this.cancelBackoff?.()
@@ -214,10 +236,12 @@ export class AssignedPartition {
   resume(): void {
     this.isPaused = false
     this.needsPromptFetch = true
+    this.taken?.onResume()
   }
 
   /** Sets the position, and discards everything that belongs to the old one: buffers, errors and backoffs. */
   jump(offset: number): void {
+    this.taken?.onJump()
     this.generation++
     this.needsPromptFetch = true
     this.position = offset

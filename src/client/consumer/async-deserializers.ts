@@ -50,21 +50,30 @@ export function deserialize<K, V>(
   }
 }
 
+/** Returns a deserialized copy of a raw record. @throws As `whenDeserialized`. */
+export async function deserializeRecord<K, V>(
+  raw: ConsumerRecord,
+  deserializers: Deserializers<K, V>,
+): Promise<ConsumerRecord<K, V>> {
+  return { ...raw, ...(await whenDeserialized(null, raw, deserializers)) }
+}
+
 /**
  * Waits until a record's key and value are deserialized. A deserializer fails with `DeserializerPending` if it needs a
  * schema that is still loading. This function then waits for the schema, and calls both deserializers again.
  *
- * @param first - The key and value that the deserializers have already returned for `raw`. Either may be a promise.
+ * @param first - The key and value that the deserializers have already returned for `raw`, or null if they have not
+ *   been called. Either may be a promise.
  * @throws Any other error that a deserializer threw or rejected with.
  */
 export async function whenDeserialized<K, V>(
-  first: KeyAndValue<K, V>,
+  first: KeyAndValue<K, V> | null,
   raw: ConsumerRecord,
   deserializers: Deserializers<K, V>,
 ): Promise<KeyAndValue<K, V>> {
   for (let isFirst = true; ; isFirst = false) {
     try {
-      const result = isFirst ? first : deserialize(raw, deserializers)
+      const result = isFirst && first !== null ? first : deserialize(raw, deserializers)
       await Promise.all([result.key, result.value].filter(isAsync))
       const { key, value } = result
       return {

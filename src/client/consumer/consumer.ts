@@ -46,6 +46,7 @@ import { selectTopics } from './topic-selection.ts'
 import { runtime } from '../runtime.ts'
 import type { ClientStats } from '../monitor-types.ts'
 import { TimeSlice } from '../time-slice.ts'
+import { deserializeRecord } from './async-deserializers.ts'
 import { BatchLimit } from './batch-limit.ts'
 import { BadRecords } from './bad-records.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
@@ -108,7 +109,10 @@ interface Member {
  * @internal The operations that the workers of a group's `run` need from the consumer. Workers read several partitions
  * at once.
  */
-export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next'> {
+export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 'release' | 'next' | 'keep'> {
+  readonly prefetchBytesMax: number
+  /** Clears the partition's `isHeldByWorker`, so that fetching and delivery resume. */
+  resume(partition: AssignedPartition): void
   /**
    * Called when a worker stops processing the partition of `current`. Clears the partition's `isHeldByWorker`, so that
    * fetching and delivery resume. The unprocessed records of `current` are delivered first.
@@ -116,6 +120,14 @@ export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 're
   endTurn(current: DecodedRecords<K, V>): void
   /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
   backOff(partition: AssignedPartition, delayMs: number): void
+  /** The records of `current` in `[startOffset, endOffset)` without deserializers, by offset. */
+  rawRecords(
+    current: DecodedRecords<K, V>,
+    startOffset: number,
+    endOffset: number,
+  ): Map<number, ConsumerRecord>
+  /** Deserializes the records of `current` at these ascending offsets again. @throws The error of a deserializer. */
+  decodeAgain(current: DecodedRecords<K, V>, offsets: readonly number[]): Promise<ConsumerRecord<K, V>[]>
   /**
    * Copies the record at `offset` in `current` to a dead-letter topic. The result is that of `DeadLetterWriter.copy`.
    */
@@ -337,8 +349,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   /** The offset of the next record to deliver; null until it is known. */
   position({ topic, partition }: TopicPartition): number | null {
-    const { position } = this.#get(topic, partition)
-    return position === UNKNOWN ? null : position
+    return this.#get(topic, partition).nextOffset
   }
 
   /** The partition's start position or last seek target; null until it is known. */
@@ -385,6 +396,18 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
   workerSource(): WorkerSource<K, V> {
     return {
       ...this.#source,
+      prefetchBytesMax: this.#config.prefetchBytesMax,
+      resume: (partition) => {
+        partition.isHeldByWorker = false
+        this.#fetcher.schedule()
+        this.#wakeUp()
+      },
+      rawRecords: ({ chunk }, startOffset, endOffset) =>
+        chunk.rawRecords(startOffset, endOffset, this.#codecs),
+      decodeAgain: ({ chunk }, offsets) => {
+        const records = chunk.rawRecords(offsets[0]!, offsets.at(-1)! + 1, this.#codecs)
+        return Promise.all(offsets.map((offset) => deserializeRecord(records.get(offset)!, this.#config)))
+      },
       endTurn: (current) => {
         const { partition } = current
         partition.isHeldByWorker = false
@@ -395,7 +418,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       },
       backOff: (partition, delayMs) => this.#backOff(partition, delayMs),
       copy: ({ chunk }, offset, reason, topic) =>
-        this.#deadLetters.copy(chunk.rawRecord(offset, this.#codecs), reason, topic),
+        this.#deadLetters.copy(
+          chunk.rawRecords(offset, offset + 1, this.#codecs).get(offset)!,
+          reason,
+          topic,
+        ),
     }
   }
 
@@ -497,6 +524,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         found = this.#read(partition)
       } catch (error) {
         if (error === partition.error && this.#dropIfDeleted(partition.topic, error)) return this.#find()
+        // The records before the error must finish first. The same error then occurs again.
+        if (partition.taken?.isEmpty === false) {
+          partition.taken.holdUntilEmpty()
+          continue
+        }
         partition.deferral.begin(partition.position)
         throw error
       }
@@ -562,6 +594,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (chunk.awaited !== null) break
       const missing = chunk.findMissingCodec(this.#codecs)
       if (missing !== null) return this.#load(missing, partition)
+      if (partition.taken !== null) chunk.detach()
       const records = chunk.read(this.#config, this.#codecs)
       partition.partInflatedBytes = chunk.partInflatedBytes
       this.#wakeUpFor(chunk)
@@ -642,10 +675,11 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
 
   #addStats({ consumer }: ClientStats): void {
     for (const one of this.#partitions) {
-      const position = one.position === UNKNOWN ? null : one.position
+      const position = one.nextOffset
+      const oldestUnfinished = one.taken?.findOldest() ?? null
       const highWatermark = one.highWatermark === UNKNOWN ? null : one.highWatermark
       const lag = position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
-      consumer.bufferedBytes += one.heldBytes
+      consumer.bufferedBytes += one.heldBytes + (one.taken?.heldBytes ?? 0)
       consumer.partitions.push({
         topic: one.topic,
         partition: one.partition,
@@ -653,6 +687,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         position,
         highWatermark,
         lag,
+        ...(oldestUnfinished !== null && { oldestUnfinished }),
       })
     }
   }

@@ -92,7 +92,7 @@ export class FetchedChunk {
   readonly nextFetchOffset: number
   /** The leader epoch of the last complete batch; -1 if there is none. */
   readonly lastLeaderEpoch: number
-  readonly bytes: Uint8Array
+  bytes: Uint8Array
   /** The byte position at which the complete batches end. A partial batch may follow. */
   readonly #end: number
   /** The byte position of the batch that is being read, or is read next. */
@@ -211,14 +211,32 @@ export class FetchedChunk {
   }
 
   /**
-   * @internal Decodes the record at `offset` again, without deserializers, for a dead-letter copy. `read` must have
-   * returned that record before.
+   * @internal Decodes the records of the offsets `[startOffset, endOffset)` again, without deserializers, and returns them
+   * by offset. `read` must have passed those offsets.
    */
-  rawRecord(offset: number, codecs: CodecSet): ConsumerRecord {
-    let position = 0
-    while (lastOffsetAt(this.bytes, position) < offset) position += batchSizeAt(this.bytes, position)
-    const batch = this.bytes.subarray(position, position + batchSizeAt(this.bytes, position))
-    return new FetchedChunk(this.topic, this.partition, batch, offset, 0, null).read(RAW, codecs, 1)[0]!
+  rawRecords(startOffset: number, endOffset: number, codecs: CodecSet): Map<number, ConsumerRecord> {
+    const { topic, partition, bytes } = this
+    const records = new Map<number, ConsumerRecord>()
+    for (let at = 0; at < this.#end && baseOffsetAt(bytes, at) < endOffset; at += batchSizeAt(bytes, at)) {
+      if (lastOffsetAt(bytes, at) < startOffset) continue
+      const batch = bytes.subarray(at, at + batchSizeAt(bytes, at))
+      // An aborted batch yields nothing if its codec is not loaded.
+      const chunk = new FetchedChunk(topic, partition, batch, startOffset, 0, null)
+      while (!chunk.isRead && chunk.nextOffset < endOffset && chunk.findMissingCodec(codecs) === null)
+        for (const record of chunk.read(RAW, codecs, endOffset - chunk.nextOffset))
+          records.set(record.offset, record)
+    }
+    return records
+  }
+
+  /**
+   * @internal Copies the bytes if they are a small part of their response. A record that waits for long then keeps about
+   * `size` bytes in memory, and not the records of other partitions.
+   */
+  detach(): void {
+    if (2 * this.size >= this.bytes.buffer.byteLength) return
+    this.bytes = new Uint8Array(this.bytes)
+    runtime.preventTransfer?.(this.bytes.buffer)
   }
 
   /** Returns the compression codec that must be loaded before the next batch can be read, or null. */

@@ -8,6 +8,7 @@
  *   GroupOffsets   commits and fetches offsets
  *   Consumer       the "engine": fetches and delivers the assigned partitions
  *   Workers        call the handler of `run`; `RetryPolicy` decides what follows a failure
+ *   LookAheadRun   calls the handler of `run` with `orderByKey`, and of `runBatches`
  *
  * A "loop" is the application's way of reading: a `for await` over the consumer, `run` or `transform`. A "listener" is
  * one of the rebalance callbacks `onAssigned`, `onRevoked` and `onLost`.
@@ -50,16 +51,23 @@ import type { InFlightWork, TopicPartitionState } from './progress.ts'
 import { Rebalance } from './rebalance.ts'
 import { warnOfMissingTopics } from './topic-names.ts'
 import { RetryPolicy } from './retry-policy.ts'
-import { groupRunConfig } from './run-options.ts'
-import type { RunOptions } from './run-options.ts'
+import { batchRunConfig, groupRunConfig } from './run-options.ts'
+import type { GroupRunConfig, RunBatchesOptions, RunOptions } from './run-options.ts'
 import { RunningHandlers } from './running-handlers.ts'
 import { Workers } from './workers.ts'
-import type { RecordHandler, WorkerPorts } from './workers.ts'
+import type { RecordHandler } from './workers.ts'
+import { BatchScheduler } from './batch-scheduler.ts'
+import type { BatchHandler } from './batch-scheduler.ts'
+import { KeyScheduler } from './key-scheduler.ts'
+import { LookAheadRun } from './look-ahead-run.ts'
+import type { LookAheadRunPorts } from './look-ahead-run.ts'
+import type { PartitionWindow } from './partition-window.ts'
 import { AutoCommit } from './auto-commit.ts'
-import { tracedHandler } from './process-tracing.ts'
+import { tracedBatchHandler, tracedHandler } from './process-tracing.ts'
 import { pipeRecords } from './pipe.ts'
 import type { PipeDestination, PipeOptions } from './pipe.ts'
 import { TimeSlice } from '../time-slice.ts'
+import type { Unchecked } from '../unchecked.ts'
 import { runtime } from '../runtime.ts'
 import type { Producer } from '../producer/producer.ts'
 import { TransformLoop } from './transform.ts'
@@ -99,6 +107,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
   readonly #handlers: RunningHandlers
   readonly #deadlines: HandlerDeadlines
   readonly #lateCommits: LateCommits
+  readonly #windows = new Map<string, PartitionWindow<Unchecked, Unchecked>>()
   readonly #hasDeserializePolicy: boolean
   /** The number of calls of `run` that have not ended. */
   #runCount = 0
@@ -226,7 +235,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     return this.#closing.signal.aborted
   }
 
-  /** The record whose handler made the last `run`, `pipeTo` or `transform` reject; otherwise null. */
+  /** The record whose handler made the last `run`, `runBatches`, `pipeTo` or `transform` reject; otherwise null. */
   get failedRecord(): ConsumerRecord<K, V> | null {
     return this.#failedRecord
   }
@@ -299,6 +308,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    * Calls a handler for each record, in order within a partition and concurrently across partitions, until the signal
    * is aborted or the consumer closes. Resolves after the last handler and, in `auto` mode, a final commit. If that
    * commit takes longer than the client's `closeTimeoutMs`, it fails, and the uncommitted offsets are logged.
+   * With `orderByKey`, different keys of one partition are handled concurrently too.
    *
    * @throws The handler's error, if no retry option is set. With a finite `deliveryLimit` and no dead-letter topic,
    *   also when a record reaches that limit or its handler throws a `RejectError`.
@@ -306,17 +316,51 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
    *   delivered again. `run` also throws the same errors as a loop over `records`.
    */
   async run(handler: RecordHandler<K, V>, options: RunOptions<K, V> = {}): Promise<void> {
-    if (typeof handler !== 'function')
-      throw new ClientError(
-        'CLIENT_BAD_ARGUMENT',
-        `Cannot run ${show(handler)}: expected a function that handles a record`,
-      )
+    checkHandler(handler, 'a record')
+    const config = groupRunConfig(options, this.#cluster.ports.logger)
+    const traced = tracedHandler(this.#cluster.config.clientId, this.group, handler)
+    const { concurrency } = config
+    await this.#run(config, options, (ports) =>
+      config.ordersByKey
+        ? new LookAheadRun(ports, config, concurrency, (own) => new KeyScheduler(own, traced, concurrency))
+        : new Workers(ports, traced, config),
+    )
+  }
+
+  /**
+   * Calls a handler with one batch at a time. A batch has records of any of the member's partitions, in order within
+   * each. They count as processed when the handler has resolved. With retry options, a failed batch is retried. At
+   * `deliveryLimit`, or after a `RejectError`, it is split until the failing records are alone, and each of those is then
+   * treated as in `run`. The call ends as `run` does.
+   *
+   * @throws As `run`. Without retry options, `failedRecord` is the first record of the failed batch.
+   */
+  async runBatches(handler: BatchHandler<K, V>, options: RunBatchesOptions<K, V> = {}): Promise<void> {
+    checkHandler(handler, 'an array of records')
+    const config = batchRunConfig(options, this.#cluster.ports.logger)
+    const traced = tracedBatchHandler(this.#cluster.config.clientId, this.group, handler)
+    await this.#run(
+      config,
+      options,
+      (ports) =>
+        new LookAheadRun(ports, config, config.recordsMax, (own) => new BatchScheduler(own, traced, config)),
+    )
+  }
+
+  /** The parameters do not name `K` and `V`, which would keep a consumer from being assigned to one of wider types. */
+  async #run(
+    config: GroupRunConfig<Unchecked, Unchecked>,
+    options: ReadOptions,
+    create: (ports: LookAheadRunPorts<Unchecked, Unchecked>) => { run(): Promise<void> },
+  ): Promise<void> {
     const cluster = this.#cluster
-    const config = groupRunConfig(options, cluster.ports.logger)
     this.#checkSubscribed()
     this.#checkNotTransforming()
     const { retry } = config
-    const ports: WorkerPorts<K, V> = {
+    const ports: LookAheadRunPorts<K, V> = {
+      clock: cluster.ports.clock,
+      windows: this.#windows,
+      closeSignal: this.#closing.signal,
       slice: this.#slice,
       source: this.#engine.workerSource(),
       progress: this.#progress,
@@ -327,6 +371,10 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
       retries: retry === null ? null : new RetryPolicy(cluster.ports, this.group, retry),
       signals: [options.signal, this.#closing.signal],
       onReleased: (inFlight) => this.#workEnded(inFlight.workId),
+      onTimedOut: (workId, owned) => {
+        if (this.#overdue.size > 0) this.#overdue.set(workId, 'record')
+        else this.#handlerTimedOut(workId, owned)
+      },
       rewind: (owned, offset) => this.#rewind(owned, offset),
       onRunFailed: (record) => (this.#failedRecord = record),
       onAbandoned: ({ topic, partition, offset }) =>
@@ -346,7 +394,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
         if (deadLetterTopic !== null && !this.#hasDeserializePolicy)
           this.#engine.loopPolicy = { deadLetterTopic }
         this.#engine.retriesCopies = retry !== null
-        await new Workers(ports, tracedHandler(cluster.config.clientId, this.group, handler), config).run()
+        await create(ports).run()
       }
     } finally {
       this.#runCount--
@@ -796,4 +844,12 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     if (this.#failure !== null) throw this.#failure
     if (this.isClosed) throw new ClientError('CLIENT_CLOSED', 'Cannot use the consumer: it is closed')
   }
+}
+
+function checkHandler(handler: unknown, argument: string): void {
+  if (typeof handler === 'function') return
+  throw new ClientError(
+    'CLIENT_BAD_ARGUMENT',
+    `Cannot run ${show(handler)}: expected a function that handles ${argument}`,
+  )
 }

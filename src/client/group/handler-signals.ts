@@ -23,9 +23,12 @@ interface Entry {
 
 export class HandlerSignals {
   readonly #stopSignal: AbortSignal
+  readonly #concurrency: number
   readonly #entries = new Map<TopicPartitionState, Entry>()
 
-  constructor(stopSignal: AbortSignal) {
+  /** @param concurrency - How many handlers may use the signal of one partition at a time. */
+  constructor(stopSignal: AbortSignal, concurrency = 1) {
+    this.#concurrency = concurrency
     this.#stopSignal = stopSignal
   }
 
@@ -44,7 +47,7 @@ export class HandlerSignals {
     if (known?.lost === owned.lost) return known.signals
     known?.forget()
     this.#forget(({ isUnassigned }) => isUnassigned)
-    const signals = new PartitionSignal()
+    const signals = new PartitionSignal(this.#concurrency)
     const listeners = [this.#stopSignal, owned.lost.signal].map((source) => {
       if (source.aborted) signals.abort(source.reason)
       return onAbort(source, () => signals.abort(source.reason))

@@ -29,6 +29,12 @@ export interface HandlerTurn {
   offset: number
 }
 
+/** A series of handler calls that may each have other partitions (see look-ahead-run.ts). */
+export interface MixedTurn {
+  /** The records of the last call. */
+  calls(): readonly HandlerTurn[]
+}
+
 export class LateCommits {
   readonly #logger: Logger
   readonly #group: string
@@ -38,7 +44,7 @@ export class LateCommits {
    * That value is an empty object, because every promise and timer that a handler leaves behind keeps it alive. The turn
    * itself would keep its fetched records alive.
    */
-  readonly #turns = new Map<HandlerTurn, object | null>()
+  readonly #turns = new Map<HandlerTurn | MixedTurn, object | null>()
 
   constructor(logger: Logger, group: string, isManual: boolean) {
     this.#logger = logger
@@ -47,14 +53,14 @@ export class LateCommits {
   }
 
   /** Runs `work`, which makes the turn's handler calls, and tracks the turn. Call `forget` when `work` has ended. */
-  watch(turn: HandlerTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
+  watch(turn: HandlerTurn | MixedTurn, mayBeAbandoned: boolean, work: () => Promise<void>): Promise<void> {
     const context = this.#isManual && mayBeAbandoned ? runtime.handlerTurn : null
     const token = {}
     this.#turns.set(turn, context === null ? null : token)
     return context === null ? work() : context.runUnmarked(token, work)
   }
 
-  forget(turn: HandlerTurn): void {
+  forget(turn: HandlerTurn | MixedTurn): void {
     this.#turns.delete(turn)
   }
 
@@ -83,12 +89,14 @@ export class LateCommits {
     // seek lowers the processed offset to its target.
     if (offset >= (owned.processedOffset ?? 0)) return false
     const caller = runtime.handlerTurn?.get()
-    return [...this.#turns].some(
-      ([turn, token]) =>
-        turn.owned.isUnassigned &&
-        turn.owned.topic === topic &&
-        turn.owned.partition === partition &&
-        (token === null ? turn.offset + 1 === offset : token === caller),
+    return [...this.#turns].some(([running, token]) =>
+      ('calls' in running ? running.calls() : [running]).some(
+        (turn) =>
+          turn.owned.isUnassigned &&
+          turn.owned.topic === topic &&
+          turn.owned.partition === partition &&
+          (token === null ? turn.offset + 1 === offset : token === caller),
+      ),
     )
   }
 }

@@ -15,6 +15,8 @@ const RECORDS_MIN = 100
 const USE_MS_MIN = 50
 /** The limit that `fetch` sets. The first signal keeps the default, so that a handler's own leak still warns once. */
 const LISTENERS_MAX = 1500
+/** Node's default limit, which each of several handlers that share a signal gets in addition. */
+const LISTENERS_PER_HANDLER = 10
 /** How many replaced signals are kept alive for their listeners. The oldest are kept. */
 const LISTENED_MAX = 100
 
@@ -26,6 +28,12 @@ export class PartitionSignal {
   #replaced: IterableWeakMap<AbortSignal, AbortController> | null = null
   /** The replaced signals that have listeners. A listener must be called even if nothing else refers to its signal. */
   #listened: AbortSignal[] = []
+  readonly #listenersMax: number
+
+  constructor(concurrency: number) {
+    this.#listenersMax = LISTENERS_MAX + LISTENERS_PER_HANDLER * (concurrency - 1)
+    if (concurrency > 1) runtime.signalListeners?.setLimit(this.#signal, this.#listenersMax)
+  }
 
   /**
    * Returns the signal for the next record. Hot path.
@@ -53,6 +61,6 @@ export class PartitionSignal {
       .slice(0, LISTENED_MAX)
     this.#controller = new AbortController()
     this.#signal = this.#controller.signal
-    listeners.setLimit(this.#signal, LISTENERS_MAX)
+    listeners.setLimit(this.#signal, this.#listenersMax)
   }
 }

@@ -61,6 +61,8 @@ export interface TopicPartitionState extends OwnedPartition {
   inFlightSinceMs: number
   /** Whether the partition is being revoked, or has been revoked or lost. No further record may be delivered. */
   isRevoking: boolean
+  /** @internal Whether the revocation must wait for the partition's window (partition-window.ts). */
+  isDraining: boolean
   /** Whether the partition has been revoked or lost. No further offset may be committed. */
   isUnassigned: boolean
   /** Whether the `onAssigned` listener is still running. No record is delivered until it returns. */
@@ -198,6 +200,7 @@ export class Progress {
       staleInFlightId: 0,
       inFlightSinceMs: 0,
       isRevoking: false,
+      isDraining: false,
       isUnassigned: false,
       isAwaitingOnAssigned: false,
       isPaused: false,
@@ -216,6 +219,7 @@ export class Progress {
       this.#detach(owned)
       owned.isRevoking = true
       owned.isUnassigned = true
+      owned.isDraining = false
     }
     this.#wakeWaiters()
   }
@@ -250,6 +254,16 @@ export class Progress {
 
   endListener(workId: number): void {
     this.#detached.delete(workId)
+  }
+
+  /** Returns an ID for work that the caller times itself. */
+  nextWorkId(): number {
+    return ++this.#lastWorkId
+  }
+
+  endDraining(owned: TopicPartitionState): void {
+    owned.isDraining = false
+    if (this.#waiters.length > 0) this.#wakeWaiters()
   }
 
   /** Marks the work as processed, and advances the partition's processed offset to `nextOffset`. */
@@ -294,7 +308,7 @@ export class Progress {
 
   /** Resolves when none of these partitions has work in flight. */
   async whenNoneInFlight(partitions: readonly TopicPartitionState[]): Promise<void> {
-    if (partitions.every(({ inFlightId }) => inFlightId === 0)) return
+    if (partitions.every(this.#isIdle)) return
     await new Promise<void>((resolve) => this.#waiters.push({ partitions, resolve }))
   }
 
@@ -389,9 +403,12 @@ export class Progress {
     owned.inFlightId = 0
   }
 
+  readonly #isIdle = ({ inFlightId, isDraining }: TopicPartitionState): boolean =>
+    inFlightId === 0 && (!isDraining || this.#isEnded)
+
   #wakeWaiters(): void {
     this.#waiters = this.#waiters.filter(({ partitions, resolve }) => {
-      const isIdle = partitions.every(({ inFlightId }) => inFlightId === 0)
+      const isIdle = partitions.every(this.#isIdle)
       if (isIdle) resolve()
       return !isIdle
     })

@@ -18,8 +18,13 @@ import type { Cluster } from '../cluster/cluster.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { errorOf, reasonOf } from '../consumer/failure-reason.ts'
 import { RejectError } from '../consumer/reject-error.ts'
-import type { TopicPartitionState, RecordFailure } from './progress.ts'
+import type { RecordFailure } from './progress.ts'
 import type { RetryConfig } from './run-options.ts'
+
+/** Where a record's failed attempts are counted: its partition's state in plain `run`, and otherwise its own entry. */
+interface Attempts {
+  failure: RecordFailure | null
+}
 
 export type NextStep =
   | { readonly kind: 'pass' }
@@ -55,32 +60,41 @@ export class RetryPolicy<K, V> {
   /**
    * Whether the record gets no further attempt, and must be copied to the dead-letter topic instead of being handled.
    */
-  needsCopy(owned: TopicPartitionState, record: ConsumerRecord<K, V>): boolean {
-    return failureOf(owned, record)?.isFinal === true && this.#topicFor(record) !== null
+  needsCopy(attempts: Attempts, record: ConsumerRecord<K, V>): boolean {
+    return failureOf(attempts, record)?.isFinal === true && this.#topicFor(record) !== null
   }
 
   /**
    * Reports a handler's error without counting it as a failed attempt. This applies if one of three things happened
    * while the handler was running: the run stopped, the partition was lost, or the application called `seek` on it.
    */
-  reportOnly(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): void {
-    this.#report(errorOf(thrown), record, (failureOf(owned, record)?.count ?? 0) + 1)
+  reportOnly(attempts: Attempts, record: ConsumerRecord<K, V>, thrown: unknown): void {
+    this.#report(errorOf(thrown), record, (failureOf(attempts, record)?.count ?? 0) + 1)
   }
 
   /** Counts and reports a failed attempt, and returns the next step. */
-  failed(owned: TopicPartitionState, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
+  failed(attempts: Attempts, record: ConsumerRecord<K, V>, thrown: unknown): NextStep {
     const { offset, timestamp } = record
-    const count = (failureOf(owned, record)?.count ?? 0) + 1
+    const count = (failureOf(attempts, record)?.count ?? 0) + 1
     const hasTopic = this.#topicFor(record) !== null
-    const limit = this.#config.deliveryLimit ?? (hasTopic ? DELIVERY_LIMIT : Infinity)
+    const limit = this.#limitFor(record)
     const isFinal = count >= limit || (thrown instanceof RejectError && (hasTopic || limit !== Infinity))
     const reason = reasonOf(thrown)
-    owned.failure = { offset, timestamp, count, reason, isFinal, copy: null, copyFailureCount: 0 }
+    attempts.failure = { offset, timestamp, count, reason, isFinal, copy: null, copyFailureCount: 0 }
     this.#report(errorOf(thrown), record, count)
     if (!isFinal) return { kind: 'wait', delayMs: this.#delayMs(count) }
     if (hasTopic) return { kind: 'copy' }
-    owned.failure = null // Reset the count, so that the next `run` gives the record all attempts again.
+    attempts.failure = null // Reset the count, so that the next `run` gives the record all attempts again.
     return { kind: 'reject' }
+  }
+
+  /**
+   * Reports a failed attempt of a batch of several records. Returns the delay before its retry, in ms, or null if the
+   * batch must be split.
+   */
+  batchFailed(count: number, first: ConsumerRecord<K, V>, thrown: unknown): number | null {
+    this.#report(errorOf(thrown), first, count)
+    return count >= this.#limitFor(first) || thrown instanceof RejectError ? null : this.#delayMs(count)
   }
 
   /**
@@ -107,6 +121,10 @@ export class RetryPolicy<K, V> {
     failure.copy = null
     this.#report(copy, record, failure.count)
     return { kind: 'wait', delayMs: Math.max(COPY_WAIT_MS, this.#delayMs(++failure.copyFailureCount)) }
+  }
+
+  #limitFor(record: ConsumerRecord<K, V>): number {
+    return this.#config.deliveryLimit ?? (this.#topicFor(record) === null ? Infinity : DELIVERY_LIMIT)
   }
 
   /**
@@ -155,9 +173,6 @@ export class RetryPolicy<K, V> {
  * Returns the partition's recorded failure if it belongs to this record. The timestamp is compared too, because another
  * record can have the same offset after a log truncation.
  */
-function failureOf(
-  { failure }: TopicPartitionState,
-  record: ConsumerRecord<unknown, unknown>,
-): RecordFailure | null {
+function failureOf({ failure }: Attempts, record: ConsumerRecord<unknown, unknown>): RecordFailure | null {
   return failure?.offset === record.offset && failure.timestamp === record.timestamp ? failure : null
 }

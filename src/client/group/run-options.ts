@@ -4,7 +4,7 @@
  */
 import type { BackoffOptions } from '../../base/backoff.ts'
 import type { Logger } from '../../env/index.ts'
-import { show } from '../check-options.ts'
+import { flag, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import type { RecordBytes } from '../consumed-bytes.ts'
@@ -29,8 +29,16 @@ export interface FailedRecord<K = RecordBytes | null, V = RecordBytes | null> ex
  * `run` reject.
  */
 export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
-  /** How many partitions have their records handled at the same time. Default 8. */
+  /**
+   * How many partitions have their records handled at the same time. With `orderByKey`, how many records are handled, or
+   * wait for a retry, at the same time. Default 8.
+   */
   readonly concurrency?: number | undefined
+  /**
+   * Keeps the order only among the records of one key and partition. Other keys, and records without a key, are handled
+   * at the same time. No automatic commit passes an unfinished record. Default false.
+   */
+  readonly orderByKey?: boolean | undefined
   /**
    * The maximum number of attempts for each record. After the last one, the record goes to `deadLetterTopic`. Without
    * that topic, `run` rejects, and the partition's position stays at the record. Default 10 with a dead-letter topic,
@@ -65,6 +73,25 @@ export interface RunOptions<K = Unchecked, V = Unchecked> extends ReadOptions {
   readonly handlerGraceMs?: number | undefined
 }
 
+/**
+ * Options of `GroupConsumer.runBatches`. The options that it shares with `run` apply to a batch as they do to a record,
+ * and `onError` receives the first record of a failed batch.
+ */
+export interface RunBatchesOptions<K = Unchecked, V = Unchecked> extends Omit<
+  RunOptions<K, V>,
+  'concurrency' | 'orderByKey'
+> {
+  /** The maximum number of records in a batch. Default 1,000. */
+  readonly recordsMax?: number | undefined
+  /** How long the first record of a batch waits for the batch to fill, in ms. Default 0. */
+  readonly lingerMs?: number | undefined
+}
+
+export interface BatchConfig {
+  readonly recordsMax: number
+  readonly lingerMs: number
+}
+
 export interface RetryConfig<K, V> extends Pick<RunOptions<K, V>, 'deliveryLimit' | 'onError'> {
   readonly backoff: BackoffOptions
   readonly deadLetterTopic: string | null
@@ -72,14 +99,14 @@ export interface RetryConfig<K, V> extends Pick<RunOptions<K, V>, 'deliveryLimit
 
 export interface GroupRunConfig<K, V> {
   readonly concurrency: number
+  readonly ordersByKey: boolean
   readonly drainTimeoutMs: number | null
   readonly handlerGraceMs: number
   /** The retry settings; null if the first failure ends the run. */
   readonly retry: RetryConfig<K, V> | null
 }
 
-const OPTIONS = {
-  concurrency: true,
+const SHARED_OPTIONS = {
   signal: true,
   deliveryLimit: true,
   retryBackoffMs: true,
@@ -88,7 +115,14 @@ const OPTIONS = {
   onError: true,
   drainTimeoutMs: true,
   handlerGraceMs: true,
-} as const satisfies Record<keyof RunOptions, true>
+} as const
+
+const RUN_OPTIONS: Record<keyof RunOptions, true> = { concurrency: true, orderByKey: true, ...SHARED_OPTIONS }
+const BATCH_OPTIONS: Record<keyof RunBatchesOptions, true> = {
+  recordsMax: true,
+  lingerMs: true,
+  ...SHARED_OPTIONS,
+}
 
 /**
  * Validates the options of `run` and applies the defaults. Unknown options cause only a warning, because an error would
@@ -97,20 +131,48 @@ const OPTIONS = {
  * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
  */
 export function groupRunConfig<K, V>(options: RunOptions<K, V>, logger: Logger): GroupRunConfig<K, V> {
+  warnOfUnknown('run', options, RUN_OPTIONS, logger)
+  return {
+    ...sharedConfig(options),
+    concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1),
+    ordersByKey: flag('orderByKey', options.orderByKey ?? false),
+  }
+}
+
+/** As `groupRunConfig`, for `runBatches`. */
+export function batchRunConfig<K, V>(
+  options: RunBatchesOptions<K, V>,
+  logger: Logger,
+): GroupRunConfig<K, V> & BatchConfig {
+  warnOfUnknown('runBatches', options, BATCH_OPTIONS, logger)
+  return {
+    ...sharedConfig(options),
+    concurrency: 1,
+    ordersByKey: false,
+    recordsMax: wholeNumber('recordsMax', options.recordsMax ?? 1_000, 1),
+    lingerMs: wholeNumber('lingerMs', options.lingerMs ?? 0, 0),
+  }
+}
+
+function warnOfUnknown(method: string, options: object, known: object, logger: Logger): void {
   for (const [option, value] of Object.entries(options)) {
-    if (value === undefined || Object.hasOwn(OPTIONS, option)) continue
+    if (value === undefined || Object.hasOwn(known, option)) continue
     logger.warn(
-      `Cannot use the option '${option}' of run: it is unknown, expected ${Object.keys(OPTIONS).join(', ')}`,
+      `Cannot use the option '${option}' of ${method}: it is unknown, expected ${Object.keys(known).join(', ')}`,
       {
         event: 'client.unknown_option',
         option,
       },
     )
   }
+}
+
+function sharedConfig<K, V>(
+  options: RunOptions<K, V>,
+): Omit<GroupRunConfig<K, V>, 'concurrency' | 'ordersByKey'> {
   const retry = retryConfig(options)
   const { handlerGraceMs = retry === null ? Infinity : 5_000 } = options
   return {
-    concurrency: wholeNumber('concurrency', options.concurrency ?? 8, 1),
     drainTimeoutMs: drainTimeoutOf(options),
     handlerGraceMs: handlerGraceMs === Infinity ? Infinity : wholeNumber('handlerGraceMs', handlerGraceMs, 0),
     retry,

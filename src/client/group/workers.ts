@@ -289,15 +289,8 @@ export class Workers<K, V> {
    * leave its group. The member writes the dead letter when it is assigned the partition again.
    */
   #afterAbort(owned: TopicPartitionState, record: ConsumerRecord<K, V>): NextStep {
-    if (owned.isOverdue && this.#ports.retries !== null) {
-      const { topic, partition, offset } = record
-      const message = `Cannot process the record at offset ${offset} of ${topic}-${partition}: the handler exceeded handlerTimeoutMs`
-      this.#countFailure(
-        owned,
-        record,
-        new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset }),
-      )
-    }
+    if (owned.isOverdue && this.#ports.retries !== null)
+      this.#countFailure(owned, record, timeoutError(record))
     return { kind: 'wait', delayMs: 0 }
   }
 
@@ -345,11 +338,16 @@ export class Workers<K, V> {
   }
 }
 
+export function timeoutError({ topic, partition, offset }: ConsumerRecord<unknown, unknown>): ClientError {
+  const message = `Cannot process the record at offset ${offset} of ${topic}-${partition}: the handler exceeded handlerTimeoutMs`
+  return new ClientError('CLIENT_TIMED_OUT', message, { topic, partition, offset })
+}
+
 /**
  * Returns the record, or a corrected copy if its handler has overwritten a field that identifies it. Those fields decide
  * where the partition continues, how attempts are counted, and which record becomes a dead letter.
  */
-function asDelivered<K, V>(
+export function asDelivered<K, V>(
   record: ConsumerRecord<K, V>,
   { topic, partition }: TopicPartitionState,
   offset: number,

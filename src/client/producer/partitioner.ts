@@ -5,6 +5,7 @@
  * Records without a key stick to one partition per batch. The producer chooses that partition, because it knows the
  * batches and which brokers are responsive (keyless-partition.ts).
  */
+import { crc32 } from '../../bytes/crc32c.ts'
 import { keyHash, partitionOfHash } from '../../bytes/key-hash.ts'
 
 /**
@@ -19,6 +20,13 @@ export type Partitioner = (topic: string, key: Uint8Array | null, partitionCount
 /** The default partitioner: hashes the key as the Java client does. Returns null for a record without a key. */
 export const keyPartitioner: Partitioner = (_topic, key, partitionCount) =>
   key === null ? null : partitionOfHash(murmur2(key), partitionCount)
+
+/**
+ * Places keys as librdkafka's default partitioner, `consistent_random`, does: by their CRC-32. Returns null for a record
+ * whose key is absent or empty.
+ */
+export const librdkafkaPartitioner: Partitioner = (_topic, key, partitionCount) =>
+  key === null || key.length === 0 ? null : crc32(key) % partitionCount
 
 /** MurmurHash2 with Kafka's seed, as a signed 32-bit integer. */
 export function murmur2(bytes: Uint8Array): number {

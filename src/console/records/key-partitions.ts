@@ -3,7 +3,7 @@
  * known if it explains where a sample of the oldest and newest keys are. Partitions that were added since the oldest
  * records make every partitioner fail.
  */
-import { keyPartitioner } from '../../browser.ts'
+import { keyPartitioner, librdkafkaPartitioner } from '../../browser.ts'
 import type { Assignment, Client } from '../../browser.ts'
 import { READ } from '../session/session.ts'
 import { peek } from './peek.ts'
@@ -18,7 +18,7 @@ const PARTITIONERS: Readonly<Record<string, (key: Uint8Array, count: number) => 
   // Java, franz-go, kafkajs and Millrace.
   murmur2: (key, count) => keyPartitioner('', key, count)!,
   // librdkafka.
-  'CRC-32': (key, count) => crc32(key) % count,
+  'CRC-32': (key, count) => librdkafkaPartitioner('', key, count) ?? 0,
   // Sarama.
   'FNV-1a': (key, count) =>
     Math.abs(key.reduce((hash, byte) => Math.imul(hash ^ byte, 0x0100_0193), 0x811c_9dc5 | 0) % count),
@@ -75,14 +75,4 @@ export async function findKeyPartitions(
   for (const key of prefixed.values()) if ((await decodeKey(client, key, signal)) !== null) return null
   const holding = new Set(keys.map((key) => found[1](key, partitions.length)))
   return { partitioner: found[0], partitions: partitions.filter((partition) => holding.has(partition)) }
-}
-
-/** The IEEE polynomial; record batches use Castagnoli's. */
-function crc32(bytes: Uint8Array): number {
-  let crc = -1
-  for (const byte of bytes) {
-    crc ^= byte
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0xedb8_8320 & -(crc & 1))
-  }
-  return ~crc >>> 0
 }

@@ -7,6 +7,7 @@ const channels = new Map<string, MessageChannel>()
 export const nodeDiagnostics: Diagnostics = {
   send: tracingChannel('millrace:send'),
   process: tracingChannel('millrace:process'),
+  processBatch: tracingChannel('millrace:processBatch'),
   channel(name) {
     let found = channels.get(name)
     if (found === undefined) {

@@ -25,6 +25,11 @@ export async function startScene(topics, { seed = 1, brokers = 1, settings = {} 
     sleep: (ms) => world.machine('a').clock.sleep(ms),
     send: (values, partition = 0, topic = 't') =>
       world.run(producer.sendAll(values.map((value) => ({ topic, partition, value })))),
+    /** Each record's value is its index. */
+    sendKeys: (keys, partition = 0) =>
+      world.run(
+        producer.sendAll(keys.map((key, index) => ({ topic: 't', partition, key, value: String(index) }))),
+      ),
     member: (options = {}, client = world.client('a')) =>
       client.consumer({ group: 'g', topics: ['t'], from: 'beginning', value: text, ...options }),
     events: (event) => world.said.filter(({ fields }) => fields.event === event),
@@ -44,6 +49,7 @@ export async function startScene(topics, { seed = 1, brokers = 1, settings = {} 
   }
 }
 
+export const range = (length) => Array.from({ length }, (_, index) => index)
 export const repeat = (value, length) => Array.from({ length }, () => value)
 
 /** Rejects as `fetch` does when its signal is aborted. */

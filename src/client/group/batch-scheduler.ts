@@ -1,0 +1,151 @@
+/**
+ * Schedules the batches of `runBatches`. One batch runs at a time, and the next one is collected meanwhile. A partition
+ * is "blocked" while it is paused, or has records in a failed batch. The other partitions continue.
+ *
+ * Invariant: a record starts only with or after all earlier records of its window.
+ */
+import { pushAll } from '../../base/arrays.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { Unchecked } from '../unchecked.ts'
+import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
+import type { Entry, PartitionWindow } from './partition-window.ts'
+import type { BatchConfig } from './run-options.ts'
+
+/** Even without `lingerMs`, a batch that is not full waits this long, in ms, for the records that are already fetched. */
+const COLLECT_MS = 1
+
+/**
+ * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
+ * the signal are as for a `RecordHandler`.
+ */
+export type BatchHandler<K, V> = (
+  records: ConsumerRecord<K, V>[],
+  context: { readonly signal: AbortSignal },
+) => Unchecked
+
+/** The records of one partition that have not been in a batch yet. */
+interface Collected<K, V> {
+  readonly entries: Entry<K, V>[]
+  /** When the first one was taken, on the monotonic clock. */
+  readonly sinceMs: number
+}
+
+export class BatchScheduler<K, V> implements Scheduler<K, V> {
+  readonly #ports: SchedulerPorts<K, V>
+  readonly #handler: BatchHandler<K, V>
+  readonly #config: BatchConfig
+  /** The partition that has waited longest comes first. */
+  readonly #collected = new Map<PartitionWindow<K, V>, Collected<K, V>>()
+  /** The failed batches and their halves. The records of each partition ascend through the list. */
+  #failed: Job<K, V>[] = []
+  /** When the scheduler first saw that the last batch had finished; null until then. */
+  #idleSinceMs: number | null = null
+
+  constructor(ports: SchedulerPorts<K, V>, handler: BatchHandler<K, V>, config: BatchConfig) {
+    this.#ports = ports
+    this.#handler = handler
+    this.#config = config
+  }
+
+  next(runningCount: number): Job<K, V> | null {
+    const { slice, alarm } = this.#ports
+    const { recordsMax, lingerMs } = this.#config
+    const blocked = new Set<PartitionWindow<K, V>>()
+    const retry = this.#takeFailed(runningCount === 0, blocked)
+    if (retry !== null) return retry
+    const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
+    const count = this.#collect(isFree)
+    if (runningCount > 0 || count === 0) return null
+    const free = [...this.#collected].filter(([window]) => isFree(window))
+    if (count < recordsMax) {
+      // Lingering cannot fill the batch if a partition has reached a limit of the look-ahead.
+      const waitMs = free.some(([window]) => window.isHeld) ? 0 : lingerMs
+      this.#idleSinceMs ??= slice.checkedAtMs
+      const dueMs = Math.max(
+        free[0]![1].sinceMs + Math.max(waitMs, COLLECT_MS),
+        this.#idleSinceMs + COLLECT_MS,
+      )
+      if (slice.checkedAtMs < dueMs) {
+        alarm.set(dueMs)
+        return null
+      }
+    }
+    return { entries: this.#takeCollected(free), failureCount: 0, isHalf: false }
+  }
+
+  call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {
+    return this.#handler(
+      entries.map(({ record }) => record),
+      context,
+    )
+  }
+
+  finished(): void {
+    this.#idleSinceMs = null
+  }
+
+  retry(jobs: readonly Job<K, V>[]): void {
+    this.#failed = [...jobs, ...this.#failed]
+  }
+
+  /**
+   * Returns the first failed batch that is due, without its records of blocked partitions. If there is none, `blocked`
+   * has received all partitions with failed records.
+   */
+  #takeFailed(mayStart: boolean, blocked: Set<PartitionWindow<K, V>>): Job<K, V> | null {
+    const { slice, alarm } = this.#ports
+    const remaining: Job<K, V>[] = []
+    let found: Job<K, V> | null = null
+    for (const job of this.#failed) {
+      const { dueMs } = job.entries[0]!
+      const isDue: boolean = mayStart && found === null && dueMs <= slice.checkedAtMs
+      if (dueMs > slice.checkedAtMs) alarm.set(dueMs)
+      const starting: Entry<K, V>[] = []
+      const waiting: Entry<K, V>[] = []
+      for (const entry of job.entries) {
+        const { window } = entry
+        if (window.isGivenUp(entry)) continue
+        if (isDue && !window.isPaused && !blocked.has(window)) starting.push(entry)
+        else {
+          waiting.push(entry)
+          blocked.add(window)
+        }
+      }
+      if (starting.length > 0) found = { ...job, entries: starting }
+      if (waiting.length > 0) remaining.push({ ...job, entries: waiting })
+    }
+    this.#failed = remaining
+    return found
+  }
+
+  /** Takes records until the partitions that are not blocked have a full batch, and returns how many those have. */
+  #collect(isFree: (window: PartitionWindow<K, V>) => boolean): number {
+    const { lookAhead, slice } = this.#ports
+    let count = 0
+    for (const [window, { entries }] of this.#collected) {
+      if (!window.isOpen) this.#collected.delete(window)
+      else if (isFree(window)) count += entries.length
+    }
+    const window = count < this.#config.recordsMax ? lookAhead.peek() : null
+    if (window === null) return count
+    const collected = this.#collected.get(window) ?? { entries: [], sinceMs: slice.checkedAtMs }
+    this.#collected.set(window, collected)
+    const step = isFree(window) ? 1 : 0
+    do collected.entries.push(lookAhead.take())
+    while ((count += step) < this.#config.recordsMax && lookAhead.peek() !== null)
+    return count
+  }
+
+  #takeCollected(free: readonly (readonly [PartitionWindow<K, V>, Collected<K, V>])[]): Entry<K, V>[] {
+    const batch: Entry<K, V>[] = []
+    let { recordsMax } = this.#config
+    for (const [window, { entries }] of free) {
+      // Records of a batch that has timed out go into smaller batches, until the one that hangs is alone.
+      recordsMax = Math.min(recordsMax, this.#ports.timedOut.findRecordsMax(entries[0]!) ?? Infinity)
+      if (batch.length >= recordsMax) break
+      pushAll(batch, entries.splice(0, recordsMax - batch.length))
+      if (entries.length === 0) this.#collected.delete(window)
+    }
+    return batch
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Schedules the records of `run` with `orderByKey`. A "slot" is one of the `concurrency` places for a record. The
+ * scheduler takes records from the look-ahead only while a slot is free, and queues those whose key is busy.
+ *
+ * Invariants:
+ * - A record starts only after all earlier records of its key in its window have finished.
+ * - A failed record keeps its slot during its backoff, unless its partition is paused. In an outage, the failed records
+ *   therefore keep all others from using up their attempts.
+ */
+import { Deque } from '../../base/deque.ts'
+import { murmur2 } from '../producer/partitioner.ts'
+import type { DecodedRecords } from '../consumer/assigned-partition.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
+import type { Entry, PartitionWindow } from './partition-window.ts'
+import type { RecordHandler } from './workers.ts'
+
+interface KeyJob<K, V> extends Job<K, V> {
+  /** Equal for the records of one key; null for a record without a key. */
+  readonly keyId: unknown
+  /** The next record of the key, which waits for this one. */
+  successor: KeyJob<K, V> | null
+}
+
+export class KeyScheduler<K, V> implements Scheduler<K, V> {
+  readonly #ports: SchedulerPorts<K, V>
+  readonly #handler: RecordHandler<K, V>
+  readonly #concurrency: number
+  /** The newest unfinished record of each busy key. */
+  readonly #keys = new WeakMap<PartitionWindow<K, V>, Map<unknown, KeyJob<K, V>>>()
+  /** The records whose predecessor has finished. */
+  readonly #ready = new Deque<KeyJob<K, V>>()
+  /** The records that have failed, and the ready ones whose partition is paused, by window. */
+  readonly #waiting = new Map<PartitionWindow<K, V>, Set<Job<K, V>>>()
+  /** The serialized keys of records whose deserializer returns objects, by offset. */
+  #rawKeys: { readonly decoded: DecodedRecords<K, V>; readonly records: Map<number, ConsumerRecord> } | null =
+    null
+  #wasReadyLast = false
+
+  constructor(ports: SchedulerPorts<K, V>, handler: RecordHandler<K, V>, concurrency: number) {
+    this.#ports = ports
+    this.#handler = handler
+    this.#concurrency = concurrency
+  }
+
+  next(runningCount: number): Job<K, V> | null {
+    const { lookAhead, slice, alarm } = this.#ports
+    let busyCount = runningCount
+    if (busyCount >= this.#concurrency) return null
+    for (const [window, jobs] of this.#waiting) {
+      if (window.isPaused && window.isOpen) continue
+      for (const job of jobs) {
+        const entry = job.entries[0]!
+        if (window.isGivenUp(entry)) jobs.delete(job)
+        else if (window.isPaused) continue
+        else if (entry.dueMs > slice.checkedAtMs) {
+          alarm.set(entry.dueMs)
+          busyCount++
+        } else {
+          jobs.delete(job)
+          return job
+        }
+      }
+      if (jobs.size === 0) this.#waiting.delete(window)
+    }
+    if (busyCount >= this.#concurrency) return null
+    // Every other slot goes to a partition without unfinished records, so that long queues of keys cannot starve it.
+    const isIdleNext = this.#wasReadyLast && lookAhead.peek()?.isEmpty === true
+    const ready = isIdleNext ? null : this.#takeReady()
+    this.#wasReadyLast = ready !== null
+    return ready ?? this.#takeNew()
+  }
+
+  call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {
+    return this.#handler(entries[0]!.record, context)
+  }
+
+  finished(job: Job<K, V>): void {
+    const { entries, keyId, successor } = job as KeyJob<K, V>
+    if (successor !== null) this.#ready.push(successor)
+    else if (keyId !== null) this.#keys.get(entries[0]!.window)!.delete(keyId)
+  }
+
+  retry(jobs: readonly Job<K, V>[]): void {
+    for (const job of jobs) {
+      const { window } = job.entries[0]!
+      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<Job<K, V>>()).add(job))
+    }
+  }
+
+  #takeReady(): Job<K, V> | null {
+    for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
+      const entry = job.entries[0]!
+      if (entry.window.isGivenUp(entry)) continue
+      if (!entry.window.isPaused) return job
+      this.retry([job])
+    }
+    return null
+  }
+
+  /** Takes records from the look-ahead until one has a key that is not busy. */
+  #takeNew(): Job<K, V> | null {
+    const { lookAhead } = this.#ports
+    for (let window = lookAhead.peek(); window !== null; window = lookAhead.peek()) {
+      const entry = lookAhead.take()
+      const keyId = this.#keyIdOf(entry)
+      const job: KeyJob<K, V> = { entries: [entry], failureCount: 0, isHalf: false, keyId, successor: null }
+      if (keyId === null) return job
+      let keys = this.#keys.get(window)
+      if (keys === undefined) this.#keys.set(window, (keys = new Map<unknown, KeyJob<K, V>>()))
+      const predecessor = keys.get(keyId)
+      keys.set(keyId, job)
+      if (predecessor === undefined) return job
+      predecessor.successor = job
+    }
+    return null
+  }
+
+  /** A key that is a string or a number stands for itself. Any other key is identified by its bytes. */
+  #keyIdOf({ record: { key }, offset, part: { decoded } }: Entry<K, V>): unknown {
+    if (key === null || typeof key === 'string' || typeof key === 'number') return key
+    if (key instanceof Uint8Array) return hashOf(key)
+    if (this.#rawKeys?.decoded !== decoded)
+      this.#rawKeys = {
+        decoded,
+        records: this.#ports.source.rawRecords(decoded, offset, decoded.batch.nextOffset),
+      }
+    const bytes = this.#rawKeys.records.get(offset)!.key
+    return bytes === null ? null : hashOf(bytes)
+  }
+}
+
+/** A hash of 53 bits. If two keys have the same hash, their records merely run one after the other. */
+function hashOf(bytes: Uint8Array): number {
+  let fnv = 0
+  for (const byte of bytes) fnv = Math.imul(fnv ^ byte, 0x0100_0193)
+  return murmur2(bytes) * 2 ** 21 + (fnv >>> 11)
+}

@@ -1,0 +1,323 @@
+/**
+ * A window: the unfinished records that `run` with `orderByKey`, or `runBatches`, has taken from one partition. Records
+ * may finish in any order. A record that is unfinished while a later one has finished is a "gap".
+ *
+ * Invariants:
+ * - The partition's processed offset is that of the oldest unfinished record, unless the application has committed more.
+ * - After a seek, an offset reset or the loss of the partition, no record starts, and none changes the processed offset.
+ * - A revocation waits for the running records. For a bounded time it also lets the gaps start.
+ * - A closed window holds its partition until its running records have ended, so that no later window overlaps them.
+ */
+import type { Cancel, Clock } from '../../env/index.ts'
+import type { AssignedPartition, DecodedRecords, TakenRecords } from '../consumer/assigned-partition.ts'
+import type { ConsumerRecord } from '../consumer/consumer-options.ts'
+import type { WorkerSource } from '../consumer/consumer.ts'
+import type { UnfinishedRecord } from '../monitor-types.ts'
+import type { Progress, RecordFailure, TopicPartitionState } from './progress.ts'
+
+/** A full window takes records again once it has room for this many, so that the consumer is not woken for each. */
+const ROOM_RECORDS_MIN = 100
+/** The windows of a member together may hold this many times the records of one window. */
+const MEMBER_RECORDS_FACTOR = 10
+/** The windows of a member together may hold this many times the bytes of one window. */
+const MEMBER_BYTES_FACTOR = 2
+
+/** An unfinished record. */
+export interface Entry<K, V> {
+  readonly window: PartitionWindow<K, V>
+  readonly part: Part<K, V>
+  /** Counts the records that the window has taken. Offsets cannot, because compaction leaves gaps between them. */
+  readonly sequence: number
+  /** Copies of the record's fields, which a handler may overwrite. */
+  readonly offset: number
+  readonly timestamp: number
+  record: ConsumerRecord<K, V>
+  deliveryCount: number
+  failure: RecordFailure | null
+  isRunning: boolean
+  /** When a failed record may be delivered again, on the monotonic clock. */
+  dueMs: number
+  /** The neighbours among the window's unfinished records. */
+  older: Entry<K, V> | null
+  newer: Entry<K, V> | null
+}
+
+/** Records that were decoded together. They stay in memory until the last one has finished. */
+interface Part<K, V> {
+  readonly decoded: DecodedRecords<K, V>
+  readonly inflatedBytes: number
+  unfinishedCount: number
+}
+
+/** What the windows of one run share. */
+export interface WindowPorts<K, V> {
+  readonly clock: Clock
+  readonly source: WorkerSource<K, V>
+  readonly progress: Progress
+  /** The limits of one window: the records from its oldest unfinished one on, and the bytes that it keeps in memory. */
+  readonly recordsMax: number
+  readonly bytesMax: number
+  /** How long a revocation lets gaps start, in ms. */
+  readonly fillMs: number
+  /** The sums over all windows, and the windows that wait for room. */
+  readonly total: { count: number; bytes: number; readonly held: Set<PartitionWindow<K, V>> }
+  rewind(owned: TopicPartitionState, offset: number): boolean
+  /** Called when records may have become startable, or can no longer start. */
+  onChanged(): void
+  onEnded(window: PartitionWindow<K, V>): void
+}
+
+export class PartitionWindow<K, V> implements TakenRecords {
+  readonly owned: TopicPartitionState
+  readonly partition: AssignedPartition
+  heldBytes = 0
+  /** Whether a seek, an offset reset or the loss of the partition has made the records obsolete. */
+  isStale = false
+  /** The offset of the record whose failure has ended the run, or null. */
+  failedOffset: number | null = null
+  readonly #ports: WindowPorts<K, V>
+  /** How many parts with unfinished records each fetched chunk has. */
+  readonly #chunks = new Map<DecodedRecords<K, V>['chunk'], number>()
+  #oldest: Entry<K, V> | null = null
+  #newest: Entry<K, V> | null = null
+  #takenCount = 0
+  #runningCount = 0
+  #highestFinishedOffset = -1
+  /** Only records below this offset may start. The window is open while the offset is Infinity. */
+  #startEndOffset = Infinity
+  /** Set when the partition is revoked: its last position, and until when gaps may start. */
+  #revocation: { readonly position: number; readonly endMs: number; readonly cancel: Cancel } | null = null
+  /** The partition that the consumer must not deliver, and the condition that ends this. */
+  #hold: { readonly partition: AssignedPartition; readonly isOver: () => boolean } | null = null
+  #isEnded = false
+
+  constructor(ports: WindowPorts<K, V>, owned: TopicPartitionState, partition: AssignedPartition) {
+    this.#ports = ports
+    this.owned = owned
+    this.partition = partition
+    partition.taken = this
+  }
+
+  get isOpen(): boolean {
+    return this.#startEndOffset === Infinity
+  }
+
+  get isEmpty(): boolean {
+    return this.#oldest === null
+  }
+
+  /** Whether the window takes no record until one of its own has finished. */
+  get isHeld(): boolean {
+    return this.#hold !== null
+  }
+
+  /** Whether the application has paused the partition, or the member's session may have expired. */
+  get isPaused(): boolean {
+    return this.#revocation === null
+      ? this.partition.isPaused
+      : this.owned.isPaused || this.owned.lost.signal.aborted
+  }
+
+  /** Whether the record will not start again in this window. It then stays unfinished, and is delivered later. */
+  isGivenUp({ offset }: Entry<K, V>): boolean {
+    return offset >= this.#startEndOffset || this.owned.isUnassigned
+  }
+
+  /** Returns whether the next record of `decoded` fits. If not, the window holds its partition until it has room. */
+  reserve(decoded: DecodedRecords<K, V>): boolean {
+    const { recordsMax } = this.#ports
+    if (this.#span >= recordsMax) this.hold(this.partition, () => this.#span <= recordsMax - ROOM_RECORDS_MIN)
+    else if (this.#newest?.part.decoded !== decoded && !this.#mayGrow())
+      this.hold(this.partition, this.#mayGrow)
+    return this.#hold === null
+  }
+
+  /** Takes the next record of `decoded`. Hot path. */
+  take(decoded: DecodedRecords<K, V>): Entry<K, V> {
+    const { records, nextOffset } = decoded.batch
+    const record = records[decoded.index]!
+    const { offset, timestamp } = record
+    const older = this.#newest
+    const part = older?.part.decoded === decoded ? older.part : this.#addPart(decoded)
+    const entry: Entry<K, V> = {
+      window: this,
+      part,
+      sequence: this.#takenCount++,
+      offset,
+      timestamp,
+      record,
+      deliveryCount: 0,
+      failure: null,
+      isRunning: false,
+      dueMs: 0,
+      older,
+      newer: null,
+    }
+    if (older === null) this.#oldest = entry
+    else older.newer = entry
+    this.#newest = entry
+    part.unfinishedCount++
+    this.#ports.total.count++
+    this.owned.processedOffset ??= offset
+    this.partition.position = records[++decoded.index]?.offset ?? nextOffset
+    return entry
+  }
+
+  begin(entry: Entry<K, V>): void {
+    entry.isRunning = true
+    this.#runningCount++
+  }
+
+  /** Ends an attempt that has left the record unfinished. */
+  release(entry: Entry<K, V>): void {
+    entry.isRunning = false
+    this.#runningCount--
+    if (!this.isOpen) this.#endIfIdle()
+  }
+
+  /** Ends an attempt that has processed the record, or stored its dead letter. Hot path. */
+  finish(entry: Entry<K, V>): void {
+    const { older, newer, part } = entry
+    if (older === null) this.#oldest = newer
+    else older.newer = newer
+    if (newer === null) this.#newest = older
+    else newer.older = older
+    entry.older = entry.newer = null
+    if (entry.offset > this.#highestFinishedOffset) this.#highestFinishedOffset = entry.offset
+    if (older === null && !this.isStale) {
+      const nextOffset = newer?.offset ?? this.#revocation?.position ?? this.partition.position
+      this.owned.processedOffset = Math.max(nextOffset, this.owned.manualCommitOffset)
+    }
+    this.#ports.total.count--
+    if (--part.unfinishedCount === 0) this.#removePart(part)
+    if (this.#hold !== null) this.#checkHold()
+    this.release(entry)
+  }
+
+  /** Stops the delivery of `partition` until `isOver` holds, or the window has ended. */
+  hold(partition: AssignedPartition, isOver = (): boolean => false): void {
+    this.#hold = { partition, isOver }
+    partition.isHeldByWorker = true
+    this.#ports.total.held.add(this)
+  }
+
+  /** Lets no further record start. When the running ones have ended, the partition returns to the oldest unfinished one. */
+  close(): void {
+    if (this.#isEnded) return
+    this.#startEndOffset = -1
+    if (this.#runningCount > 0) this.hold(this.#hold?.partition ?? this.partition)
+    this.#endIfIdle()
+    this.#ports.onChanged()
+  }
+
+  holdUntilEmpty(): void {
+    this.hold(this.partition, () => this.isEmpty)
+    this.#ports.onChanged()
+  }
+
+  onResume(): void {
+    this.#ports.onChanged()
+  }
+
+  onJump(): void {
+    if (this.owned.isRevoking) this.#fillGaps()
+    else {
+      this.isStale = true
+      this.close()
+    }
+  }
+
+  findUndeliveredOffset(): number | null {
+    let entry = this.isStale ? null : this.#oldest
+    while (entry?.isRunning === true) entry = entry.newer
+    return entry?.offset ?? null
+  }
+
+  findOldest(): UnfinishedRecord | null {
+    if (this.#oldest === null || this.isStale) return null
+    const { offset, timestamp, deliveryCount } = this.#oldest
+    return { offset, timestamp, deliveryCount }
+  }
+
+  get #span(): number {
+    return this.#takenCount - (this.#oldest?.sequence ?? this.#takenCount)
+  }
+
+  /** Whether the window may keep another part in memory. An empty one always may, so that no partition starves. */
+  readonly #mayGrow = (): boolean => {
+    const { total, recordsMax, bytesMax } = this.#ports
+    if (this.isEmpty) return true
+    const hasRoom =
+      total.count < MEMBER_RECORDS_FACTOR * recordsMax && total.bytes < MEMBER_BYTES_FACTOR * bytesMax
+    return hasRoom && this.heldBytes < bytesMax
+  }
+
+  #addPart(decoded: DecodedRecords<K, V>): Part<K, V> {
+    const { chunk } = decoded
+    const inflatedBytes = this.partition.partInflatedBytes
+    const partCount = this.#chunks.get(chunk) ?? 0
+    this.#chunks.set(chunk, partCount + 1)
+    this.#addBytes(inflatedBytes + (partCount === 0 ? chunk.size : 0))
+    return { decoded, inflatedBytes, unfinishedCount: 0 }
+  }
+
+  #removePart({ decoded: { chunk }, inflatedBytes }: Part<K, V>): void {
+    const partCount = this.#chunks.get(chunk)! - 1
+    if (partCount === 0) this.#chunks.delete(chunk)
+    else this.#chunks.set(chunk, partCount)
+    this.#addBytes(-inflatedBytes - (partCount === 0 ? chunk.size : 0))
+  }
+
+  #addBytes(bytes: number): void {
+    const { total } = this.#ports
+    this.heldBytes += bytes
+    total.bytes += bytes
+    if (bytes <= 0) for (const window of total.held) window.#checkHold()
+  }
+
+  #checkHold(): void {
+    if (this.#hold === null || !(this.#isEnded || this.#hold.isOver())) return
+    this.#ports.source.resume(this.#hold.partition)
+    this.#ports.total.held.delete(this)
+    this.#hold = null
+  }
+
+  /** Begins the revocation. Records above the newest one that has finished or is running are left to the next owner. */
+  #fillGaps(): void {
+    const { clock, fillMs } = this.#ports
+    let running = this.#newest
+    while (running !== null && !running.isRunning) running = running.older
+    const gapsEndOffset = Math.max(this.#highestFinishedOffset, running?.offset ?? -1)
+    this.#startEndOffset = Math.min(this.#startEndOffset, gapsEndOffset)
+    const cancel = clock.after(fillMs, () => this.close())
+    this.#revocation = { position: this.partition.position, endMs: clock.monotonicMs() + fillMs, cancel }
+    this.owned.isDraining = true
+    this.#endIfIdle()
+    this.#ports.onChanged()
+  }
+
+  #endIfIdle(): void {
+    const oldest = this.#oldest
+    // If the oldest record cannot finish in time, the next owner repeats all later ones anyway.
+    const endMs = this.#revocation?.endMs ?? -Infinity
+    if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > endMs)
+      this.#startEndOffset = -1
+    if (this.#startEndOffset >= 0) return
+    this.#revocation?.cancel()
+    if (this.#runningCount > 0 || this.#isEnded) return
+    const ports = this.#ports
+    this.#isEnded = true
+    this.partition.taken = null
+    for (let entry = oldest; entry !== null; entry = entry.newer) ports.total.count--
+    // An abandoned handler may still refer to the window.
+    this.#oldest = this.#newest = null
+    this.#chunks.clear()
+    this.#addBytes(-this.heldBytes)
+    this.#checkHold()
+    const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)
+    if (isRewound && this.failedOffset !== null) this.partition.deferral.begin(this.failedOffset)
+    ports.progress.endDraining(this.owned)
+    ports.onEnded(this)
+    ports.onChanged()
+  }
+}
