@@ -4,6 +4,8 @@
  *
  * Invariants:
  * - A record starts only after all earlier records of its key in its window have finished.
+ * - Queues grow only while a slot is free, so the record that takes the last slot has no queue behind it. That slot
+ *   therefore keeps passing from partition to partition.
  * - A failed record keeps its slot during its backoff, unless its partition is paused. In an outage, the failed records
  *   therefore keep all others from using up their attempts.
  */
@@ -35,7 +37,6 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   /** The serialized keys of records whose deserializer returns objects, by offset. */
   #rawKeys: { readonly decoded: DecodedRecords<K, V>; readonly records: Map<number, ConsumerRecord> } | null =
     null
-  #wasReadyLast = false
 
   constructor(ports: SchedulerPorts<K, V>, handler: RecordHandler<K, V>, concurrency: number) {
     this.#ports = ports
@@ -44,7 +45,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   next(runningCount: number): Job<K, V> | null {
-    const { lookAhead, slice, alarm } = this.#ports
+    const { slice, alarm } = this.#ports
     let busyCount = runningCount
     if (busyCount >= this.#concurrency) return null
     for (const [window, jobs] of this.#waiting) {
@@ -63,12 +64,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
       }
       if (jobs.size === 0) this.#waiting.delete(window)
     }
-    if (busyCount >= this.#concurrency) return null
-    // Every other slot goes to a partition without unfinished records, so that long queues of keys cannot starve it.
-    const isIdleNext = this.#wasReadyLast && lookAhead.peek()?.isEmpty === true
-    const ready = isIdleNext ? null : this.#takeReady()
-    this.#wasReadyLast = ready !== null
-    return ready ?? this.#takeNew()
+    return busyCount >= this.#concurrency ? null : (this.#takeReady() ?? this.#takeNew())
   }
 
   call({ entries }: Job<K, V>, context: { readonly signal: AbortSignal }): unknown {

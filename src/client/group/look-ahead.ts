@@ -54,10 +54,9 @@ export class LookAhead<K, V> {
     const turn = this.#turn
     if (turn === null) return null
     const { decoded, window } = turn
-    // A partition without unfinished records keeps its turn until it has started one.
     const isOver =
       decoded.index === decoded.batch.records.length ||
-      (this.#ports.slice.checkedAtMs >= turn.endMs && (decoded.index > turn.firstIndex || !window.isEmpty))
+      (this.#ports.slice.checkedAtMs >= turn.endMs && decoded.index > turn.firstIndex)
     if (!isOver && window.isOpen && !window.isPaused && window.reserve(decoded)) return window
     this.#endTurn()
     return null

@@ -141,8 +141,8 @@ it('serves every partition although hot keys have long queues', async () => {
   const handler = ({ partition }) => (counts[partition]++, scene.sleep(200))
   void scene.member().run(handler, { orderByKey: true, concurrency: 8 })
   await scene.world.run(() => counts.reduce((sum, count) => sum + count) >= 640)
-  // An equal share is 40. Seven partitions with queues could leave a single slot, and 9 each, to the others.
-  expect(Math.min(...counts)).toBeGreaterThan(20)
+  // Seven partitions with queues leave one slot to the other nine.
+  expect(Math.min(...counts)).toBeGreaterThanOrEqual(8)
 })
 
 it.each(['consumer', 'classic'])('fills the gaps before a rebalance of the %s protocol', async (protocol) => {
