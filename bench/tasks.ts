@@ -5,6 +5,7 @@ import { clientLoad } from './load/client-load.ts'
 import { failOverLoad } from './load/fail-over-load.ts'
 import { groupLoad } from './load/group-load.ts'
 import { floodLoad } from './load/flood-load.ts'
+import { handlerLoad } from './load/handler-load.ts'
 import { jobLoad } from './load/job-load.ts'
 import { keyLoad } from './load/key-load.ts'
 import { nodeClientLoad } from './load/node-client-load.ts'
@@ -22,6 +23,7 @@ export const tasks = {
   'fail-over-load': failOverLoad,
   'flood-load': floodLoad,
   'group-load': groupLoad,
+  'handler-load': handlerLoad,
   'job-load': jobLoad,
   'key-load': keyLoad,
   'node-client-load': nodeClientLoad,

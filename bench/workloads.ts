@@ -11,6 +11,7 @@ import { clients } from './workloads/clients.ts'
 import { compression } from './workloads/compression.ts'
 import { gateway } from './workloads/gateway.ts'
 import { groups } from './workloads/groups.ts'
+import { handlers } from './workloads/handlers.ts'
 import { jobs } from './workloads/jobs.ts'
 import { keys } from './workloads/keys.ts'
 import { mirror } from './workloads/mirror.ts'
@@ -31,6 +32,7 @@ export const workloads: readonly Workload[] = [
   tiered,
   groups,
   clients,
+  handlers,
   mirror,
   gateway,
   resumingPages,

@@ -53,6 +53,32 @@ it.each(['consumer', 'queue'])('traces a record from its send to the handler of 
   expect(charge.parentSpanContext.spanId).toBe(process.spanContext().spanId)
 })
 
+it('links the span of a batch to the sends of its records', async () => {
+  await using broker = await startBroker({ listens: false })
+  const client = broker.client({ logger: silentLogger })
+  const producer = client.producer()
+  await producer.send({ topic: 't', value: 'a' })
+  await producer.sendAll(['b', 'c'].map((value) => ({ topic: 't', value })))
+  const stop = new AbortController()
+  const handle = async () => {
+    await Promise.resolve()
+    trace.getTracer('test').startSpan('insert').end()
+    stop.abort()
+  }
+  const consumer = client.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+  await consumer.runBatches(handle, { recordsMax: 3, lingerMs: 60_000, signal: stop.signal })
+  await provider.forceFlush()
+  const [sends, [process], [insert]] = ['send t', 'process t', 'insert'].map(spansNamed)
+  expect(process.attributes).toMatchObject({
+    'messaging.batch.message_count': 3,
+    'messaging.consumer.group.name': 'g',
+  })
+  expect(new Set(process.links.map((link) => link.context.spanId))).toEqual(
+    new Set(sends.map((send) => send.spanContext().spanId)),
+  )
+  expect([process.links.length, insert.parentSpanContext.spanId]).toEqual([2, process.spanContext().spanId])
+})
+
 it('describes batches and failed sends, and ends the spans in progress when it is turned off', async () => {
   await using broker = await startBroker({ listens: false })
   const producer = broker.client().producer()

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { Client } from '../../src/index.ts'
+import { Client, librdkafkaPartitioner } from '../../src/index.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { run } from '../support/child-process.ts'
 import { readAll, readValues, textOf } from '../support/collect.ts'
@@ -67,6 +67,23 @@ skipUnless(kcatProgram())('kcat', () => {
     await kcat(['-P', '-t', 'made-by-writing'], 'one\ntwo\n')
 
     expect(await readValues(broker.bootstrap, 'made-by-writing')).toEqual(['one', 'two'])
+  })
+
+  it.each([2, 7, 12])('places keys in %i partitions as librdkafkaPartitioner does', async (partitions) => {
+    const topic = `placed-in-${partitions}`
+    await createTopic(topic, partitions)
+    const keys = Array.from({ length: 300 }, (_, index) => `${'schlüssel-'.repeat(index % 40)}${index}`)
+    await kcat(['-P', '-t', topic, '-K', ':'], keys.map((key) => `${key}:kcat\n`).join(''))
+    await using client = new Client({ bootstrap: broker.bootstrap })
+    const producer = client.producer({ partitioner: librdkafkaPartitioner })
+    await producer.sendAll(keys.map((key) => ({ topic, key, value: 'ours' })))
+
+    const lines = (await read(topic, '-f', '%s %p %k\n')).split('\n')
+
+    const placesOf = (writer) =>
+      lines.flatMap((line) => (line.startsWith(writer) ? line.slice(5) : [])).sort()
+    expect(placesOf('kcat')).toHaveLength(keys.length)
+    expect(placesOf('ours')).toEqual(placesOf('kcat'))
   })
 
   it('is told that a topic is unknown when it may not create it', async () => {

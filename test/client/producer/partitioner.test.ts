@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { keyPartitioner, murmur2 } from '../../../src/client/producer/partitioner.ts'
+import { keyPartitioner, librdkafkaPartitioner, murmur2 } from '../../../src/client/producer/partitioner.ts'
 
 const encoder = new TextEncoder()
 
@@ -28,5 +28,15 @@ describe('keyPartitioner', () => {
 
   it('leaves records without a key to the producer', () => {
     expect(keyPartitioner('t', null, 12)).toBe(null)
+  })
+})
+
+describe('librdkafkaPartitioner', () => {
+  it('takes the unsigned CRC-32 of the key', () => {
+    expect(librdkafkaPartitioner('t', encoder.encode('123456789'), 1_000)).toBe(0xcbf43926 % 1_000)
+  })
+
+  it.each([null, new Uint8Array()])('leaves a record with the key %j to the producer', (key) => {
+    expect(librdkafkaPartitioner('t', key, 12)).toBe(null)
   })
 })

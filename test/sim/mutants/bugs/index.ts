@@ -38,6 +38,7 @@ import { TRANSACTION_CLIENT_BUGS } from './transaction-client.ts'
 import { TRANSACTION_COORDINATOR_BUGS } from './transaction-coordinator.ts'
 import { LOAD_BUGS } from './load.ts'
 import { COPY_BUGS } from './copies.ts'
+import { LOOK_AHEAD_BUGS } from './look-ahead.ts'
 import { MIRROR_BUGS } from './mirror.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
@@ -77,6 +78,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CLIENT_BUGS,
   ...CLIENT_CLUSTER_BUGS,
   ...GROUP_RUN_BUGS,
+  ...LOOK_AHEAD_BUGS,
   ...TRANSACTION_CLIENT_BUGS,
   ...CLASSIC_CLIENT_BUGS,
   ...CALL_BUGS,
