@@ -8,10 +8,7 @@ import { RejectError, text } from '../../../src/index.ts'
 import { range, startScene, untilAborted } from '../../client/group/service-scene.ts'
 
 const { SEED, SEEDS = '4' } = process.env
-const CASES = (SEED === undefined ? range(Number(SEEDS)).map(String) : [SEED]).flatMap((seed) => [
-  ['orderByKey', seed],
-  ['runBatches', seed],
-])
+const CASES = SEED === undefined ? range(Number(SEEDS)).map(String) : [SEED]
 const PARTITIONS = range(4)
 const RECORD_COUNT = 500
 const CONCURRENCY = 6
@@ -206,91 +203,96 @@ class Member {
   }
 }
 
-it.each(CASES)(
-  '%s keeps the order of keys, and commits no unfinished record: SEED=%s',
-  async (mode, seed) => {
-    const random = new Prng(seed, mode)
-    const settings = {
-      'group.consumer.min.heartbeat.interval.ms': '100',
-      'group.consumer.heartbeat.interval.ms': '200',
-      'group.consumer.min.session.timeout.ms': '2000',
-      'group.consumer.session.timeout.ms': '2000',
-      'group.min.session.timeout.ms': '2000',
-    }
-    await using scene = await startScene({ t: PARTITIONS.length, dead: 1 }, { seed, settings })
-    const { world } = scene
-    const keys = PARTITIONS.map(() =>
-      range(RECORD_COUNT).map(() =>
-        random.pick([null, 'hot', 'hot', `k${random.below(3)}`, `k${random.below(40)}`]),
-      ),
-    )
-    for (let offset = 0; offset < RECORD_COUNT; offset += 25)
-      for (const partition of PARTITIONS)
-        await scene.sendKeys(keys[partition].slice(offset, offset + 25), partition)
-    const history = new History(keys)
-    const options = {
-      protocol: Number(seed) % 2 === 0 ? 'classic' : 'consumer',
-      // A partition's backlog comes in one fetch, or in many that reach the limit of the look-ahead.
-      ...(Number(seed) % 4 < 2 ? {} : { partitionBytesMax: 256, prefetchBytesMax: 1_024 }),
-    }
-    let joinCount = 0
-    const join = () => new Member(`m${joinCount++}`, scene, history, random, mode, options)
-    const members = [join()]
-    const leaving = []
-    const isFinished = (record) => history.handled.has(nameOf(record)) || history.copied.has(nameOf(record))
-    const pass = async (ms) => {
-      await world.clock.advance(ms)
-      const [{ offsets }] = await world.run(scene.admin.listGroupOffsets(['g']))
-      const passed = offsets.flatMap(({ partition, offset }) =>
-        range(offset).map((one) => ({ partition, offset: one })),
-      )
-      if (!passed.every(isFinished))
-        for (const { headers } of await scene.read('dead'))
-          history.copied.add(`${headers[1].value}@${headers[2].value}`)
-      expect(history.faults[0]).toBeUndefined()
-      expect(
-        passed.find((record) => !isFinished(record)),
-        'G11: a commit passed an unfinished record',
-      ).toBeUndefined()
-      return passed.length
-    }
-
-    const acts = [
-      (member, partition) => member.setPaused(partition, true),
-      (member, partition) => member.setPaused(partition, false),
-      (member, partition) => member.setPaused(partition, false),
-      (member, partition) => member.seekBack(partition),
-      (member) => random.chance(0.5) && member.stopRun(),
-      (member) => {
-        if (members.length < 3 && (members.length === 1 || random.chance(0.5))) return members.push(join())
-        members.splice(members.indexOf(member), 1)
-        if (random.chance(0.6)) return leaving.push(member.client.close(), member.ended)
-        history.counts.crashes++
-        return world.machine(member.name).kill()
-      },
-    ]
-    for (let step = 0; step < STEP_COUNT; step++) {
-      random.pick(acts)(random.pick(members), random.pick(PARTITIONS))
-      await pass(random.between(5, 300))
-    }
-    history.isCalm = true
-    let committedCount = 0
-    for (let count = 0; count < 200 && committedCount < PARTITIONS.length * RECORD_COUNT; count++) {
-      for (const member of members) for (const partition of PARTITIONS) member.setPaused(partition, false)
-      committedCount = await pass(500)
-    }
-
-    expect(committedCount, 'G10: every record is finished').toBe(PARTITIONS.length * RECORD_COUNT)
-    await world.run(
-      Promise.all([...leaving, ...members.flatMap(({ client, ended }) => [client.close(), ended])]),
-    )
-    expect(
-      [...history.copied].filter((name) => !history.failedAlone.has(name)),
-      'G11: only a record that failed alone is a dead letter',
-    ).toEqual([])
-    expect(history.faults[0]).toBeUndefined()
-    const { hangs, crashes, ...frequent } = history.counts
-    if (SEED === undefined && Number(seed) < 4)
-      expect(Object.values({ ...frequent, rare: hangs + crashes })).not.toContain(0)
-  },
+it.each(CASES)('orderByKey keeps the order of keys, and commits no unfinished record: SEED=%s', (seed) =>
+  play('orderByKey', seed),
 )
+
+it.each(CASES)('runBatches keeps the order of keys, and commits no unfinished record: SEED=%s', (seed) =>
+  play('runBatches', seed),
+)
+
+async function play(mode, seed) {
+  const random = new Prng(seed, mode)
+  const settings = {
+    'group.consumer.min.heartbeat.interval.ms': '100',
+    'group.consumer.heartbeat.interval.ms': '200',
+    'group.consumer.min.session.timeout.ms': '2000',
+    'group.consumer.session.timeout.ms': '2000',
+    'group.min.session.timeout.ms': '2000',
+  }
+  await using scene = await startScene({ t: PARTITIONS.length, dead: 1 }, { seed, settings })
+  const { world } = scene
+  const keys = PARTITIONS.map(() =>
+    range(RECORD_COUNT).map(() =>
+      random.pick([null, 'hot', 'hot', `k${random.below(3)}`, `k${random.below(40)}`]),
+    ),
+  )
+  for (let offset = 0; offset < RECORD_COUNT; offset += 25)
+    for (const partition of PARTITIONS)
+      await scene.sendKeys(keys[partition].slice(offset, offset + 25), partition)
+  const history = new History(keys)
+  const options = {
+    protocol: Number(seed) % 2 === 0 ? 'classic' : 'consumer',
+    // A partition's backlog comes in one fetch, or in many that reach the limit of the look-ahead.
+    ...(Number(seed) % 4 < 2 ? {} : { partitionBytesMax: 256, prefetchBytesMax: 1_024 }),
+  }
+  let joinCount = 0
+  const join = () => new Member(`m${joinCount++}`, scene, history, random, mode, options)
+  const members = [join()]
+  const leaving = []
+  const isFinished = (record) => history.handled.has(nameOf(record)) || history.copied.has(nameOf(record))
+  const pass = async (ms) => {
+    await world.clock.advance(ms)
+    const [{ offsets }] = await world.run(scene.admin.listGroupOffsets(['g']))
+    const passed = offsets.flatMap(({ partition, offset }) =>
+      range(offset).map((one) => ({ partition, offset: one })),
+    )
+    if (!passed.every(isFinished))
+      for (const { headers } of await scene.read('dead'))
+        history.copied.add(`${headers[1].value}@${headers[2].value}`)
+    expect(history.faults[0]).toBeUndefined()
+    expect(
+      passed.find((record) => !isFinished(record)),
+      'G11: a commit passed an unfinished record',
+    ).toBeUndefined()
+    return passed.length
+  }
+
+  const acts = [
+    (member, partition) => member.setPaused(partition, true),
+    (member, partition) => member.setPaused(partition, false),
+    (member, partition) => member.setPaused(partition, false),
+    (member, partition) => member.seekBack(partition),
+    (member) => random.chance(0.5) && member.stopRun(),
+    (member) => {
+      if (members.length < 3 && (members.length === 1 || random.chance(0.5))) return members.push(join())
+      members.splice(members.indexOf(member), 1)
+      if (random.chance(0.6)) return leaving.push(member.client.close(), member.ended)
+      history.counts.crashes++
+      return world.machine(member.name).kill()
+    },
+  ]
+  for (let step = 0; step < STEP_COUNT; step++) {
+    random.pick(acts)(random.pick(members), random.pick(PARTITIONS))
+    await pass(random.between(5, 300))
+  }
+  history.isCalm = true
+  let committedCount = 0
+  for (let count = 0; count < 200 && committedCount < PARTITIONS.length * RECORD_COUNT; count++) {
+    for (const member of members) for (const partition of PARTITIONS) member.setPaused(partition, false)
+    committedCount = await pass(500)
+  }
+
+  expect(committedCount, 'G10: every record is finished').toBe(PARTITIONS.length * RECORD_COUNT)
+  await world.run(
+    Promise.all([...leaving, ...members.flatMap(({ client, ended }) => [client.close(), ended])]),
+  )
+  expect(
+    [...history.copied].filter((name) => !history.failedAlone.has(name)),
+    'G11: only a record that failed alone is a dead letter',
+  ).toEqual([])
+  expect(history.faults[0]).toBeUndefined()
+  const { hangs, crashes, ...frequent } = history.counts
+  if (SEED === undefined && Number(seed) < 4)
+    expect(Object.values({ ...frequent, rare: hangs + crashes })).not.toContain(0)
+}
