@@ -23,6 +23,7 @@ import {
   leaderEpochAt,
   LOG_OVERHEAD_BYTES,
   producerIdAt,
+  recordCountAt,
   codecId,
 } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
@@ -261,6 +262,7 @@ export class FetchedChunk {
           break
         if (this.#batch === null) {
           if (this.#partInflatedBytes >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
+          if (records.length > 0 && this.#wouldSplitInflated(recordsMax - records.length)) break
           this.#openBatch(codecs, options.checksCrc)
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records, recordsMax)
@@ -270,6 +272,15 @@ export class FetchedChunk {
       if (records.length + this.#settlingCount === 0) throw this.#failure
     }
     return records
+  }
+
+  /**
+   * Whether the next batch is compressed and has more than `count` records. Such a batch is left to the next part,
+   * because its rest would otherwise become a part of its own. Full parts that alternate with tiny ones make `run`
+   * decode further ahead, and the garbage collector then copies more records.
+   */
+  #wouldSplitInflated(count: number): boolean {
+    return this.mustInflate && recordCountAt(this.bytes, this.#position) > count
   }
 
   /** Opens the next batch for reading, or skips it if it is a control batch or was aborted. */

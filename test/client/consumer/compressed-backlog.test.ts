@@ -1,6 +1,7 @@
 /** The memory of a consumer whose backlog is far larger after decompression. */
 import { expect, it } from 'vitest'
-import { loadCodec } from '../../../src/records/compression/codec-set.ts'
+import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
+import { CodecSet, loadCodec } from '../../../src/records/compression/codec-set.ts'
 import { ScriptedBroker } from '../scripted-broker.ts'
 import { logRules, ScriptedLog } from '../scripted-log.ts'
 
@@ -53,3 +54,22 @@ it('keeps the batches of many partitions within the limit, and still delivers al
   expect(bytesMax).toSatisfy((bytes) => bytes > 3 * MIB && bytes < 10 * MIB)
   expect(quietAt).toBeLessThan(100)
 })
+
+it.each([
+  { batchCount: 20, recordCount: 300, parts: [1_800, 1_800, 1_800, 600] },
+  { batchCount: 2, recordCount: 2_500, parts: [2_000, 500, 2_000, 500] },
+])(
+  'splits a compressed batch of $recordCount records only if it exceeds a part',
+  async ({ batchCount, recordCount, parts }) => {
+    const codecs = new CodecSet()
+    await codecs.load('lz4')
+    const codec = await loadCodec('lz4')
+    const log = new ScriptedLog()
+    for (let index = 0; index < batchCount; index++) log.append(Array(recordCount).fill('a'), { codec })
+    const chunk = new FetchedChunk('t', 0, Buffer.concat(log.batches), 0, log.endOffset, null)
+    const options = { deserializeKey: (key) => key, deserializeValue: (value) => value, checksCrc: true }
+    const counts = []
+    while (!chunk.isRead) counts.push(chunk.read(options, codecs).length)
+    expect(counts).toEqual(parts)
+  },
+)
