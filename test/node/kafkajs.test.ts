@@ -196,6 +196,18 @@ describe('openWebSocketStream()', () => {
     expect(flood.message).toMatch(/Max payload size exceeded/)
   })
 
+  it('fails when the connection is lost before a response, and ends when it is lost afterwards', async () => {
+    const waiting = await open()
+    waiting.peer.on('message', () => waiting.peer.terminate())
+    waiting.stream.resume().write(frame('request'))
+    await expect(once(waiting.stream, 'end')).rejects.toMatchObject({ code: 'ECONNRESET' })
+
+    const idle = await open()
+    idle.peer.on('message', () => idle.peer.send('response', () => idle.peer.terminate()))
+    idle.stream.resume().write(frame('request'))
+    await once(idle.stream, 'end')
+  })
+
   it('refuses bytes that are no frames', async () => {
     const { stream } = await open()
     stream.write(Buffer.alloc(4))
@@ -209,6 +221,7 @@ describe('openWebSocketStream()', () => {
     const said: string[] = []
     const stream = openWebSocketStream(url, { messageBytesMax: 10, onConnect: () => said.push('connected') })
     stream.on('error', () => said.push('failed'))
+    stream.resume()
     stream.end()
     stream.unref()
     await once(stream, 'close')

@@ -8,6 +8,7 @@
  * Invariants:
  * - Bytes may be written in any pieces; a WebSocket message is always one whole Kafka message.
  * - A reader that stops reading stops the socket; a writer is done when the system has taken what it wrote.
+ * - A connection that is lost before a response fails the stream, as a TCP reset does.
  * - `onConnect` comes at most once, and never after `end()` or `destroy()`.
  */
 import { Duplex } from 'node:stream'
@@ -34,8 +35,10 @@ const GOODBYE = { closeTimeout: 1000 }
 /** The subprotocols to offer, the preferred one first. Brokers that do not know the first use the second. */
 const SUBPROTOCOLS: Subprotocol[] = ['kafka-by-address', 'kafka']
 
+/** The code of RFC 6455 section 7.4 for a connection that was lost without a close frame. */
+const ABNORMAL_CLOSURE = 1006
 /** Codes of RFC 6455 section 7.4 with which a stream just ends, as TCP would: normal, going away, none given, cut off. */
-const PLAIN_CLOSE_CODES: readonly number[] = [1000, 1001, 1005, 1006]
+const PLAIN_CLOSE_CODES: readonly number[] = [1000, 1001, 1005, ABNORMAL_CLOSURE]
 
 export interface WebSocketStreamOptions {
   /** Largest message in bytes that the broker may send. */
@@ -53,6 +56,8 @@ class WebSocketStream extends Duplex {
   readonly #messages: Uint8Array[] = []
   #socket: Socket | null = null
   #isUnreferenced = false
+  /** Requests sent less responses received. A Produce request with `acks=0` stays counted. */
+  #unansweredCount = 0
 
   constructor(url: string, { messageBytesMax, onConnect, tls }: WebSocketStreamOptions) {
     super()
@@ -79,18 +84,25 @@ class WebSocketStream extends Duplex {
       this.destroy(this.writableEnded ? undefined : error)
     })
     webSocket.on('message', (message: Buffer) => {
+      this.#unansweredCount--
       const prefix = lengthPrefix(message.length)
       this.push(prefix)
       if (!this.push(message)) webSocket.pause()
     })
     webSocket.on('close', (code, reason) => {
-      if (PLAIN_CLOSE_CODES.includes(code)) this.push(null)
+      // If a stream ends during a request, kafkajs 2.2.4 replaces its seed broker. A metadata response that is in flight then
+      // gives the new seed the old one's ID, and kafkajs silently drops that broker's records. After an error it keeps its seed.
+      if (code === ABNORMAL_CLOSURE && this.#unansweredCount > 0 && !this.writableEnded) {
+        const error = new Error('Cannot receive a response: the connection to the broker was lost')
+        this.destroy(Object.assign(error, { code: 'ECONNRESET' }))
+      } else if (PLAIN_CLOSE_CODES.includes(code)) this.push(null)
       else this.destroy(new Error(`The broker closed the connection: ${code} ${reason.toString()}`))
     })
   }
 
   override _read(): void {
-    this.#webSocket.resume()
+    // `resume()` throws on a WebSocket whose handshake was just aborted.
+    if (this.#webSocket.isPaused) this.#webSocket.resume()
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
@@ -105,6 +117,7 @@ class WebSocketStream extends Duplex {
       return
     }
     const messages = this.#messages.splice(0)
+    this.#unansweredCount += messages.length
     const last = messages.pop()
     for (const message of messages) this.#webSocket.send(message)
     if (last === undefined) done()
