@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { inspect } from 'node:util'
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs'
 import type {
   Admin,
@@ -112,15 +113,27 @@ export class KafkajsDriver extends LocalDriver {
     produce: async ({ topic, codec, idempotent, records }) => {
       const producer = await this.#producer(idempotent)
       const offsets = records.map((): number | null => null)
+      const dropped: number[] = []
       // A request for each partition: of one to several leaders it forgets, when one of them dies, what the others took.
       const sends = Array.from(byPartition(records), async ([partition, indexes]) => {
         const messages = indexes.map((index) => ({ partition, value: records[index]!.value }))
         const [answer] = await producer.send({ topic, messages, compression: TYPES[codec] })
-        const base = Number(answer!.baseOffset)
+        if (answer === undefined) {
+          dropped.push(partition)
+          return
+        }
+        const base = Number(answer.baseOffset)
         for (const [at, index] of indexes.entries()) offsets[index] = base < 0 ? -1 : base + at
       })
-      for (const { status, ...failure } of await Promise.allSettled(sends))
-        if (status === 'rejected') this.log.push(JSON.stringify(failure))
+      for (const result of await Promise.allSettled(sends))
+        if (result.status === 'rejected') this.log.push(inspect(result.reason))
+      // When two brokers die together, kafkajs can give a third the ID of one of them, also on Kafka. That producer never again
+      // sends the third broker's records, and its sends resolve without a result.
+      if (dropped.length > 0) {
+        this.log.push(`Replacing the producer, which dropped the records of partitions ${dropped.join()}`)
+        this.#producers.delete(idempotent)
+        await producer.disconnect()
+      }
       return offsets
     },
     read: async ({ topic, partition, from, count }) => {

@@ -53,14 +53,16 @@ export class Traffic {
   }
 
   /**
-   * Returns a function that names what the client has not done yet. It returns null once a round that began after this call is
-   * acknowledged whole, and each reader has every acknowledged record up to that round.
+   * Returns a function that names what the client has not done yet. It returns null once a round that began after this call has a new
+   * record acknowledged on every partition, and each reader has every acknowledged record up to that round.
    */
   watchProgress(): () => string | null {
     const firstRound = this.#acknowledged.length
     return () => {
       const round = this.#acknowledged.findIndex(
-        (values, index) => index >= firstRound && values.length === this.#partitionCount,
+        (values, index) =>
+          index >= firstRound &&
+          values.filter((value) => value.startsWith(`round-${index}-`)).length === this.#partitionCount,
       )
       if (round < 0) return 'has not written'
       const expected = this.#acknowledged.slice(0, round + 1).flat()
@@ -81,18 +83,24 @@ export class Traffic {
   async #write(): Promise<void> {
     const { topic, client } = this
     const idempotent = client.cannot?.idempotence === undefined
+    // A failed record is repeated. kafkajs reuses its sequence number, so if it was stored after all, any broker would
+    // acknowledge a different record as its duplicate.
+    const unacknowledged = new Map<number, string>()
     while (!this.#isStopped) {
       const acknowledged: string[] = []
       const round = this.#acknowledged.push(acknowledged) - 1
       const records = Array.from({ length: this.#partitionCount }, (_, partition) => ({
         partition,
-        value: `round-${round}-partition-${partition}`,
+        value: unacknowledged.get(partition) ?? `round-${round}-partition-${partition}`,
       }))
       const offsets = await this.#attempt(
         this.#writer.do('produce', { topic, codec: 'none', idempotent, records }),
       )
-      for (const [index, { value }] of records.entries())
-        if (typeof offsets?.[index] === 'number') acknowledged.push(value)
+      unacknowledged.clear()
+      for (const { partition, value } of records) {
+        if (typeof offsets?.[partition] === 'number') acknowledged.push(value)
+        else unacknowledged.set(partition, value)
+      }
       await pause(client.hasSlowCommands ? SLOW_ROUND_INTERVAL_MS : ROUND_INTERVAL_MS)
     }
   }
