@@ -272,7 +272,14 @@ export class KafkajsDriver extends LocalDriver {
       retry: RETRY,
     })
     this.#producers.set(idempotent, producer)
-    await producer.connect()
+    try {
+      await producer.connect()
+    } catch (error) {
+      // kafkajs does not repeat a failed connect, so the next call needs a new producer.
+      this.#producers.delete(idempotent)
+      await producer.disconnect()
+      throw error
+    }
     return producer
   }
 }
