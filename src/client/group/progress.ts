@@ -31,7 +31,7 @@ export interface TopicPartitionState extends OwnedPartition {
   committed: number | null
   /** Whether the last commit that was sent has not been confirmed. The group may then be at its offset instead. */
   hasUnconfirmedCommit: boolean
-  /** How often the application has moved the processed offset back with a seek, or may have. */
+  /** How often a seek or an offset reset has moved the processed offset back, or may have. */
   rewindCount: number
   /**
    * The commit metadata to store when the application gives none. It records how many partitions the topic had when the
@@ -333,6 +333,7 @@ export class Progress {
     if (origin === null || origin === owned.origin) return
     owned.origin = origin
     if (origin.isReset) {
+      if (origin.offset < (owned.processedOffset ?? Infinity)) owned.rewindCount++
       owned.staleInFlightId = owned.inFlightId
       owned.manualCommitOffset = 0
       owned.processedOffset = origin.offset

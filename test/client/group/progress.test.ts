@@ -7,6 +7,16 @@ import { Prng } from '../../../src/env/sim/prng.ts'
 const SEED = process.env['SEED'] ?? '1'
 
 describe('Progress', () => {
+  it('counts an offset reset to a lower offset as a rewind, so that no earlier commit is repeated', () => {
+    const progress = new Progress({} as Clock, 1_000, () => undefined)
+    progress.add({ topic: 't', partition: 0, topicId: 'id' }, 50)
+    const owned = progress.all()[0]!
+    progress.noteOrigin(owned, { offset: 70, isReset: true })
+    expect(owned.rewindCount).toBe(0)
+    progress.noteOrigin(owned, { offset: 10, isReset: true })
+    expect(owned.rewindCount).toBe(1)
+  })
+
   it('S2: finds what is in hand for too long at the first look that is due, whatever its time of day is rounded to', () => {
     const random = new Prng(SEED, 'times of day')
     for (let round = 0; round < 1000; round++) {
