@@ -17,9 +17,19 @@ import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from './workers.ts'
 
+/** The keys of a window may exceed twice its busy ones by this many before the free ones are dropped. */
+const FREE_KEYS_MAX = 100
+/** A longer string is identified by its bytes, so that free keys take little memory. */
+const KEY_LENGTH_MAX = 256
+
+/** The newest unfinished record of one key; null while the key is free. */
+interface KeyQueue<K, V> {
+  newest: KeyJob<K, V> | null
+}
+
 interface KeyJob<K, V> extends Job<K, V> {
-  /** Equal for the records of one key; null for a record without a key. */
-  readonly keyId: unknown
+  /** Null for a record without a key. */
+  readonly queue: KeyQueue<K, V> | null
   /** The next record of the key, which waits for this one. */
   successor: KeyJob<K, V> | null
 }
@@ -28,8 +38,14 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   readonly #ports: SchedulerPorts<K, V>
   readonly #handler: RecordHandler<K, V>
   readonly #concurrency: number
-  /** The newest unfinished record of each busy key. */
-  readonly #keys = new WeakMap<PartitionWindow<K, V>, Map<unknown, KeyJob<K, V>>>()
+  /**
+   * The keys of each window. A key stays when it becomes free, because a `Map` that deletes an entry for each record keeps
+   * finished records alive through its replaced tables.
+   */
+  readonly #keys = new WeakMap<
+    PartitionWindow<K, V>,
+    { queues: Map<unknown, KeyQueue<K, V>>; sizeMax: number }
+  >()
   /** The records whose predecessor has finished. */
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
@@ -72,9 +88,10 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   finished(job: Job<K, V>): void {
-    const { entries, keyId, successor } = job as KeyJob<K, V>
-    if (successor !== null) this.#ready.push(successor)
-    else if (keyId !== null) this.#keys.get(entries[0]!.window)!.delete(keyId)
+    const own = job as KeyJob<K, V>
+    if (own.successor !== null) this.#ready.push(own.successor)
+    else if (own.queue !== null) own.queue.newest = null
+    own.successor = null
   }
 
   retry(jobs: readonly Job<K, V>[]): void {
@@ -100,21 +117,33 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     for (let window = lookAhead.peek(); window !== null; window = lookAhead.peek()) {
       const entry = lookAhead.take()
       const keyId = this.#keyIdOf(entry)
-      const job: KeyJob<K, V> = { entries: [entry], failureCount: 0, isHalf: false, keyId, successor: null }
-      if (keyId === null) return job
-      let keys = this.#keys.get(window)
-      if (keys === undefined) this.#keys.set(window, (keys = new Map<unknown, KeyJob<K, V>>()))
-      const predecessor = keys.get(keyId)
-      keys.set(keyId, job)
-      if (predecessor === undefined) return job
+      const queue = keyId === null ? null : this.#queueOf(window, keyId)
+      const job: KeyJob<K, V> = { entries: [entry], failureCount: 0, isHalf: false, queue, successor: null }
+      const predecessor = queue?.newest ?? null
+      if (queue !== null) queue.newest = job
+      if (predecessor === null) return job
       predecessor.successor = job
     }
     return null
   }
 
-  /** A key that is a string or a number stands for itself. Any other key is identified by its bytes. */
+  #queueOf(window: PartitionWindow<K, V>, keyId: unknown): KeyQueue<K, V> {
+    let keys = this.#keys.get(window)
+    let queue = keys?.queues.get(keyId)
+    if (queue !== undefined) return queue
+    if (keys === undefined || keys.queues.size >= keys.sizeMax) {
+      const queues = new Map<unknown, KeyQueue<K, V>>()
+      keys?.queues.forEach((one, id) => one.newest !== null && queues.set(id, one))
+      this.#keys.set(window, (keys = { queues, sizeMax: 2 * queues.size + FREE_KEYS_MAX }))
+    }
+    keys.queues.set(keyId, (queue = { newest: null }))
+    return queue
+  }
+
+  /** A key that is a number or a short string stands for itself. Any other key is identified by its bytes. */
   #keyIdOf({ record: { key }, offset, part: { decoded } }: Entry<K, V>): unknown {
-    if (key === null || typeof key === 'string' || typeof key === 'number') return key
+    if (key === null || typeof key === 'number') return key
+    if (typeof key === 'string' && key.length <= KEY_LENGTH_MAX) return key
     if (key instanceof Uint8Array) return hashOf(key)
     if (this.#rawKeys?.decoded !== decoded)
       this.#rawKeys = {

@@ -17,6 +17,7 @@ const statsOf = (client) => client.stats().consumer.partitions[0]
 it.each([
   ['bytes', undefined],
   ['text', text],
+  ['long text', { deserialize: (bytes) => String(bytes).padEnd(1_000) }],
   ['objects', { deserialize: (bytes) => ({ id: String(bytes) }) }],
 ])('runs different keys side by side, and each key in order: keys as %s', async (_, key) => {
   await using scene = await startScene({ t: 1 })
@@ -38,6 +39,19 @@ it.each([
   expect(runningMax).toBe(15)
   await scene.world.run(Promise.all([member.close(), run]))
   expect(await scene.committed()).toBe(600)
+})
+
+it('keeps a key busy while thousands of others come and go', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.sendKeys(['slow', ...keys(3_000, 3_000), 'slow'])
+  const ended = []
+  const handler = async ({ offset }) => {
+    if (offset === 0) await scene.sleep(10_000)
+    ended.push(offset)
+  }
+  void scene.member().run(handler, { orderByKey: true })
+  await scene.world.run(() => ended.length === 3_002)
+  expect(ended.slice(-2)).toEqual([0, 3_001])
 })
 
 it('runs records without a key, and one key of two partitions, side by side', async () => {
