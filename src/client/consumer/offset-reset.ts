@@ -73,7 +73,8 @@ export function handleOutOfRange(
 
 /**
  * Handles log truncation (KIP-320): the records that the consumer has read from `endOffset` on are no longer in the
- * log. It seeks back to `endOffset`, or stops the partition with an error.
+ * log. It seeks back to `endOffset`, or stops the partition with an error. A seek discards the prefetched records and
+ * the look-ahead, so it goes further back if those begin below `endOffset`.
  */
 export function handleTruncation(
   partition: AssignedPartition,
@@ -83,7 +84,7 @@ export function handleTruncation(
   // Committed records were truncated, so the old high watermark no longer applies.
   partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {
-    partition.seek(Math.min(endOffset, partition.fetchOffset), true)
+    partition.seek(Math.min(endOffset, partition.taken?.findOldest()?.offset ?? partition.position), true)
     return
   }
   partition.error = new ClientError(

@@ -276,6 +276,47 @@ describe('A member of a group', () => {
     await broker.settled(consumer.close())
   })
 
+  it.each([
+    ['run', {}],
+    ['run with orderByKey', { orderByKey: true }],
+  ])('skips no record of %s that is below the place where the log was cut', async (_, options) => {
+    const log = new ScriptedLog().append(['a', 'b', 'c']).append(['lost'])
+    let cut = (): void => undefined
+    const { broker, consumer } = await start(
+      { onOutOfRange: 'beginning' },
+      {
+        ...coordinator().rules,
+        Fetch: (request, call) => {
+          const [{ topic, topicId, partitions }] = request.topics as [(typeof request.topics)[0]]
+          if (partitions[0]!.fetchOffset < 4) return logRules([log], () => undefined).Fetch!(request, call)
+          const divergingEpoch = { epoch: 0, endOffset: 3 }
+          const partition = { partitionIndex: 0, errorCode: 0, highWatermark: 3, records: [], divergingEpoch }
+          cut = () => call.answer({ responses: [{ topic, topicId, partitions: [partition] }] } as never)
+          return 'silence'
+        },
+      },
+    )
+    const handled: (string | null)[] = []
+    let isDown = true
+    const handler = ({ value }: { value: string | null }): Promise<void> | void => {
+      if (!isDown) handled.push(value)
+      else if ('orderByKey' in options) throw new Error('down')
+      else
+        return new Promise((wake) =>
+          broker.simulation.schedule(2_000, 'handler', () => wake(void handled.push(value))),
+        )
+    }
+    void consumer.run(handler, { ...options, retryBackoffMs: 5_000 })
+    await broker.pass(1_000)
+    log.batches.pop()
+    log.endOffset = 3
+    isDown = false
+    cut()
+    await broker.pass(10_000)
+    expect([handled, committedIn(broker)]).toEqual([['a', 'b', 'c'], 3])
+    await broker.settled(consumer.close())
+  })
+
   it('commits nothing by itself before what the application has committed, be that ahead of what it has got', async () => {
     const { broker, consumer } = await start({}, coordinator().rules)
     const loop = consumer.records()
