@@ -120,12 +120,8 @@ export interface WorkerSource<K, V> extends Pick<LoopSource<K, V>, 'claim' | 're
   endTurn(current: DecodedRecords<K, V>): void
   /** Stops delivering and fetching the partition for `delayMs`. A seek or a new loop ends the backoff early. */
   backOff(partition: AssignedPartition, delayMs: number): void
-  /** The records of `current` in `[startOffset, endOffset)` without deserializers, by offset. */
-  rawRecords(
-    current: DecodedRecords<K, V>,
-    startOffset: number,
-    endOffset: number,
-  ): Map<number, ConsumerRecord>
+  /** The records that the chunk of `current` has decoded from `startOffset` on, without deserializers, by offset. */
+  rawRecords(current: DecodedRecords<K, V>, startOffset: number): Map<number, ConsumerRecord>
   /** Deserializes the records of `current` at these ascending offsets again. @throws The error of a deserializer. */
   decodeAgain(current: DecodedRecords<K, V>, offsets: readonly number[]): Promise<ConsumerRecord<K, V>[]>
   /**
@@ -402,10 +398,9 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
         this.#fetcher.schedule()
         this.#wakeUp()
       },
-      rawRecords: ({ chunk }, startOffset, endOffset) =>
-        chunk.rawRecords(startOffset, endOffset, this.#codecs),
+      rawRecords: ({ chunk }, startOffset) => chunk.rawRecords(this.#codecs, startOffset),
       decodeAgain: ({ chunk }, offsets) => {
-        const records = chunk.rawRecords(offsets[0]!, offsets.at(-1)! + 1, this.#codecs)
+        const records = chunk.rawRecords(this.#codecs, offsets[0]!, offsets.at(-1)! + 1)
         return Promise.all(offsets.map((offset) => deserializeRecord(records.get(offset)!, this.#config)))
       },
       endTurn: (current) => {
@@ -419,7 +414,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       backOff: (partition, delayMs) => this.#backOff(partition, delayMs),
       copy: ({ chunk }, offset, reason, topic) =>
         this.#deadLetters.copy(
-          chunk.rawRecords(offset, offset + 1, this.#codecs).get(offset)!,
+          chunk.rawRecords(this.#codecs, offset, offset + 1).get(offset)!,
           reason,
           topic,
         ),
@@ -596,7 +591,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       if (missing !== null) return this.#load(missing, partition)
       if (partition.taken !== null) chunk.detach()
       const records = chunk.read(this.#config, this.#codecs)
-      partition.partInflatedBytes = chunk.partInflatedBytes
+      partition.partInflatedBytes = chunk.partInflated.size
       this.#wakeUpFor(chunk)
       if (chunk.isRead) {
         this.#bytesSinceYield += chunk.size

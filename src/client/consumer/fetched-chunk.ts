@@ -101,7 +101,7 @@ export class FetchedChunk {
   #batch: RecordCursor | null = null
   /** The decompressed size of the open batch; 0 if it is not compressed, or if no batch is open. */
   #batchInflatedBytes = 0
-  #partInflatedBytes = 0
+  #partInflated = { size: 0 }
   #failure: ClientError | null = null
   #badRecord: BadRecord | null = null
   /**
@@ -170,14 +170,17 @@ export class FetchedChunk {
     return this.#position >= this.#end && this.#settling === null
   }
 
-  /** @internal The bytes of decompressed batches that the records of the last `read` keep in memory. */
-  get partInflatedBytes(): number {
-    return this.#partInflatedBytes
+  /**
+   * @internal The decompressed batches that the records of the last `read` keep in memory. Reads that return records of
+   * the same part, as their asynchronous deserializers finish, share one object.
+   */
+  get partInflated(): { readonly size: number } {
+    return this.#partInflated
   }
 
   /** @internal The bytes of decompressed batches that the chunk keeps for records that `read` has not returned yet. */
   get unreadInflatedBytes(): number {
-    return this.#settling === null ? this.#batchInflatedBytes : this.#partInflatedBytes
+    return this.#settling === null ? this.#batchInflatedBytes : this.#partInflated.size
   }
 
   /** @internal Whether the next `read` begins by decompressing a batch. */
@@ -212,9 +215,13 @@ export class FetchedChunk {
 
   /**
    * @internal Decodes the records of the offsets `[startOffset, endOffset)` again, without deserializers, and returns them
-   * by offset. `read` must have passed those offsets.
+   * by offset. `read` must have passed those offsets. By default, the range ends where decoding has stopped.
    */
-  rawRecords(startOffset: number, endOffset: number, codecs: CodecSet): Map<number, ConsumerRecord> {
+  rawRecords(
+    codecs: CodecSet,
+    startOffset: number,
+    endOffset = this.#nextOffset,
+  ): Map<number, ConsumerRecord> {
     const { topic, partition, bytes } = this
     const records = new Map<number, ConsumerRecord>()
     for (let at = 0; at < this.#end && baseOffsetAt(bytes, at) < endOffset; at += batchSizeAt(bytes, at)) {
@@ -268,7 +275,7 @@ export class FetchedChunk {
     // A part that continues a decompressed batch ends with that batch. The partition thus comes to hold no decompressed
     // bytes, and other partitions can use the memory.
     const inflatedBytesMax = this.#batchInflatedBytes > 0 ? 0 : BYTES_PER_PART
-    this.#partInflatedBytes = this.#batchInflatedBytes
+    this.#partInflated = { size: this.#batchInflatedBytes }
     try {
       while (this.#position < this.#end && records.length + this.#settlingCount < recordsMax) {
         if (
@@ -278,7 +285,7 @@ export class FetchedChunk {
         )
           break
         if (this.#batch === null) {
-          if (this.#partInflatedBytes >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
+          if (this.#partInflated.size >= inflatedBytesMax || this.findMissingCodec(codecs) !== null) break
           this.#openBatch(codecs, options.checksCrc)
         }
         if (this.#batch !== null) this.#readBatch(this.#batch, options, records, recordsMax)
@@ -300,7 +307,7 @@ export class FetchedChunk {
       if (codecId(attributesAt(batch, 0)) !== UNCOMPRESSED) {
         runtime.preventTransfer?.(this.#batch.buffer)
         this.#batchInflatedBytes = this.#batch.unreadBytes
-        this.#partInflatedBytes += this.#batchInflatedBytes
+        this.#partInflated.size += this.#batchInflatedBytes
       }
       if (baseOffsetAt(batch, 0) < this.#nextOffset) this.#batch.skipTo(this.#nextOffset)
     }

@@ -11,7 +11,6 @@
  */
 import { Deque } from '../../base/deque.ts'
 import { murmur2 } from '../producer/partitioner.ts'
-import type { DecodedRecords } from '../consumer/assigned-partition.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
@@ -34,9 +33,8 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
   readonly #waiting = new Map<PartitionWindow<K, V>, Set<Job<K, V>>>()
-  /** The serialized keys of records whose deserializer returns objects, by offset. */
-  #rawKeys: { readonly decoded: DecodedRecords<K, V>; readonly records: Map<number, ConsumerRecord> } | null =
-    null
+  /** The serialized keys of the last decoded part whose keys are objects, by offset. */
+  #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
 
   constructor(ports: SchedulerPorts<K, V>, handler: RecordHandler<K, V>, concurrency: number) {
     this.#ports = ports
@@ -113,14 +111,11 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   /** A key that is a string or a number stands for itself. Any other key is identified by its bytes. */
-  #keyIdOf({ record: { key }, offset, part: { decoded } }: Entry<K, V>): unknown {
+  #keyIdOf({ record: { key }, offset, part: { decoded, inflated } }: Entry<K, V>): unknown {
     if (key === null || typeof key === 'string' || typeof key === 'number') return key
     if (key instanceof Uint8Array) return hashOf(key)
-    if (this.#rawKeys?.decoded !== decoded)
-      this.#rawKeys = {
-        decoded,
-        records: this.#ports.source.rawRecords(decoded, offset, decoded.batch.nextOffset),
-      }
+    if (this.#rawKeys?.inflated !== inflated)
+      this.#rawKeys = { inflated, records: this.#ports.source.rawRecords(decoded, offset) }
     const bytes = this.#rawKeys.records.get(offset)!.key
     return bytes === null ? null : hashOf(bytes)
   }

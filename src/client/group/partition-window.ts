@@ -45,8 +45,13 @@ export interface Entry<K, V> {
 /** Records that were decoded together. They stay in memory until the last one has finished. */
 interface Part<K, V> {
   readonly decoded: DecodedRecords<K, V>
-  readonly inflatedBytes: number
+  readonly inflated: Block
   unfinishedCount: number
+}
+
+/** Memory that several parts may share: a fetched chunk, or decompressed batches. */
+interface Block {
+  readonly size: number
 }
 
 /** What the windows of one run share. */
@@ -76,8 +81,8 @@ export class PartitionWindow<K, V> implements TakenRecords {
   /** The offset of the record whose failure has ended the run, or null. */
   failedOffset: number | null = null
   readonly #ports: WindowPorts<K, V>
-  /** How many parts with unfinished records each fetched chunk has. */
-  readonly #chunks = new Map<DecodedRecords<K, V>['chunk'], number>()
+  /** How many parts with unfinished records use each block. */
+  readonly #blocks = new Map<Block, number>()
   #oldest: Entry<K, V> | null = null
   #newest: Entry<K, V> | null = null
   #takenCount = 0
@@ -189,7 +194,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
       this.owned.processedOffset = Math.max(nextOffset, this.owned.manualCommitOffset)
     }
     this.#ports.total.count--
-    if (--part.unfinishedCount === 0) this.#removePart(part)
+    if (--part.unfinishedCount === 0) this.#count(part, -1)
     if (this.#hold !== null) this.#checkHold()
     this.release(entry)
   }
@@ -253,19 +258,21 @@ export class PartitionWindow<K, V> implements TakenRecords {
   }
 
   #addPart(decoded: DecodedRecords<K, V>): Part<K, V> {
-    const { chunk } = decoded
-    const inflatedBytes = this.partition.partInflatedBytes
-    const partCount = this.#chunks.get(chunk) ?? 0
-    this.#chunks.set(chunk, partCount + 1)
-    this.#addBytes(inflatedBytes + (partCount === 0 ? chunk.size : 0))
-    return { decoded, inflatedBytes, unfinishedCount: 0 }
+    const part = { decoded, inflated: decoded.chunk.partInflated, unfinishedCount: 0 }
+    this.#count(part, 1)
+    return part
   }
 
-  #removePart({ decoded: { chunk }, inflatedBytes }: Part<K, V>): void {
-    const partCount = this.#chunks.get(chunk)! - 1
-    if (partCount === 0) this.#chunks.delete(chunk)
-    else this.#chunks.set(chunk, partCount)
-    this.#addBytes(-inflatedBytes - (partCount === 0 ? chunk.size : 0))
+  /** Adds or removes a part. A block counts toward the limits while any part uses it. */
+  #count({ decoded, inflated }: Part<K, V>, step: 1 | -1): void {
+    let bytes = 0
+    for (const block of [decoded.chunk, inflated]) {
+      const before = this.#blocks.get(block) ?? 0
+      if (before + step === 0) this.#blocks.delete(block)
+      else this.#blocks.set(block, before + step)
+      if (before === 0 || before + step === 0) bytes += step * block.size
+    }
+    this.#addBytes(bytes)
   }
 
   #addBytes(bytes: number): void {
@@ -298,6 +305,9 @@ export class PartitionWindow<K, V> implements TakenRecords {
 
   #endIfIdle(): void {
     const oldest = this.#oldest
+    // The records that were running at the revocation have left no gap if they have failed.
+    if (this.#runningCount === 0)
+      this.#startEndOffset = Math.min(this.#startEndOffset, this.#highestFinishedOffset)
     // If the oldest record cannot finish in time, the next owner repeats all later ones anyway.
     const endMs = this.#revocation?.endMs ?? -Infinity
     if (oldest === null || this.isGivenUp(oldest) || this.isPaused || oldest.dueMs > endMs)
@@ -311,7 +321,7 @@ export class PartitionWindow<K, V> implements TakenRecords {
     for (let entry = oldest; entry !== null; entry = entry.newer) ports.total.count--
     // An abandoned handler may still refer to the window.
     this.#oldest = this.#newest = null
-    this.#chunks.clear()
+    this.#blocks.clear()
     this.#addBytes(-this.heldBytes)
     this.#checkHold()
     const isRewound = oldest !== null && !this.isStale && ports.rewind(this.owned, oldest.offset)

@@ -1,5 +1,6 @@
 /** A group's `run` with `orderByKey`, on virtual time. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
 import { json, RejectError, text } from '../../../src/index.ts'
 import { range, startScene, untilAborted } from './service-scene.ts'
 
@@ -38,6 +39,24 @@ it.each([
   expect(runningMax).toBe(15)
   await scene.world.run(Promise.all([member.close(), run]))
   expect(await scene.committed()).toBe(600)
+})
+
+it('decodes the bytes of object keys once, although an asynchronous deserializer yields single records', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.sendKeys(range(100).map((index) => `{"id":${index % 2}}`))
+  const decode = vi.spyOn(FetchedChunk.prototype, 'rawRecords')
+  onTestFinished(() => decode.mockRestore())
+  let [count, runningCount, runningMax, doneCount] = [0, 0, 0, 0]
+  const handler = async () => {
+    runningMax = Math.max(runningMax, ++runningCount)
+    await scene.sleep(10)
+    runningCount--
+    doneCount++
+  }
+  const value = { deserialize: () => scene.sleep(++count) }
+  void scene.member({ key: json(), value }).run(handler, { orderByKey: true })
+  await scene.world.run(() => doneCount === 100)
+  expect([runningMax, decode.mock.calls.length]).toEqual([2, 1])
 })
 
 it('runs records without a key, and one key of two partitions, side by side', async () => {
@@ -187,6 +206,21 @@ it.each([
   expect(revokedAtMs - startMs).toBeGreaterThanOrEqual(msMin)
   expect(revokedAtMs - startMs).toBeLessThan(msMax)
   expect(await scene.committed()).toBe(done - 1)
+})
+
+it('does not delay a rebalance for retries if no later record has finished', async () => {
+  await using scene = await startScene({ t: 1, u: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(['a', 'b', 'c'])
+  const events = []
+  const member = scene.member({ onRevoked: () => events.push('revoked') })
+  const handler = async ({ offset }) => {
+    if (events.push(offset) === 1) member.subscribe(['u'])
+    await scene.sleep(500)
+    throw new Error('down')
+  }
+  void member.run(handler, { orderByKey: true, retryBackoffMs: 1_000 })
+  await scene.world.run(() => events.includes('revoked'))
+  expect(events).toEqual([0, 1, 2, 'revoked'])
 })
 
 it('starts nothing of a paused partition, and gives its slots to the others', async () => {

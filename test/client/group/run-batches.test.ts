@@ -130,6 +130,37 @@ it('leaves paused and sought partitions out of a retry', async () => {
   expect(calls).toEqual(['0a 0b 1a 1b 2a 2b', '2a 2b', '0a 0b', '1b'])
 })
 
+it('leaves a failed batch to the next owner instead of retrying a part of it', async () => {
+  const settings = {
+    'group.consumer.min.heartbeat.interval.ms': '100',
+    'group.consumer.heartbeat.interval.ms': '100',
+  }
+  await using scene = await startScene({ t: 1, u: 1 }, { settings })
+  await scene.send(['a', 'b', 'c'])
+  const events = []
+  const member = scene.member({ onRevoked: () => events.push('revoked') })
+  const handler = async (records) => {
+    if (events.push(valuesOf(records).join('')) === 1) member.subscribe(['u'])
+    await scene.sleep(500)
+    throw new Error('down')
+  }
+  void member.runBatches(handler, { retryBackoffMs: 1_000 })
+  await scene.world.run(() => events.includes('revoked'))
+  expect(events).toEqual(['abc', 'revoked'])
+})
+
+it('counts a decompressed batch once if an asynchronous deserializer yields it record by record', async () => {
+  await using scene = await startScene({ t: 1 })
+  const records = repeat({ topic: 't', value: 'x'.repeat(1_000) }, 200)
+  await scene.world.run(scene.driver.producer({ compression: 'gzip' }).sendAll(records))
+  let count = 0
+  const [sizes, value] = [[], { deserialize: () => scene.sleep(++count) }]
+  const member = scene.member({ value, prefetchBytesMax: 1_000_000 })
+  void member.runBatches((batch) => sizes.push(batch.length), { lingerMs: 1_000 })
+  await scene.world.clock.advance(10_000)
+  expect(sizes).toEqual([200])
+})
+
 it('halves a batch that times out, until the record that hangs is a dead letter', async () => {
   await using scene = await startScene({ t: 1, dead: 1 })
   await scene.send(range(8).map(String))
