@@ -5,8 +5,8 @@
  * Each worker (which calls the handler for the records of one partition) has a `Deadline`. One timer checks all of
  * them, so starting a record only has to set `dueMs`.
  *
- * Invariant: at most `ABANDONED_MAX` abandoned handlers are running. At that limit, no further handler is abandoned
- * until an abandoned one has ended.
+ * Invariant: at most `ABANDONED_MAX` abandoned handlers are running, unless a deadline allows more. At that limit, no
+ * further handler is abandoned until an abandoned one has ended.
  */
 import type { Cancel, Clock } from '../../env/index.ts'
 
@@ -20,6 +20,8 @@ export interface Deadline {
    */
   dueMs: number
   readonly abandon: () => void
+  /** Raises the limit on abandoned handlers, for a run in which more than that can hang at once. */
+  readonly abandonedMax?: number
 }
 
 export class HandlerDeadlines {
@@ -56,7 +58,7 @@ export class HandlerDeadlines {
     let waitMs = this.#timeoutMs
     for (const deadline of this.#watched) {
       if (deadline.dueMs > nowMs) waitMs = Math.min(waitMs, deadline.dueMs - nowMs)
-      else if (this.#abandoned.size < ABANDONED_MAX) {
+      else if (this.#abandoned.size < Math.max(ABANDONED_MAX, deadline.abandonedMax ?? 0)) {
         this.#watched.delete(deadline)
         this.#abandoned.add(deadline)
         deadline.abandon()

@@ -32,7 +32,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   /** The records whose predecessor has finished. */
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
-  readonly #waiting = new Map<PartitionWindow<K, V>, Set<Job<K, V>>>()
+  readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyJob<K, V>>>()
   /** The serialized keys of the last decoded part whose keys are objects, by offset. */
   #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
 
@@ -50,8 +50,12 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
       if (window.isPaused && window.isOpen) continue
       for (const job of jobs) {
         const entry = job.entries[0]!
-        if (window.isGivenUp(entry)) jobs.delete(job)
-        else if (window.isPaused) continue
+        if (window.isGivenUp(entry)) {
+          jobs.delete(job)
+          // An abandoned handler may still refer to the job and its window, and must not keep the queues in memory.
+          job.successor = null
+          this.#keys.delete(window)
+        } else if (window.isPaused) continue
         else if (entry.dueMs > slice.checkedAtMs) {
           alarm.set(entry.dueMs)
           busyCount++
@@ -72,13 +76,13 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   finished(job: Job<K, V>): void {
     const { entries, keyId, successor } = job as KeyJob<K, V>
     if (successor !== null) this.#ready.push(successor)
-    else if (keyId !== null) this.#keys.get(entries[0]!.window)!.delete(keyId)
+    else if (keyId !== null) this.#keys.get(entries[0]!.window)?.delete(keyId)
   }
 
   retry(jobs: readonly Job<K, V>[]): void {
-    for (const job of jobs) {
+    for (const job of jobs as readonly KeyJob<K, V>[]) {
       const { window } = job.entries[0]!
-      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<Job<K, V>>()).add(job))
+      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<KeyJob<K, V>>()).add(job))
     }
   }
 

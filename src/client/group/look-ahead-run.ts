@@ -31,6 +31,8 @@ import type { WorkerPorts } from './workers.ts'
 const LOOK_AHEAD_RECORDS = 10_000
 /** How long a revocation fills gaps, in ms. With the classic protocol, the whole group waits meanwhile. */
 const FILL_GAPS_MS = 10_000
+/** How often all handlers together may be abandoned, before the member waits for one of them. */
+const ABANDONED_ROUNDS_MAX = 10
 
 /** The records of one call of the handler. */
 export interface Job<K, V> {
@@ -207,6 +209,7 @@ export class LookAheadRun<K, V> {
       overdueId: 0,
       isAbandoned: false,
       abandon,
+      abandonedMax: ABANDONED_ROUNDS_MAX * this.#config.concurrency,
     }
     this.#workers.add(worker)
     const mayBeAbandoned = this.#config.handlerGraceMs !== Infinity

@@ -318,9 +318,13 @@ export class PartitionWindow<K, V> implements TakenRecords {
     const ports = this.#ports
     this.#isEnded = true
     this.partition.taken = null
-    for (let entry = oldest; entry !== null; entry = entry.newer) ports.total.count--
-    // An abandoned handler may still refer to the window.
-    this.#oldest = this.#newest = null
+    // Unlink the records, because an abandoned handler may still refer to one of them, and to the window.
+    for (let entry = oldest; entry !== null; entry = this.#oldest) {
+      this.#oldest = entry.newer
+      entry.older = entry.newer = null
+      ports.total.count--
+    }
+    this.#newest = null
     this.#blocks.clear()
     this.#addBytes(-this.heldBytes)
     this.#checkHold()

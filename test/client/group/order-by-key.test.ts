@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
 import { json, RejectError, text } from '../../../src/index.ts'
+import { collectGarbage } from '../../support/held-memory.ts'
 import { range, startScene, untilAborted } from './service-scene.ts'
 
 const PARTITION = { topic: 't', partition: 0 }
@@ -313,6 +314,31 @@ it('counts timeouts as attempts, so that records that always hang become dead le
   expect([hung, await scene.committed()]).toEqual([[1, 2, 1, 2], 5])
   expect((await scene.read('dead')).map(({ value }) => value).sort()).toEqual(['1', '2'])
   expect(scene.events('client.handler_timeout')).toHaveLength(2)
+})
+
+it('rejoins after more than 100 handlers have hung at once', async () => {
+  await using scene = await startScene({ t: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(keys(150, 150))
+  let count = 0
+  const handler = () => (++count <= 150 ? never() : undefined)
+  const options = { orderByKey: true, concurrency: 150, handlerGraceMs: 1_000 }
+  void scene.member({ handlerTimeoutMs: 5_000 }).run(handler, options)
+  await scene.world.clock.advance(30_000)
+  expect([count, await scene.committed()]).toEqual([300, 150])
+})
+
+it('does not keep the look-ahead in memory for an abandoned handler', async () => {
+  await using scene = await startScene({ t: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(keys(5_000, 1))
+  const values = []
+  const value = { deserialize: () => values[values.push(new WeakRef({})) - 1].deref() }
+  const member = scene.member({ value, handlerTimeoutMs: 5_000, onLost: () => member.pause() })
+  void member.run(never, { orderByKey: true, handlerGraceMs: 1_000 })
+  await scene.world.clock.advance(30_000)
+  await new Promise((wake) => setTimeout(wake))
+  collectGarbage()
+  // The handler keeps the records that were decoded together with its own.
+  expect([values.length, values.filter((one) => one.deref()).length]).toEqual([5_000, 2_000])
 })
 
 it('commits a manual offset beyond an unfinished record only if the application gives it', async () => {
