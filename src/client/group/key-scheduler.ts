@@ -11,7 +11,6 @@
  */
 import { Deque } from '../../base/deque.ts'
 import { murmur2 } from '../producer/partitioner.ts'
-import type { DecodedRecords } from '../consumer/assigned-partition.ts'
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
@@ -49,10 +48,9 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   /** The records whose predecessor has finished. */
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
-  readonly #waiting = new Map<PartitionWindow<K, V>, Set<Job<K, V>>>()
-  /** The serialized keys of records whose deserializer returns objects, by offset. */
-  #rawKeys: { readonly decoded: DecodedRecords<K, V>; readonly records: Map<number, ConsumerRecord> } | null =
-    null
+  readonly #waiting = new Map<PartitionWindow<K, V>, Set<KeyJob<K, V>>>()
+  /** The serialized keys of the last decoded part whose keys are objects, by offset. */
+  #rawKeys: { readonly inflated: object; readonly records: Map<number, ConsumerRecord> } | null = null
 
   constructor(ports: SchedulerPorts<K, V>, handler: RecordHandler<K, V>, concurrency: number) {
     this.#ports = ports
@@ -68,8 +66,12 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
       if (window.isPaused && window.isOpen) continue
       for (const job of jobs) {
         const entry = job.entries[0]!
-        if (window.isGivenUp(entry)) jobs.delete(job)
-        else if (window.isPaused) continue
+        if (window.isGivenUp(entry)) {
+          jobs.delete(job)
+          // An abandoned handler may still refer to the job and its window, and must not keep the queues in memory.
+          job.successor = null
+          this.#keys.delete(window)
+        } else if (window.isPaused) continue
         else if (entry.dueMs > slice.checkedAtMs) {
           alarm.set(entry.dueMs)
           busyCount++
@@ -95,9 +97,9 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   retry(jobs: readonly Job<K, V>[]): void {
-    for (const job of jobs) {
+    for (const job of jobs as readonly KeyJob<K, V>[]) {
       const { window } = job.entries[0]!
-      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<Job<K, V>>()).add(job))
+      this.#waiting.set(window, (this.#waiting.get(window) ?? new Set<KeyJob<K, V>>()).add(job))
     }
   }
 
@@ -141,15 +143,12 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   /** A key that is a number or a short string stands for itself. Any other key is identified by its bytes. */
-  #keyIdOf({ record: { key }, offset, part: { decoded } }: Entry<K, V>): unknown {
+  #keyIdOf({ record: { key }, offset, part: { decoded, inflated } }: Entry<K, V>): unknown {
     if (key === null || typeof key === 'number') return key
     if (typeof key === 'string' && key.length <= KEY_LENGTH_MAX) return key
     if (key instanceof Uint8Array) return hashOf(key)
-    if (this.#rawKeys?.decoded !== decoded)
-      this.#rawKeys = {
-        decoded,
-        records: this.#ports.source.rawRecords(decoded, offset, decoded.batch.nextOffset),
-      }
+    if (this.#rawKeys?.inflated !== inflated)
+      this.#rawKeys = { inflated, records: this.#ports.source.rawRecords(decoded, offset) }
     const bytes = this.#rawKeys.records.get(offset)!.key
     return bytes === null ? null : hashOf(bytes)
   }

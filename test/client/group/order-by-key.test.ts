@@ -1,6 +1,8 @@
 /** A group's `run` with `orderByKey`, on virtual time. */
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { FetchedChunk } from '../../../src/client/consumer/fetched-chunk.ts'
 import { json, RejectError, text } from '../../../src/index.ts'
+import { collectGarbage } from '../../support/held-memory.ts'
 import { range, startScene, untilAborted } from './service-scene.ts'
 
 const PARTITION = { topic: 't', partition: 0 }
@@ -52,6 +54,24 @@ it('keeps a key busy while thousands of others come and go', async () => {
   void scene.member().run(handler, { orderByKey: true })
   await scene.world.run(() => ended.length === 3_002)
   expect(ended.slice(-2)).toEqual([0, 3_001])
+})
+
+it('decodes the bytes of object keys once, although an asynchronous deserializer yields single records', async () => {
+  await using scene = await startScene({ t: 1 })
+  await scene.sendKeys(range(100).map((index) => `{"id":${index % 2}}`))
+  const decode = vi.spyOn(FetchedChunk.prototype, 'rawRecords')
+  onTestFinished(() => decode.mockRestore())
+  let [count, runningCount, runningMax, doneCount] = [0, 0, 0, 0]
+  const handler = async () => {
+    runningMax = Math.max(runningMax, ++runningCount)
+    await scene.sleep(10)
+    runningCount--
+    doneCount++
+  }
+  const value = { deserialize: () => scene.sleep(++count) }
+  void scene.member({ key: json(), value }).run(handler, { orderByKey: true })
+  await scene.world.run(() => doneCount === 100)
+  expect([runningMax, decode.mock.calls.length]).toEqual([2, 1])
 })
 
 it('runs records without a key, and one key of two partitions, side by side', async () => {
@@ -203,6 +223,21 @@ it.each([
   expect(await scene.committed()).toBe(done - 1)
 })
 
+it('does not delay a rebalance for retries if no later record has finished', async () => {
+  await using scene = await startScene({ t: 1, u: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(['a', 'b', 'c'])
+  const events = []
+  const member = scene.member({ onRevoked: () => events.push('revoked') })
+  const handler = async ({ offset }) => {
+    if (events.push(offset) === 1) member.subscribe(['u'])
+    await scene.sleep(500)
+    throw new Error('down')
+  }
+  void member.run(handler, { orderByKey: true, retryBackoffMs: 1_000 })
+  await scene.world.run(() => events.includes('revoked'))
+  expect(events).toEqual([0, 1, 2, 'revoked'])
+})
+
 it('starts nothing of a paused partition, and gives its slots to the others', async () => {
   await using scene = await startScene({ t: 2 })
   await scene.sendKeys(['a', 'a', 'b', 'c'])
@@ -293,6 +328,31 @@ it('counts timeouts as attempts, so that records that always hang become dead le
   expect([hung, await scene.committed()]).toEqual([[1, 2, 1, 2], 5])
   expect((await scene.read('dead')).map(({ value }) => value).sort()).toEqual(['1', '2'])
   expect(scene.events('client.handler_timeout')).toHaveLength(2)
+})
+
+it('rejoins after more than 100 handlers have hung at once', async () => {
+  await using scene = await startScene({ t: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(keys(150, 150))
+  let count = 0
+  const handler = () => (++count <= 150 ? never() : undefined)
+  const options = { orderByKey: true, concurrency: 150, handlerGraceMs: 1_000 }
+  void scene.member({ handlerTimeoutMs: 5_000 }).run(handler, options)
+  await scene.world.clock.advance(30_000)
+  expect([count, await scene.committed()]).toEqual([300, 150])
+})
+
+it('does not keep the look-ahead in memory for an abandoned handler', async () => {
+  await using scene = await startScene({ t: 1 }, QUICK_HEARTBEATS)
+  await scene.sendKeys(keys(5_000, 1))
+  const values = []
+  const value = { deserialize: () => values[values.push(new WeakRef({})) - 1].deref() }
+  const member = scene.member({ value, handlerTimeoutMs: 5_000, onLost: () => member.pause() })
+  void member.run(never, { orderByKey: true, handlerGraceMs: 1_000 })
+  await scene.world.clock.advance(30_000)
+  await new Promise((wake) => setTimeout(wake))
+  collectGarbage()
+  // The handler keeps the records that were decoded together with its own.
+  expect([values.length, values.filter((one) => one.deref()).length]).toEqual([5_000, 2_000])
 })
 
 it('commits a manual offset beyond an unfinished record only if the application gives it', async () => {
