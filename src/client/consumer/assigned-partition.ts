@@ -101,6 +101,8 @@ export class AssignedPartition {
    * A seek does not clear this flag, because the handler may still be running.
    */
   isHeldByWorker = false
+  /** @internal The offset of the record that such a worker has passed to the handler; Infinity if there is none. */
+  inFlightOffset = Infinity
   /**
    * @internal Cancels the backoff before the retry of a failed record. Null unless the partition is in such a backoff.
    */
@@ -245,6 +247,7 @@ export class AssignedPartition {
     this.generation++
     this.needsPromptFetch = true
     this.position = offset
+    this.inFlightOffset = Infinity
     this.origin = { offset, isReset: this.#isReset }
     this.fetchOffset = offset
     this.lastFetchedEpoch = -1

@@ -406,6 +406,7 @@ export class Consumer<K = RecordBytes | null, V = RecordBytes | null> {
       endTurn: (current) => {
         const { partition } = current
         partition.isHeldByWorker = false
+        partition.inFlightOffset = Infinity
         if (current.index < current.batch.records.length) this.#keep(current)
         else partition.needsPromptFetch = true
         this.#turnOwner = null

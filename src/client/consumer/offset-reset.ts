@@ -73,8 +73,8 @@ export function handleOutOfRange(
 
 /**
  * Handles log truncation (KIP-320): the records that the consumer has read from `endOffset` on are no longer in the
- * log. It seeks back to `endOffset`, or stops the partition with an error. A seek discards the prefetched records and
- * the look-ahead, so it goes further back if those begin below `endOffset`.
+ * log. It seeks back to `endOffset`, or stops the partition with an error. A seek discards the prefetched and unfinished
+ * records, so it goes further back if those begin below `endOffset`.
  */
 export function handleTruncation(
   partition: AssignedPartition,
@@ -84,7 +84,8 @@ export function handleTruncation(
   // Committed records were truncated, so the old high watermark no longer applies.
   partition.highWatermark = UNKNOWN
   if (onOutOfRange !== 'error') {
-    partition.seek(Math.min(endOffset, partition.taken?.findOldest()?.offset ?? partition.position), true)
+    const unfinishedOffset = partition.taken?.findOldest()?.offset ?? partition.inFlightOffset
+    partition.seek(Math.min(endOffset, unfinishedOffset, partition.position), true)
     return
   }
   partition.error = new ClientError(

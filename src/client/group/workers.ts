@@ -218,6 +218,7 @@ export class Workers<K, V> {
       if (inFlight === null) return // The partition is being revoked, or was lost.
       const followingOffset = records[++current.index]?.offset ?? nextOffset
       partition.position = followingOffset
+      partition.inFlightOffset = offset
       let step: NextStep | null = null
       if (owned.failure !== null && retries?.needsCopy(owned, record) === true) step = { kind: 'copy' }
       else {

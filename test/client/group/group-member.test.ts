@@ -277,9 +277,10 @@ describe('A member of a group', () => {
   })
 
   it.each([
-    ['run', {}],
-    ['run with orderByKey', { orderByKey: true }],
-  ])('skips no record of %s that is below the place where the log was cut', async (_, options) => {
+    ['run', {}, false],
+    ['run, whose running handler then fails,', {}, true],
+    ['run with orderByKey', { orderByKey: true }, false],
+  ])('skips no record of %s that is below the place where the log was cut', async (_, options, fails) => {
     const log = new ScriptedLog().append(['a', 'b', 'c']).append(['lost'])
     let cut = (): void => undefined
     const { broker, consumer } = await start(
@@ -302,8 +303,10 @@ describe('A member of a group', () => {
       if (!isDown) handled.push(value)
       else if ('orderByKey' in options) throw new Error('down')
       else
-        return new Promise((wake) =>
-          broker.simulation.schedule(2_000, 'handler', () => wake(void handled.push(value))),
+        return new Promise((wake, reject) =>
+          broker.simulation.schedule(2_000, 'handler', () =>
+            fails ? reject(new Error('down')) : wake(void handled.push(value)),
+          ),
         )
     }
     void consumer.run(handler, { ...options, retryBackoffMs: 5_000 })
@@ -313,7 +316,7 @@ describe('A member of a group', () => {
     isDown = false
     cut()
     await broker.pass(10_000)
-    expect([handled, committedIn(broker)]).toEqual([['a', 'b', 'c'], 3])
+    expect([[...new Set(handled)], committedIn(broker)]).toEqual([['a', 'b', 'c'], 3])
     await broker.settled(consumer.close())
   })
 
