@@ -13,6 +13,11 @@ import type { BatchConfig } from './run-options.ts'
 
 /** Even without `lingerMs`, a batch that is not full waits this long, in ms, for the records that are already fetched. */
 const COLLECT_MS = 1
+/**
+ * No record is taken while the partitions with failed records hold this many times `prefetchBytesMax`. In an outage,
+ * every partition would otherwise come to hold a fetch.
+ */
+const FAILED_BYTES_FACTOR = 4
 
 /**
  * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
@@ -48,13 +53,15 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   next(runningCount: number): Job<K, V> | null {
-    const { slice, alarm } = this.#ports
+    const { slice, source, alarm } = this.#ports
     const { recordsMax, lingerMs } = this.#config
     const blocked = new Set<PartitionWindow<K, V>>()
     const retry = this.#takeFailed(runningCount === 0, blocked)
     if (retry !== null) return retry
     const isFree = (window: PartitionWindow<K, V>): boolean => !window.isPaused && !blocked.has(window)
-    const count = this.#collect(isFree)
+    let failedBytes = 0
+    for (const window of blocked) if (!window.isPaused) failedBytes += window.heldBytes
+    const count = this.#collect(isFree, failedBytes < FAILED_BYTES_FACTOR * source.prefetchBytesMax)
     if (runningCount > 0 || count === 0) return null
     const free = [...this.#collected].filter(([window]) => isFree(window))
     if (count < recordsMax) {
@@ -119,14 +126,14 @@ export class BatchScheduler<K, V> implements Scheduler<K, V> {
   }
 
   /** Takes records until the partitions that are not blocked have a full batch, and returns how many those have. */
-  #collect(isFree: (window: PartitionWindow<K, V>) => boolean): number {
+  #collect(isFree: (window: PartitionWindow<K, V>) => boolean, mayTake: boolean): number {
     const { lookAhead, slice } = this.#ports
     let count = 0
     for (const [window, { entries }] of this.#collected) {
       if (!window.isOpen) this.#collected.delete(window)
       else if (isFree(window)) count += entries.length
     }
-    const window = count < this.#config.recordsMax ? lookAhead.peek() : null
+    const window = mayTake && count < this.#config.recordsMax ? lookAhead.peek() : null
     if (window === null) return count
     const collected = this.#collected.get(window) ?? { entries: [], sinceMs: slice.checkedAtMs }
     this.#collected.set(window, collected)

@@ -70,6 +70,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
           jobs.delete(job)
           // An abandoned handler may still refer to the job and its window, and must not keep the queues in memory.
           job.successor = null
+          if (job.queue !== null) job.queue.newest = null
           this.#keys.delete(window)
         } else if (window.isPaused) continue
         else if (entry.dueMs > slice.checkedAtMs) {

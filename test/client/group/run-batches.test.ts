@@ -113,6 +113,20 @@ it.each([
   expect(offsets).toEqual(repeat(offset, 3))
 })
 
+it('stops taking further partitions while failed batches fill the memory', async () => {
+  await using scene = await startScene({ t: 60 })
+  for (const partition of range(60)) await scene.send(repeat('x'.repeat(1_000), 20), partition)
+  const client = scene.world.client('a')
+  let [isDown, count] = [true, 0]
+  const handler = ({ length }) => (isDown ? Promise.reject(new Error('down')) : (count += length))
+  const member = scene.member({ prefetchBytesMax: 50_000, partitionBytesMax: 25_000 }, client)
+  void member.runBatches(handler, { retryBackoffMaxMs: 1_000, onError() {} })
+  await scene.world.clock.advance(30_000)
+  expect(client.stats().consumer.bufferedBytes).toBeLessThan(450_000)
+  isDown = false
+  await scene.world.run(() => count === 1_200)
+})
+
 it('leaves paused and sought partitions out of a retry', async () => {
   await using scene = await startScene({ t: 3 })
   for (const partition of range(3)) await scene.send([`${partition}a`, `${partition}b`], partition)
