@@ -11,6 +11,7 @@ const ISOLATED = [
   'test/bench/peers/rabbitmq.test.ts',
   'test/client/dropped-parts.test.ts',
   'test/client/group/long-running.test.ts',
+  'test/client/group/order-by-key.test.ts',
   'test/env/node/broker-heap.test.ts',
   'test/env/node/node-network.test.ts',
   'test/records/compression/codecs.test.ts',

@@ -349,7 +349,7 @@ it('does not keep the look-ahead in memory for an abandoned handler', async () =
   const member = scene.member({ value, handlerTimeoutMs: 5_000, onLost: () => member.pause() })
   void member.run(never, { orderByKey: true, handlerGraceMs: 1_000 })
   await scene.world.clock.advance(30_000)
-  await new Promise((wake) => setTimeout(wake))
+  await new Promise((resolve) => setImmediate(resolve))
   collectGarbage()
   // The handler keeps the records that were decoded together with its own.
   expect([values.length, values.filter((one) => one.deref()).length]).toEqual([5_000, 2_000])
