@@ -320,7 +320,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const config = groupRunConfig(options, this.#cluster.ports.logger)
     const traced = tracedHandler(this.#cluster.config.clientId, this.group, handler)
     const { concurrency } = config
-    await this.#run(config, options, (ports) =>
+    await this.#run(config, options, (ports: LookAheadRunPorts<K, V>) =>
       config.ordersByKey
         ? new LookAheadRun(ports, config, concurrency, (own) => new KeyScheduler(own, traced, concurrency))
         : new Workers(ports, traced, config),
@@ -342,7 +342,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     await this.#run(
       config,
       options,
-      (ports) =>
+      (ports: LookAheadRunPorts<K, V>) =>
         new LookAheadRun(ports, config, config.recordsMax, (own) => new BatchScheduler(own, traced, config)),
     )
   }
@@ -359,7 +359,7 @@ export class GroupConsumer<K = RecordBytes | null, V = RecordBytes | null> {
     const { retry } = config
     const ports: LookAheadRunPorts<K, V> = {
       clock: cluster.ports.clock,
-      windows: this.#windows,
+      windows: this.#windows as Map<string, PartitionWindow<K, V>>,
       closeSignal: this.#closing.signal,
       slice: this.#slice,
       source: this.#engine.workerSource(),
