@@ -16,13 +16,17 @@ import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { RecordHandler } from './workers.ts'
 
-/** The keys of a window may exceed twice its busy ones by this many before the free ones are dropped. */
-const FREE_KEYS_MAX = 100
+/**
+ * The keys may exceed twice the busy ones by this many before the free ones are dropped. The limit is the member's: with one for
+ * each window, every idle partition would keep up to twice `concurrency` keys.
+ */
+const FREE_KEYS_MAX = 1_000
 /** A longer string is identified by its bytes, so that free keys take little memory. */
 const KEY_LENGTH_MAX = 256
 
 /** The newest unfinished record of one key; null while the key is free. */
 interface KeyQueue<K, V> {
+  readonly keyId: unknown
   newest: KeyJob<K, V> | null
 }
 
@@ -41,10 +45,10 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
    * The keys of each window. A key stays when it becomes free, because a `Map` that deletes an entry for each record keeps
    * finished records alive through its replaced tables.
    */
-  readonly #keys = new WeakMap<
-    PartitionWindow<K, V>,
-    { queues: Map<unknown, KeyQueue<K, V>>; sizeMax: number }
-  >()
+  #keys = new WeakMap<PartitionWindow<K, V>, Map<unknown, KeyQueue<K, V>>>()
+  /** The queues in `#keys`, and the number at which the free ones are dropped. */
+  #queues: KeyQueue<K, V>[] = []
+  #queuesMax = FREE_KEYS_MAX
   /** The records whose predecessor has finished. */
   readonly #ready = new Deque<KeyJob<K, V>>()
   /** The records that have failed, and the ready ones whose partition is paused, by window. */
@@ -68,10 +72,7 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
         const entry = job.entries[0]!
         if (window.isGivenUp(entry)) {
           jobs.delete(job)
-          // An abandoned handler may still refer to the job and its window, and must not keep the queues in memory.
-          job.successor = null
-          if (job.queue !== null) job.queue.newest = null
-          this.#keys.delete(window)
+          discard(job)
         } else if (window.isPaused) continue
         else if (entry.dueMs > slice.checkedAtMs) {
           alarm.set(entry.dueMs)
@@ -107,9 +108,9 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   #takeReady(): Job<K, V> | null {
     for (let job = this.#ready.shift(); job !== undefined; job = this.#ready.shift()) {
       const entry = job.entries[0]!
-      if (entry.window.isGivenUp(entry)) continue
-      if (!entry.window.isPaused) return job
-      this.retry([job])
+      if (entry.window.isGivenUp(entry)) discard(job)
+      else if (!entry.window.isPaused) return job
+      else this.retry([job])
     }
     return null
   }
@@ -131,16 +132,27 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
   }
 
   #queueOf(window: PartitionWindow<K, V>, keyId: unknown): KeyQueue<K, V> {
-    let keys = this.#keys.get(window)
-    let queue = keys?.queues.get(keyId)
-    if (queue !== undefined) return queue
-    if (keys === undefined || keys.queues.size >= keys.sizeMax) {
-      const queues = new Map<unknown, KeyQueue<K, V>>()
-      keys?.queues.forEach((one, id) => one.newest !== null && queues.set(id, one))
-      this.#keys.set(window, (keys = { queues, sizeMax: 2 * queues.size + FREE_KEYS_MAX }))
-    }
-    keys.queues.set(keyId, (queue = { newest: null }))
+    const known = this.#keys.get(window)?.get(keyId)
+    if (known !== undefined) return known
+    if (this.#queues.length >= this.#queuesMax) this.#dropFreeKeys()
+    const queue = { keyId, newest: null }
+    this.#add(window, queue)
     return queue
+  }
+
+  #dropFreeKeys(): void {
+    const queues = this.#queues
+    this.#keys = new WeakMap()
+    this.#queues = []
+    for (const queue of queues) if (queue.newest !== null) this.#add(queue.newest.entries[0]!.window, queue)
+    this.#queuesMax = 2 * this.#queues.length + FREE_KEYS_MAX
+  }
+
+  #add(window: PartitionWindow<K, V>, queue: KeyQueue<K, V>): void {
+    let keys = this.#keys.get(window)
+    if (keys === undefined) this.#keys.set(window, (keys = new Map<unknown, KeyQueue<K, V>>()))
+    keys.set(queue.keyId, queue)
+    this.#queues.push(queue)
   }
 
   /** A key that is a number or a short string stands for itself. Any other key is identified by its bytes. */
@@ -153,6 +165,12 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     const bytes = this.#rawKeys.records.get(offset)!.key
     return bytes === null ? null : hashOf(bytes)
   }
+}
+
+/** Drops the records behind a job that was given up. `#queues`, or an abandoned handler, would keep them in memory. */
+function discard<K, V>(job: KeyJob<K, V>): void {
+  job.successor = null
+  if (job.queue !== null) job.queue.newest = null
 }
 
 /** A hash of 53 bits. If two keys have the same hash, their records merely run one after the other. */
