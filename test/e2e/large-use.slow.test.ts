@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Writable } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { Client, RejectError, silentLogger } from '../../src/index.ts'
+import { Client, RejectError, silentLogger, text } from '../../src/index.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { heldBytes } from '../support/held-memory.ts'
 import { samplesOf } from '../support/metric-samples.ts'
@@ -139,6 +139,54 @@ describe('a million records', () => {
     }))
 })
 
+/** Each resolves when `count` records have been handled. */
+const LOOK_AHEADS = Object.entries({
+  'run() with orderByKey': (member, count) =>
+    handle(count, (counted) =>
+      member.run(async () => counted(), { orderByKey: true, concurrency: 1_000, deliveryLimit: 3 }),
+    ),
+  'runBatches()': (member, count) =>
+    handle(count, (counted) =>
+      member.runBatches(async (records) => records.forEach(counted), { deliveryLimit: 3 }),
+    ),
+})
+
+describe.each([
+  ['a million distinct keys', 'distinct', 4, RECORD_COUNT],
+  ['1,000 partitions', 'wide', 1_000, 200_000],
+])('%s', (_, topic, partitions, count) => {
+  beforeAll(async () => {
+    await using client = connect()
+    await client.admin().createTopics([{ name: topic, partitions, configs: CONFIGS }])
+    const producer = client.producer()
+    for (let first = 0; first < count; first += 50_000)
+      await producer.sendAll(times(50_000, (n) => ({ topic, key: `key-${first + n}`, value: 'x' })))
+  })
+
+  afterAll(async () => {
+    await using client = connect()
+    await client.admin().deleteTopics([topic])
+  })
+
+  const requestsMax = { Fetch: 1_000, Metadata: 200, ListOffsets: 10, OffsetFetch: 10, OffsetCommit: 50 }
+
+  it.each(LOOK_AHEADS)('%s', (name, run) =>
+    check({ requestsMax, bytesMax: 10 * MB }, async (client) => {
+      const member = client.consumer({
+        group: `${topic} ${name}`,
+        topics: [topic],
+        from: 'beginning',
+        key: text,
+      })
+      await run(member, count)
+      await nextTurn()
+      await member.commit()
+      expect((await member.committed()).reduce((sum, { offset }) => sum + offset, 0)).toBe(count)
+      expect((await member.lag()).map(({ lag }) => lag)).toEqual(times(partitions, () => 0))
+    }),
+  )
+})
+
 it('a transaction and a transform of 100,000 records', () =>
   check({ requestsMax: { Produce: 2_000, EndTxn: 1_000 }, bytesMax: 20 * MB }, async (client) => {
     await client
@@ -260,6 +308,26 @@ it('1,000 groups', () =>
     },
   ))
 
+it('1,000 transactional IDs', () =>
+  check(
+    {
+      requestsMax: {
+        FindCoordinator: 3_000,
+        InitProducerId: 1_500,
+        DescribeTransactions: 1_100,
+        ListTransactions: 10,
+      },
+      bytesMax: 5 * MB,
+    },
+    async (client) => {
+      const admin = client.admin()
+      const ids = times(1_000, (n) => `writer-${n}`)
+      await admin.fenceProducers(ids)
+      expect(await admin.describeTransactions(ids)).toHaveLength(ids.length)
+      expect((await admin.listTransactions()).length).toBeGreaterThanOrEqual(ids.length)
+    },
+  ))
+
 describe('1,000 topics', () => {
   const names = times(TOPIC_COUNT, (n) => `tenant-${n}`)
   const bytesMax = 30 * MB
@@ -314,4 +382,129 @@ describe('1,000 topics', () => {
       await admin.createPartitions(names.map((name) => ({ name, count: 2 })))
       await admin.deleteTopics(names)
     }))
+})
+
+describe('a broker with an authorizer and a bucket', () => {
+  const names = times(TOPIC_COUNT, (n) => `tenant-${n}`)
+  const partitions = names.map((topic) => ({ topic, partition: 0 }))
+  const checkAdmin = (requestsMax, use) =>
+    check({ requestsMax, bytesMax: 5 * MB }, (client) => use(client.admin()))
+
+  beforeAll(async () => {
+    await broker.kill()
+    const settings = {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'super.users': 'User:ANONYMOUS',
+      'remote.log.storage.system.enable': 'true',
+    }
+    broker = await BrokerProcess.start({ directory: join(directory, 'second'), settings })
+    await using client = connect()
+    const configs = { 'remote.storage.enable': 'true' }
+    await client.admin().createTopics(names.map((name) => ({ name, partitions: 1, configs })))
+  })
+
+  it('the calls for the cluster, with 1,000 topics', () =>
+    checkAdmin(
+      {
+        Metadata: 20,
+        ListOffsets: 5,
+        ElectLeaders: 5,
+        AlterPartitionReassignments: 5,
+        ListPartitionReassignments: 5,
+        DescribeLogDirs: 5,
+      },
+      async (admin) => {
+        const [{ id }] = (await admin.describeCluster()).brokers
+        expect(await admin.listTopics()).toHaveLength(TOPIC_COUNT)
+        expect(await admin.listOffsets(partitions.map((one) => ({ ...one, at: 'latest' })))).toHaveLength(
+          TOPIC_COUNT,
+        )
+        expect(await admin.electLeaders(partitions)).toHaveLength(TOPIC_COUNT)
+        await admin.alterPartitionReassignments(partitions.map((one) => ({ ...one, replicas: [id] })))
+        expect(await admin.listPartitionReassignments(partitions)).toEqual([])
+        expect(await admin.describeLogDirs()).toHaveLength(1)
+        expect(await admin.planBalance()).toMatchObject({ totalCount: 0 })
+      },
+    ))
+
+  it('the offsets of a group and a queue in 1,000 topics', () =>
+    checkAdmin(
+      {
+        Metadata: 50,
+        OffsetCommit: 10,
+        OffsetDelete: 10,
+        AlterShareGroupOffsets: 10,
+        DeleteShareGroupOffsets: 10,
+      },
+      async (admin) => {
+        const offsets = partitions.map((one) => ({ ...one, offset: 0 }))
+        await admin.alterGroupOffsets('readers', offsets)
+        await admin.deleteGroupOffsets('readers', partitions)
+        await admin.alterQueueOffsets('workers', offsets)
+        expect((await admin.describeQueues(['workers']))[0].partitions).toHaveLength(TOPIC_COUNT)
+        await admin.deleteQueueOffsets('workers', names)
+      },
+    ))
+
+  it('1,000 queues', () =>
+    checkAdmin({ FindCoordinator: 3_000, ShareGroupDescribe: 1_100, Metadata: 200 }, async (admin) => {
+      await Promise.all(partitions.map((one) => admin.alterQueueOffsets(one.topic, [{ ...one, offset: 0 }])))
+      expect(await admin.describeQueues(names)).toHaveLength(TOPIC_COUNT)
+    }))
+
+  it('a restore of 1,000 topics', () =>
+    checkAdmin({ RestoreFromBucket: 5, ManageBucket: 10, Metadata: 50 }, async (admin) => {
+      await admin.createRestorePoint({ timeoutMs: 170_000 })
+      const { id } = await admin.pinRestorePoint()
+      const { topics } = await admin.restoreFromBucket({
+        topics: names,
+        point: id,
+        prefix: 'restored-',
+        groups: false,
+      })
+      expect(topics).toHaveLength(TOPIC_COUNT)
+      await admin.unpinRestorePoint(id)
+      expect((await admin.listRestorePoints()).length).toBeGreaterThan(0)
+    }))
+
+  it('10,000 ACLs', () =>
+    checkAdmin({ CreateAcls: 5, DescribeAcls: 5, DeleteAcls: 5, DescribePermissions: 5 }, async (admin) => {
+      const queries = times(10_000, (n) => ({
+        operation: 'READ',
+        resourceType: 'TOPIC',
+        resourceName: `topic-${n}`,
+      }))
+      const acls = queries.map((query, n) => ({ ...query, principal: `User:user-${n % 1_000}` }))
+      await admin.createAcls(acls)
+      expect(await admin.describeAcls()).toHaveLength(acls.length)
+      expect(await admin.checkPermissions(queries)).toEqual(queries.map(() => true))
+      // `rejects` would keep the error, with its 10,000 failures, until the test ends.
+      expect(await admin.deleteAcls(acls).catch(({ message }) => message)).toContain('filters are too many')
+      expect(await admin.deleteAcls(acls.slice(0, 100))).toHaveLength(100)
+      expect(await admin.deleteAcls([{}])).toHaveLength(acls.length - 100)
+    }))
+
+  it('1,000 users with quotas', () =>
+    checkAdmin(
+      {
+        AlterUserScramCredentials: 3_100,
+        DescribeUserScramCredentials: 5,
+        AlterClientQuotas: 2_100,
+        DescribeClientQuotas: 5,
+        Metadata: 50,
+      },
+      async (admin) => {
+        const forEachUser = (call) => Promise.all(names.map(call))
+        const mechanism = 'SCRAM-SHA-256'
+        await forEachUser((name) => admin.setUser(name, { password: 'secret', mechanism }))
+        await forEachUser((user) => admin.alterQuotas({ user }, { producerByteRate: MB }))
+        await forEachUser((_, n) =>
+          admin.alterQuotas({ ip: `2001:db8::${n}` }, { connectionCreationRate: 9 }),
+        )
+        for (const list of ['listUsers', 'describeQuotas', 'describeIpQuotas'])
+          expect(await admin[list](), list).toHaveLength(names.length)
+        await forEachUser((name) => admin.revokeTokens(name))
+        await forEachUser((name) => admin.deleteUser(name, { mechanism }))
+      },
+    ))
 })
