@@ -5,7 +5,9 @@ import { startBroker } from '../../../src/testing.ts'
 function sendMany(sink, count) {
   const tally = { acknowledged: 0 }
   const note = () => tally.acknowledged++
-  for (let index = 0; index < count; index++) void sink.send({ topic: 'rows', value: 'x' }).then(note)
+  // A failure shows in the tally. The test runner would take minutes to report so many unhandled rejections.
+  const ignore = () => undefined
+  for (let index = 0; index < count; index++) void sink.send({ topic: 'rows', value: 'x' }).then(note, ignore)
   return tally
 }
 
