@@ -32,13 +32,12 @@ export type {
 } from './client/consumer/consumer-options.ts'
 export type { TopicPartition } from './client/cluster/topic-info.ts'
 export { GroupConsumer } from './client/group/group-consumer.ts'
-export type { BatchHandler } from './client/group/batch-scheduler.ts'
 export type { PartitionLag } from './client/group/group-consumer.ts'
 export type { FailedRecord, RunBatchesOptions, RunOptions } from './client/group/run-options.ts'
 export type { GroupConsumerOptions, GroupListener, Subscription } from './client/group/group-options.ts'
 export type { CommittedOffset, OffsetOptions } from './client/group/offsets.ts'
 export type { GroupMetadata, OffsetToCommit } from './client/cluster/commit-types.ts'
-export type { RecordHandler } from './client/group/workers.ts'
+export type { BatchHandler, RecordHandler } from './client/group/workers.ts'
 export { Queue } from './client/queue/queue.ts'
 export type {
   QueueHandler,

@@ -5,11 +5,10 @@
  * Invariant: a record starts only with or after all earlier records of its window.
  */
 import { pushAll } from '../../base/arrays.ts'
-import type { ConsumerRecord } from '../consumer/consumer-options.ts'
-import type { Unchecked } from '../unchecked.ts'
 import type { Job, Scheduler, SchedulerPorts } from './look-ahead-run.ts'
 import type { Entry, PartitionWindow } from './partition-window.ts'
 import type { BatchConfig } from './run-options.ts'
+import type { BatchHandler } from './workers.ts'
 
 /** Even without `lingerMs`, a batch that is not full waits this long, in ms, for the records that are already fetched. */
 const COLLECT_MS = 1
@@ -18,15 +17,6 @@ const COLLECT_MS = 1
  * every partition would otherwise come to hold a fetch.
  */
 const FAILED_BYTES_FACTOR = 4
-
-/**
- * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
- * the signal are as for a `RecordHandler`.
- */
-export type BatchHandler<K, V> = (
-  records: ConsumerRecord<K, V>[],
-  context: { readonly signal: AbortSignal },
-) => Unchecked
 
 /** The records of one partition that have not been in a batch yet. */
 interface Collected<K, V> {

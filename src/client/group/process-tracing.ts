@@ -1,8 +1,7 @@
 /** Publishes each call of a group's handler on the `millrace:process` or `millrace:processBatch` tracing channel. */
 import type { ConsumerRecord } from '../consumer/consumer-options.ts'
 import { runtime } from '../runtime.ts'
-import type { BatchHandler } from './batch-scheduler.ts'
-import type { RecordHandler } from './workers.ts'
+import type { BatchHandler, RecordHandler } from './workers.ts'
 
 /** The message of the `millrace:process` tracing channel: one per record in `run` and `pipeTo`. */
 export interface ProcessTrace<K = unknown, V = unknown> {

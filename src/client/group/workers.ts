@@ -45,6 +45,15 @@ export type RecordHandler<K, V> = (
   context: { readonly signal: AbortSignal },
 ) => Unchecked
 
+/**
+ * Processes one batch for `runBatches`. The array is never empty, and the handler may change or keep it. The result and
+ * the signal are as for a `RecordHandler`.
+ */
+export type BatchHandler<K, V> = (
+  records: ConsumerRecord<K, V>[],
+  context: { readonly signal: AbortSignal },
+) => Unchecked
+
 /** @internal What the workers need from the group consumer. */
 export interface WorkerPorts<K, V> {
   readonly slice: TimeSlice
