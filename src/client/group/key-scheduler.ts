@@ -155,15 +155,18 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
     this.#queues.push(queue)
   }
 
-  /** A key that is a number or a short string stands for itself. Any other key is identified by its bytes. */
+  /**
+   * A key that is a number or a short string stands for itself. Any other key is identified by a hash of its bytes. If two
+   * keys have the same hash, their records merely run one after the other.
+   */
   #keyIdOf({ record: { key }, offset, part: { decoded, inflated } }: Entry<K, V>): unknown {
     if (key === null || typeof key === 'number') return key
     if (typeof key === 'string' && key.length <= KEY_LENGTH_MAX) return key
-    if (key instanceof Uint8Array) return hashOf(key)
+    if (key instanceof Uint8Array) return murmur2(key)
     if (this.#rawKeys?.inflated !== inflated)
       this.#rawKeys = { inflated, records: this.#ports.source.rawRecords(decoded, offset) }
     const bytes = this.#rawKeys.records.get(offset)!.key
-    return bytes === null ? null : hashOf(bytes)
+    return bytes === null ? null : murmur2(bytes)
   }
 }
 
@@ -171,11 +174,4 @@ export class KeyScheduler<K, V> implements Scheduler<K, V> {
 function discard<K, V>(job: KeyJob<K, V>): void {
   job.successor = null
   if (job.queue !== null) job.queue.newest = null
-}
-
-/** A hash of 53 bits. If two keys have the same hash, their records merely run one after the other. */
-function hashOf(bytes: Uint8Array): number {
-  let fnv = 0
-  for (const byte of bytes) fnv = Math.imul(fnv ^ byte, 0x0100_0193)
-  return murmur2(bytes) * 2 ** 21 + (fnv >>> 11)
 }
