@@ -38,6 +38,7 @@ import { bytes as rawBytes } from '../serde.ts'
 import type { Deserializer } from '../serde.ts'
 import { discard, isAsync, whenDeserialized } from './async-deserializers.ts'
 import type { Deserializers, KeyAndValue } from './async-deserializers.ts'
+import { PlainRecord } from './plain-record.ts'
 import { runtime } from '../runtime.ts'
 import { CODEC_NAMES } from '../../records/compression/codec.ts'
 
@@ -364,7 +365,7 @@ export class FetchedChunk {
         continue
       }
       // Assign by index. V8 does not inline `push` here, and the call would be a tenth of the cost of a record.
-      records[records.length] = { topic, partition, offset, timestamp, key, value, headers }
+      records[records.length] = new PlainRecord(topic, partition, offset, timestamp, key, value, headers)
       if (records.length >= recordsMax && batch.remaining > 0) return
     }
     this.#endBatch()

@@ -287,6 +287,8 @@ export class LookAheadRun<K, V> {
       job = slice.isOver() ? null : this.#nextJob(this.#workers.size - 1)
       this.#wake()
     }
+    // The replaced tables of a `Set` refer to ended workers until a full garbage collection, and would keep their records.
+    worker.job = { entries: [], failureCount: 0, isHalf: false }
   }
 
   /** Replaces records that the handler may have changed. Returns whether they may still start afterwards. */
