@@ -124,6 +124,8 @@ async function balance(context: Context, client: Client, options: BalanceFlags):
   else if (options.moves === true) await printRows(out, format, MOVE_COLUMNS, plan.moves)
   else await printRows(out, format, BROKER_COLUMNS, plan.brokers)
   await err.line(describePlan(plan))
+  if ((isJson || options.moves === true) && plan.moves.length < plan.totalCount)
+    await err.note(`There are more; only the first ${counted(plan.moves.length, 'move')} are listed`)
   if (options.run !== true) {
     const status = await admin.describeBalance()
     if (status.state === 'running') await err.line(describeRun(status))

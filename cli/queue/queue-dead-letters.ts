@@ -1,22 +1,27 @@
 /** `millrace queue dead-letters`, `redrive` and `discard`. */
 import { Command, InvalidArgumentError } from 'commander'
-import type { DeadLetter } from '../../src/index.ts'
+import type { Client, DeadLetter, DeadLetterOptions } from '../../src/index.ts'
+import { letterId, searchDeadLetters, tallyDeadLetters } from '../../src/inspection/search-dead-letters.ts'
+import type { ErrorCount, LetterPlace as Place } from '../../src/inspection/search-dead-letters.ts'
 import { parseCount, parseWhole } from '../arguments.ts'
 import type { OutputOptions } from '../connect.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { Context } from '../context.ts'
 import { payloadText, toRecordObject } from '../records/record-format.ts'
+import { canAsk } from '../terminal/confirm.ts'
 import { counted } from '../terminal/format.ts'
 import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { getQueue, requireConfirmation } from './queue-view.ts'
-
-type Place = Pick<DeadLetter, 'partition' | 'offset'>
+import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
 
 interface Options extends OutputOptions {
   readonly limit?: number
   readonly only?: readonly Place[]
+  readonly search?: string
+  readonly error?: string
+  readonly after?: Place
+  readonly byError?: boolean
   readonly topic?: string
   readonly fencingToken?: number
   readonly yes?: boolean
@@ -32,7 +37,7 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   { name: 'key', title: 'KEY', value: ({ key }) => payloadText(key) },
   { name: 'value', title: 'VALUE', value: ({ value }) => payloadText(value) },
   { name: 'error', title: 'ERROR', value: ({ error }) => error ?? null },
-  { name: 'id', title: 'ID', value: idOf },
+  { name: 'id', title: 'ID', value: letterId },
 ]
 
 /** Characters of an error in a table. */
@@ -55,18 +60,26 @@ const parseLimit = (text: string): number => parseWhole(text, 1, 0x7fff_ffff)
 
 const ONLY_HELP = 'only these, by the IDs that `queue dead-letters` shows, such as 0:17,0:21; may be repeated'
 
-/** Its place in the dead-letter topic. */
-function idOf({ partition, offset }: Place): string {
-  return `${partition}:${offset}`
+const ERROR_COLUMNS: readonly Column<ErrorCount>[] = [
+  { name: 'count', title: 'COUNT', value: ({ count }) => count },
+  { name: 'error', title: 'ERROR', value: ({ error }) => error },
+]
+
+function addFilterOptions(command: Command): void {
+  command
+    .option('--only <ids>', ONLY_HELP, parseIds)
+    .option('--search <text>', 'only those whose name, key, ID, value or error contains this, ignoring case', parseSearch)
+    .option('--error <text>', 'only those with exactly this error, as `queue dead-letters --by-error` shows it', parseSearch)
+}
+
+function parseId(text: string): Place {
+  const match = /^(\d{1,9}):(\d{1,15})$/.exec(text.trim())
+  if (match === null) throw new InvalidArgumentError('Expected partition:offset, such as 0:17.')
+  return { partition: Number(match[1]), offset: Number(match[2]) }
 }
 
 function parseIds(text: string, earlier: readonly Place[] = []): Place[] {
-  const places = text.split(',').map((id) => {
-    const match = /^(\d{1,9}):(\d{1,15})$/.exec(id.trim())
-    if (match === null) throw new InvalidArgumentError('Expected partition:offset, such as 0:17.')
-    return { partition: Number(match[1]), offset: Number(match[2]) }
-  })
-  return [...earlier, ...places]
+  return [...earlier, ...text.split(',').map(parseId)]
 }
 
 export function deadLettersCommand(context: Context): Command {
@@ -77,26 +90,35 @@ export function deadLettersCommand(context: Context): Command {
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many', parseLimit, 100)
-    .option('--only <ids>', ONLY_HELP, parseIds)
+    .option('--after <id>', 'continue after this dead letter', parseId)
+    .option('--by-error', 'count all that match by the first line of their error, the most frequent first')
+  addFilterOptions(command)
   addOutputOption(command)
-  return addConnectOptions(command).action((groupId: string, options: Options) =>
+  return addConnectOptions(command).action((groupId: string, options: Options & { readonly limit: number }) =>
     withClient(context, options, async (client) => {
-      const { out } = context
+      const { out, err } = context
+      const { limit, only, after, error, search: text = '' } = options
       await getQueue(client, groupId)
-      const letters = await client
-        .admin()
-        .listDeadLetters(groupId, { limit: options.limit, only: options.only })
+      const search = { text, error, only, after, limit }
       const format = outputFormat(options.output, out)
+      const whenEmpty = `The queue has no dead letters${(options.search ?? error ?? after) === undefined ? '' : ' that match'}`
+      if (options.byError === true) {
+        const all = { ...search, limit: Infinity }
+        const { count, errors } = await finishSearch(context, tallyDeadLetters(client, groupId, all))
+        const shown = errors.slice(0, limit)
+        await printRows(out, format, ERROR_COLUMNS, shown, whenEmpty)
+        const restCount = shown.reduce((rest, one) => rest - one.count, count)
+        const remedy = errors.length > limit ? 'raise --limit' : 'narrow the count with --search'
+        if (restCount > 0)
+          await err.note(`There are more errors, in ${counted(restCount, 'dead letter')}; ${remedy}`)
+        return
+      }
+      const { rows: letters, next } = await finishSearch(context, searchDeadLetters(client, groupId, search))
       if (format === 'json') await out.line(formatJson(letters.map(toJson)))
       else if (format === 'ndjson') for (const letter of letters) await out.line(jsonLine(toJson(letter)))
-      else
-        await printRows(
-          out,
-          format,
-          format === 'table' ? TABLE_COLUMNS : COLUMNS,
-          letters,
-          'The queue has no dead letters',
-        )
+      else await printRows(out, format, format === 'table' ? TABLE_COLUMNS : COLUMNS, letters, whenEmpty)
+      if (next !== null)
+        await err.note(`There are more; continue with --after ${letterId(next)}, or count them with --by-error`)
     }),
   )
 }
@@ -111,7 +133,7 @@ function toJson(letter: DeadLetter): object {
     deliveryCount,
     reason,
     error,
-    id: idOf(letter),
+    id: letterId(letter),
   }
 }
 
@@ -124,7 +146,6 @@ export function redriveCommand(context: Context): Command {
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
-    .option('--only <ids>', ONLY_HELP, parseIds)
     .option('-t, --topic <topic>', 'send them to this topic instead')
     .option(
       '--fencing-token <token>',
@@ -132,12 +153,12 @@ export function redriveCommand(context: Context): Command {
       parseCount,
     )
     .option('-y, --yes', 'skip the confirmation prompt')
+  addFilterOptions(command)
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
-      const { limit, only, topic, fencingToken: token } = options
-      const question = `Redrive ${selection(await getQueue(client, groupId), options)}?`
-      await requireConfirmation(context, options, 'Cannot redrive dead letters', question)
-      const count = await client.admin().redriveDeadLetters(groupId, { limit, only, topic, token })
+      const { topic, fencingToken: token } = options
+      const selection = await confirmSelection(context, client, groupId, 'Redrive', options)
+      const count = await client.admin().redriveDeadLetters(groupId, { ...selection, topic, token })
       await context.out.line(`Redrove ${counted(count, 'dead letter')} of queue ${printable(groupId)}`)
     }),
   )
@@ -152,25 +173,35 @@ export function discardCommand(context: Context): Command {
     )
     .argument('<group>', 'queue name')
     .option('-n, --limit <count>', 'at most this many (default: all)', parseLimit)
-    .option('--only <ids>', ONLY_HELP, parseIds)
     .option('-y, --yes', 'skip the confirmation prompt')
+  addFilterOptions(command)
   return addConnectOptions(command).action((groupId: string, options: Options) =>
     withClient(context, options, async (client) => {
-      const { limit, only } = options
-      const question = `Discard ${selection(await getQueue(client, groupId), options)}?`
-      await requireConfirmation(context, options, 'Cannot discard dead letters', question)
-      const count = await client.admin().discardDeadLetters(groupId, { limit, only })
+      const selection = await confirmSelection(context, client, groupId, 'Discard', options)
+      const count = await client.admin().discardDeadLetters(groupId, selection)
       await context.out.line(`Discarded ${counted(count, 'dead letter')} of queue ${printable(groupId)}`)
     }),
   )
 }
 
-function selection(
-  { deadLetters }: { readonly deadLetters: number | null },
-  { limit = Infinity, only }: Options,
-): string {
-  if (only !== undefined) return counted(Math.min(limit, only.length), 'chosen dead letter')
-  return deadLetters === null
-    ? 'the dead letters'
-    : `up to ${counted(Math.min(limit, deadLetters), 'dead letter')}`
+/** @returns Options that cover what the prompt counted, and no dead letter that has arrived since. */
+async function confirmSelection(
+  context: Context,
+  client: Client,
+  groupId: string,
+  verb: 'Redrive' | 'Discard',
+  { limit, only, error, search: text = '', yes }: Options,
+): Promise<DeadLetterOptions> {
+  await getQueue(client, groupId)
+  const isFiltered = text !== '' || error !== undefined
+  if (!isFiltered && (yes === true || !canAsk(context))) return { limit, only }
+  const search = { text, error, only, limit: limit ?? Infinity }
+  const { count, selection } = await finishSearch(context, tallyDeadLetters(client, groupId, search))
+  const kind = isFiltered ? 'matching ' : only === undefined ? '' : 'chosen '
+  const question = `${verb} ${counted(count, `${kind}dead letter`)}?`
+  if (count > 0)
+    await requireConfirmation(context, { yes }, `Cannot ${verb.toLowerCase()} dead letters`, question)
+  else if (error !== undefined)
+    await context.err.note('--error needs the whole first line of an error; --search finds a part of it')
+  return selection
 }

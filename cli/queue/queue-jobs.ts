@@ -1,6 +1,9 @@
 /** `millrace queue jobs`, `cancel`, `run-now` and `reschedule`. */
 import { Command, InvalidArgumentError, Option } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, Job, JobSelection, JobState, QueueOffset } from '../../src/index.ts'
+import { parsePlace, placeText } from '../../src/inspection/job-text.ts'
+import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions, OutputOptions } from '../connect.ts'
@@ -12,10 +15,11 @@ import { counted } from '../terminal/format.ts'
 import { addOutputOption, formatJson, jsonLine, outputFormat, printRows } from '../terminal/output.ts'
 import type { Column } from '../terminal/output.ts'
 import { printable } from '../terminal/terminal.ts'
-import { getQueue, requireConfirmation } from './queue-view.ts'
+import { finishSearch, getQueue, parseSearch, requireConfirmation } from './queue-view.ts'
 
 interface JobsOptions extends OutputOptions {
   readonly state?: JobState
+  readonly search?: string
   readonly limit: number
   readonly after?: QueueOffset
 }
@@ -32,11 +36,11 @@ interface RescheduleOptions extends ConnectOptions {
 }
 
 const LIMIT_MAX = 1_000_000
-const JOB_HELP = 'as `queue jobs` shows it, such as emails:0:17'
-const LIST_ADVICE = 'List the unfinished jobs with `millrace queue jobs`'
+export const JOB_HELP = 'as `queue jobs` shows it, such as emails:0:17'
+export const LIST_ADVICE = 'List the unfinished jobs with `millrace queue jobs`'
 
 const COLUMNS: readonly Column<Job>[] = [
-  { name: 'job', title: 'JOB', value: nameOf },
+  { name: 'job', title: 'JOB', value: placeText },
   { name: 'state', title: 'STATE', value: ({ state }) => state },
   { name: 'deliveryCount', title: 'DELIVERIES', value: ({ deliveryCount }) => deliveryCount },
   { name: 'dueMs', title: 'DUE', value: ({ dueMs }) => dueMs, unit: 'time' },
@@ -67,18 +71,19 @@ export function jobsCommand(context: Context): Command {
         'failed',
       ]),
     )
+    .option('--search <text>', 'only jobs whose name, key, ID, whole value or last error contains this, ignoring case', parseSearch)
     .option('-n, --limit <count>', 'at most this many', (text) => parseWhole(text, 1, LIMIT_MAX), 100)
     .option('--after <job>', 'continue after this job', parseJob)
   addOutputOption(command)
   return addConnectOptions(command).action((groupId: string, options: JobsOptions) =>
     withClient(context, options, async (client) => {
       const { out, err } = context
-      const { state, limit, after } = options
-      await getQueue(client, groupId)
-      const found = await client
-        .admin()
-        .listJobs(groupId, { states: state && [state], limit: limit + 1, after })
-      const jobs = found.slice(0, limit)
+      const { state, limit, after, search: text = '' } = options
+      const { deadLetters } = await getQueue(client, groupId)
+      const { rows: jobs, next } = await finishSearch(
+        context,
+        searchJobs(client, groupId, { states: state && [state], text, limit, after }),
+      )
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(jobs.map(toJson)))
       else if (format === 'ndjson') for (const job of jobs) await out.line(jsonLine(toJson(job)))
@@ -88,10 +93,13 @@ export function jobsCommand(context: Context): Command {
           format,
           format === 'table' ? TABLE_COLUMNS : COLUMNS,
           jobs,
-          `The queue has no ${state ?? 'unfinished'} jobs`,
+          `The queue has no ${state ?? 'unfinished'} jobs${text === '' ? '' : ' that match'}`,
         )
-      if (found.length > limit)
-        await err.note(`There are more; continue with --after ${nameOf(jobs.at(-1)!)}`)
+      if (next !== null) await err.note(`There are more; continue with --after ${placeText(next)}`)
+      if ((state === 'failed' || text !== '') && deadLetters)
+        await err.note(
+          `The queue also has ${counted(deadLetters, 'dead letter')}; ${text === '' ? 'list' : 'search'} them with \`${millraceCommand('queue dead-letters', groupId, text === '' ? '' : '--search TEXT')}\``,
+        )
     }),
   )
 }
@@ -123,7 +131,7 @@ export function cancelCommand(context: Context): Command {
       await getQueue(client, groupId)
       if (jobs.length === 1) {
         if (!(await client.admin().cancelJob(groupId, jobs[0]!))) throw notFound('cancel', jobs[0]!)
-        await context.out.line(`Cancelled job ${nameOf(jobs[0]!)} of queue ${printable(groupId)}`)
+        await context.out.line(`Cancelled job ${placeText(jobs[0]!)} of queue ${printable(groupId)}`)
       } else if (jobs.length > 1) await cancelMany(context, client, groupId, jobs)
       else {
         const states = state === undefined ? (['waiting', 'delayed'] as const) : [state]
@@ -147,7 +155,7 @@ export function runNowCommand(context: Context): Command {
     withClient(context, options, async (client) => {
       await getQueue(client, groupId)
       if (!(await client.admin().runJobNow(groupId, job))) throw notFound('run', job)
-      await context.out.line(`Job ${nameOf(job)} of queue ${printable(groupId)} is due now`)
+      await context.out.line(`Job ${placeText(job)} of queue ${printable(groupId)} is due now`)
     }),
   )
 }
@@ -175,7 +183,7 @@ export function rescheduleCommand(context: Context): Command {
         const due = new Date(options.at ?? Date.now() + options.in!)
         if (!(await client.admin().rescheduleJob(groupId, job, due))) throw notFound('reschedule', job)
         await context.out.line(
-          `Job ${nameOf(job)} of queue ${printable(groupId)} is due at ${due.toISOString()}`,
+          `Job ${placeText(job)} of queue ${printable(groupId)} is due at ${due.toISOString()}`,
         )
       })
     },
@@ -194,7 +202,7 @@ async function cancelMany(
   const left = [...started, ...missing]
   if (left.length === 0) return
   const cause = `${started.length} started, ${missing.length} finished or missing`
-  const message = `Cannot cancel ${counted(left.length, 'job')}, such as ${nameOf(left[0]!)}: ${cause}`
+  const message = `Cannot cancel ${counted(left.length, 'job')}, such as ${placeText(left[0]!)}: ${cause}`
   if (Array.isArray(jobs))
     throw new CommandError(started.length > 0 ? EXIT.failed : EXIT.notFound, message, LIST_ADVICE)
   await err.note(message)
@@ -203,7 +211,7 @@ async function cancelMany(
 function notFound(verb: string, job: QueueOffset): CommandError {
   return new CommandError(
     EXIT.notFound,
-    `Cannot ${verb} job ${nameOf(job)}: it is finished, or does not exist`,
+    `Cannot ${verb} job ${placeText(job)}: it is finished, or does not exist`,
     LIST_ADVICE,
   )
 }
@@ -215,14 +223,10 @@ function parseDate(text: string): number {
   return parseTime(text, 0)
 }
 
-function nameOf({ topic, partition, offset }: QueueOffset): string {
-  return `${topic}:${partition}:${offset}`
-}
-
-function parseJob(text: string): QueueOffset {
-  const match = /^([\w.-]+):(\d{1,9}):(\d{1,15})$/.exec(text)
-  if (match === null) throw new InvalidArgumentError('Expected topic:partition:offset, such as emails:0:17.')
-  return { topic: match[1]!, partition: Number(match[2]), offset: Number(match[3]) }
+export function parseJob(text: string): QueueOffset {
+  const place = parsePlace(text)
+  if (place === null) throw new InvalidArgumentError('Expected topic:partition:offset, such as emails:0:17.')
+  return place
 }
 
 function toJson(job: Job): object {
@@ -230,7 +234,7 @@ function toJson(job: Job): object {
   // A listing has no headers.
   const record = { ...toRecordObject({ ...job, headers: [] }), headers: undefined }
   return {
-    job: nameOf(job),
+    job: placeText(job),
     topic,
     partition,
     ...record,

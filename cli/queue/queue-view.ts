@@ -1,4 +1,6 @@
 /** What the queue commands share: finding a queue, its columns and its warnings. */
+import { InvalidArgumentError } from 'commander'
+import { humanCount } from '../../src/base/human-count.ts'
 import type { Client, QueueCounts, QueueDescription } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { codeOf, CommandError } from '../errors.ts'
@@ -67,10 +69,33 @@ export async function warnOfDeadLetterErrors(
 /** Prompts on a terminal, unless `--yes` was given. */
 export async function requireConfirmation(
   context: Context,
-  { yes }: { readonly yes?: boolean },
+  { yes }: { readonly yes?: boolean | undefined },
   attempted: string,
   question: string,
 ): Promise<void> {
   if (yes === true || !canAsk(context) || (await confirm(context, question))) return
   throw new CommandError(EXIT.failed, `${attempted}: not confirmed`, 'Enter y, or use --yes')
+}
+
+/** Runs a search to its end, with its progress on a terminal. Ctrl-C ends it like any command. */
+export async function finishSearch<Step extends { readonly searchedCount: number }>(
+  { err }: Context,
+  steps: AsyncIterable<Step>,
+): Promise<Step> {
+  let last: Step | undefined
+  try {
+    for await (const step of steps) {
+      if (last !== undefined && err.isTty) err.overwrite(`Searched ${humanCount(step.searchedCount)} so far`)
+      last = step
+    }
+  } finally {
+    err.overwrite('')
+  }
+  return last!
+}
+
+/** An empty variable in a script must not select everything. */
+export function parseSearch(text: string): string {
+  if (text === '') throw new InvalidArgumentError('Expected a text that is not empty.')
+  return text
 }

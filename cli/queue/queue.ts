@@ -10,6 +10,7 @@ import { printable } from '../terminal/terminal.ts'
 import { configureCommand, pauseCommand, resumeCommand } from './queue-configure.ts'
 import { deadLettersCommand, discardCommand, redriveCommand } from './queue-dead-letters.ts'
 import { describeCommand } from './queue-describe.ts'
+import { jobCommand } from './queue-job.ts'
 import { seekCommand } from './queue-seek.ts'
 import { getQueue, QUEUE_COLUMNS, requireConfirmation, warnOfDeadLetterErrors } from './queue-view.ts'
 import { createCommand } from './queue-create.ts'
@@ -29,6 +30,7 @@ export function queueCommand(context: Context): Command {
     .addCommand(pauseCommand(context))
     .addCommand(resumeCommand(context))
     .addCommand(jobsCommand(context))
+    .addCommand(jobCommand(context))
     .addCommand(cancelCommand(context))
     .addCommand(runNowCommand(context))
     .addCommand(rescheduleCommand(context))

@@ -110,11 +110,11 @@ async function print(
     notices.recovered()
     const stop = stops?.of({ topic, partition }) ?? Infinity
     if (nextOffset >= stop) consumer.pause([{ topic, partition }])
-    const matching = records.filter((record) => record.offset >= stop || reading.matches(record))
-    const printed = matching.filter(({ offset }, index) => offset < stop && index < remaining)
+    const matching = await reading.select(records.filter(({ offset }) => offset < stop))
+    const printed = matching.slice(0, remaining)
     await printer.print(printed)
     if (!(await reading.context.out.flush())) return
-    const offset = matching[printed.length]?.offset ?? nextOffset
+    const offset = (matching[printed.length] ?? records.find((record) => record.offset >= stop))?.offset ?? nextOffset
     if ('group' in consumer) await commit(reading, consumer, { topic, partition, offset })
     remaining -= printed.length
     if (remaining === 0) return

@@ -14,7 +14,9 @@ import { resolvePosition } from '../offsets.ts'
 import type { Notices } from '../terminal/notices.ts'
 import { addRegistryOption, openRegistry } from '../schema/registry-flags.ts'
 import type { RegistryFlags } from '../schema/registry-flags.ts'
-import { decodingPrinter } from './record-decoding.ts'
+import { decodingPrinter, recordDecoder, refusingDecoder, selectRecords } from './record-decoding.ts'
+import type { Decode } from './record-decoding.ts'
+import type { ShownRecord } from './record-format.ts'
 import { PRESETS } from './record-format.ts'
 import { recordPrinter } from './record-printer.ts'
 import type { PrinterOptions, RecordPrinter } from './record-printer.ts'
@@ -36,8 +38,8 @@ export interface Reading extends IsolationOptions {
   readonly context: Context
   readonly client: Client
   readonly printer: RecordPrinter
-  /** Whether a record passes `--filter`. */
-  readonly matches: RecordFilter
+  /** The records that pass `--filter`. */
+  readonly select: (records: readonly ShownRecord[]) => Promise<readonly ShownRecord[]>
   readonly notices: Notices
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal
@@ -102,17 +104,15 @@ export async function withReading(
       // A pipe gets the raw bytes unless decoding is requested, so that `consume | produce` copies records.
       const isRequested = options.decode ?? options.registry !== undefined
       const decodes = options.decode ?? (isRequested || (context.out.isTty && options.output === undefined))
-      const shown = decodes
-        ? decodingPrinter(context, openRegistry(context, client, options.registry), printer, {
-            isRequested,
-            signal,
-          })
-        : printer
+      const decoder = (verb: 'printing' | 'filtering'): Decode =>
+        recordDecoder(context, openRegistry(context, client, options.registry), { isRequested, signal }, verb)
+      const { filter } = options
+      const forFilter = filter && (options.decode === false ? refusingDecoder(context) : decoder('filtering'))
       return read({
         context,
         client,
-        printer: shown,
-        matches: options.filter ?? (() => true),
+        printer: decodes ? decodingPrinter(decoder('printing'), printer) : printer,
+        select: (records) => (filter ? selectRecords(records, filter, forFilter!) : Promise.resolve(records)),
         notices,
         signal,
         isolation: options.isolation,

@@ -3,43 +3,65 @@ import type { DecodedJson, SchemaRegistry } from '../../src/index.ts'
 import type { Context } from '../context.ts'
 import { codeOf } from '../errors.ts'
 import type { ShownRecord } from './record-format.ts'
+import type { RecordFilter } from './record-filter.ts'
 import type { RecordPrinter } from './record-printer.ts'
+
+/** Null for bytes without a schema, and for those that cannot be decoded. */
+export type Decode = (record: ShownRecord, part: 'key' | 'value') => Promise<DecodedJson | null>
 
 /** Without `--decode`, the registry must not hold up records that could be shown as they are. */
 const UNASKED_TIMEOUT_MS = 2000
+/** The magic byte and the schema ID. */
+const SCHEMA_PREFIX_BYTES = 5
 
 /**
- * A payload that does not match its schema is printed as it is, with a note.
+ * A payload that does not match its schema stays as it is, with a note.
  *
  * @param isRequested - If false, an unavailable registry only ends the decoding.
+ * @param verb - What the note says is done with such a payload.
  */
-export function decodingPrinter(
+export function recordDecoder(
   { err }: Context,
   registry: SchemaRegistry,
-  printer: RecordPrinter,
   { isRequested, signal }: { readonly isRequested: boolean; readonly signal: AbortSignal },
-): RecordPrinter {
+  verb: 'printing' | 'filtering',
+): Decode {
   const options = { signal, timeoutMs: isRequested ? undefined : UNASKED_TIMEOUT_MS }
   let isOff = false
   let hasNoted = false
-  const decode = async (
-    bytes: Uint8Array | null,
-    { topic, partition, offset }: ShownRecord,
-  ): Promise<DecodedJson | null> => {
+  return async (record, part) => {
+    const { topic, partition, offset, [part]: bytes } = record
     try {
       return bytes === null || isOff ? null : await registry.toJson(bytes, options)
     } catch (error) {
       const isBadPayload = codeOf(error) === 'CLIENT_BAD_FORMAT'
       if (signal.aborted || (isRequested && !isBadPayload)) throw error
       isOff = !isBadPayload && codeOf(error) !== 'TOPIC_AUTHORIZATION_FAILED'
-      if (!hasNoted && codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER')
+      // Bytes that are printed speak for themselves, but a filter that misses them is silent.
+      if (!hasNoted && (verb === 'filtering' || codeOf(error) !== 'CLIENT_UNSUPPORTED_BY_BROKER'))
         await err.note(
-          `printing offset ${offset} of ${topic}-${partition} and others like it undecoded. ${(error as Error).message}`,
+          `${verb} offset ${offset} of ${topic}-${partition} and others like it undecoded. ${(error as Error).message}`,
         )
       hasNoted = true
       return null
     }
   }
+}
+
+/** For `--no-decode`: says once that the filter cannot see into a payload that seems to have a schema. */
+export function refusingDecoder({ err }: Context): Decode {
+  let hasNoted = false
+  return async ({ topic, partition, offset, ...record }, part) => {
+    if (hasNoted || record[part]!.length < SCHEMA_PREFIX_BYTES) return null
+    hasNoted = true
+    await err.note(
+      `the ${part} at offset ${offset} of ${topic}-${partition} seems to have a schema, but --no-decode makes --filter compare its bytes`,
+    )
+    return null
+  }
+}
+
+export function decodingPrinter(decode: Decode, printer: RecordPrinter): RecordPrinter {
   return {
     async print(records) {
       const decoded: ShownRecord[] = []
@@ -47,11 +69,7 @@ export function decodingPrinter(
         const mayHaveSchema = record.key?.[0] === 0 || record.value?.[0] === 0
         decoded.push(
           mayHaveSchema
-            ? {
-                ...record,
-                keyJson: await decode(record.key, record),
-                valueJson: await decode(record.value, record),
-              }
+            ? { ...record, keyJson: await decode(record, 'key'), valueJson: await decode(record, 'value') }
             : record,
         )
       }
@@ -59,4 +77,21 @@ export function decodingPrinter(
     },
     end: () => printer.end(),
   }
+}
+
+/** The records that pass the filter, unchanged: what is decoded for a filter need not be printed that way. */
+export async function selectRecords(
+  records: readonly ShownRecord[],
+  { parts, matches }: RecordFilter,
+  decode: Decode,
+): Promise<ShownRecord[]> {
+  const selected: ShownRecord[] = []
+  const distinct = new Set(parts)
+  for (const record of records) {
+    let seen = record
+    for (const part of distinct)
+      if (record[part]?.[0] === 0) seen = { ...seen, [`${part}Json`]: await decode(record, part) }
+    if (matches(seen)) selected.push(record)
+  }
+  return selected
 }

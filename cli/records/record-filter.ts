@@ -2,12 +2,16 @@
 import { InvalidArgumentError } from 'commander'
 import type { ShownRecord } from './record-format.ts'
 
-export type RecordFilter = (record: ShownRecord) => boolean
+export interface RecordFilter {
+  /** The parts whose decoded form a condition compares. */
+  readonly parts: readonly ('key' | 'value')[]
+  readonly matches: (record: ShownRecord) => boolean
+}
 
 const CONDITION = /^(key|value|header\.[^=~]+?|value\.[^=~]+?)(=|!=|~)(.*)$/s
 
 /** A repeated flag requires all of its conditions. */
-export function parseFilter(text: string, previous: RecordFilter = () => true): RecordFilter {
+export function parseFilter(text: string, previous?: RecordFilter): RecordFilter {
   const [, field, operator, operand] = CONDITION.exec(text) ?? []
   if (field === undefined)
     throw new InvalidArgumentError(
@@ -17,16 +21,29 @@ export function parseFilter(text: string, previous: RecordFilter = () => true): 
   const valuesOf = reader(field)
   const isMatch = (bytes: Uint8Array | null): boolean =>
     bytes !== null && (operator === '~' ? viewOf(bytes).includes(wanted) : wanted.equals(bytes))
-  return (record) => previous(record) && valuesOf(record).some(isMatch) === (operator !== '!=')
+  return {
+    parts: [...(previous?.parts ?? []), ...(['key', 'value'] as const).filter((part) => field.startsWith(part))],
+    matches: (record) =>
+      previous?.matches(record) !== false && valuesOf(record).some(isMatch) === (operator !== '!='),
+  }
 }
 
+/** A key or value that has a schema counts both as its bytes and as its JSON. */
 function reader(field: string): (record: ShownRecord) => (Uint8Array | null)[] {
-  if (field === 'key' || field === 'value') return (record) => [record[field]]
+  if (field === 'key' || field === 'value')
+    return (record) => {
+      const decoded = record[`${field}Json`]
+      if (!decoded) return [record[field]]
+      const json = Buffer.from(decoded.json)
+      return [record[field], json, findJsonField(json, [])]
+    }
   const name = field.slice(field.indexOf('.') + 1)
   if (field.startsWith('header.'))
     return ({ headers }) => headers.filter(({ key }) => key === name).map(({ value }) => value)
   const path = name.split('.')
-  return ({ value }) => [value === null ? null : findJsonField(value, path)]
+  return ({ value, valueJson }) => [
+    value === null ? null : findJsonField(valueJson ? Buffer.from(valueJson.json) : value, path),
+  ]
 }
 
 /** A string as its characters, anything else as JSON. Null if the value is not JSON or lacks the field. */

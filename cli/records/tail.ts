@@ -125,7 +125,7 @@ async function printLast(
     await withConsumer(context, consumer, async () => {
       for await (const { records, partition, nextOffset } of consumer.batches({ signal })) {
         const window = windows.get(partition)!
-        const matching = records.filter(reading.matches)
+        const matching = await reading.select(records)
         for (const record of matching) backlog.add(record)
         window.found += matching.length
         window.endOffset = Math.max(nextOffset, window.endOffset)
@@ -138,13 +138,13 @@ async function printLast(
 
 /** In a group, requesting the next batch marks the previous one for commit, so only printed records are committed. */
 function follow(
-  { context, printer, matches, notices, signal }: Reading,
+  { context, printer, select, notices, signal }: Reading,
   consumer: Pick<Consumer, 'batches' | 'close'>,
 ): Promise<void> {
   return withConsumer(context, consumer, async () => {
     for await (const { records } of consumer.batches({ signal })) {
       notices.recovered()
-      await printer.print(records.filter(matches))
+      await printer.print(await select(records))
     }
   })
 }

@@ -17,7 +17,7 @@ import type {
   TopicDescription,
   TopicPartition,
 } from '../client.ts'
-import { findCompactedDeadLetters, findDeadLetterFailures, findQueueNotes } from './queue-findings.ts'
+import { findCompactedDeadLetters, findDeadLetterFailures, findQueueNotes, findUnattendedJobs } from './queue-findings.ts'
 import { findAppendNotes, findRefusedIds } from './append-findings.ts'
 import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems, findKeptData } from './disk-findings.ts'
@@ -39,7 +39,7 @@ import { statusOf } from './finding.ts'
 export interface HealthFacts {
   readonly cluster: ClusterDescription
   readonly topics: readonly TopicDescription[]
-  /** By topic. */
+  /** By topic. No finding or note rests on the minimum of a topic that is absent. */
   readonly minInsyncReplicas: ReadonlyMap<string, number>
   /** Null: no quorum leader responded. Undefined: not known, or not permitted. */
   readonly quorum: QuorumDescription | null | undefined
@@ -167,8 +167,9 @@ export function assessHealth(facts: HealthFacts): Health {
     findings,
     notes: [
       ...findQueueNotes(facts.queues ?? [], facts.nowMs),
+      ...findUnattendedJobs(facts.queues ?? []),
       ...findCompactedDeadLetters(facts.queues ?? [], facts.topicConfigs),
-      ...lowMinIsr(partitions),
+      ...lowMinIsr(partitions.filter(({ topic }) => facts.minInsyncReplicas.has(topic))),
       ...cappedMinIsr(partitions, facts),
       ...findSingleFailures(cluster.brokers, exposed, quorum),
       ...findKeptData(facts.logDirs),
@@ -198,7 +199,7 @@ function cappedMinIsr(partitions: readonly Placed[], facts: HealthFacts): Health
   const found = partitions.filter(({ topic, replicas, hasUnacceptedLoss }) => {
     if (hasUnacceptedLoss === true) return false // New replicas would copy the loss.
     const configured = facts.minInsyncReplicas.get(topic) ?? 1
-    return Number.isFinite(configured) && configured > replicas.length
+    return configured > replicas.length
   })
   if (found.length === 0) return []
   return [

@@ -4,6 +4,7 @@ import type { QueueDescription } from '../client.ts'
 import { describeCompaction } from '../base/compacted-dead-letters.ts'
 import type { Finding } from './finding.ts'
 import type { TopicConfigs } from './space-advice.ts'
+import { groupBy } from '../base/group-by.ts'
 import { humanCount } from '../base/human-count.ts'
 
 type Note = Omit<Finding, 'status' | 'name'>
@@ -33,6 +34,17 @@ export function findDeadLetterFailures(queues: readonly QueueDescription[]): Fin
 /** @param nowMs - Wall clock. Without it, losses of any age have a note. */
 export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): Note[] {
   return queues.flatMap((queue) => [...lossNotes(queue, nowMs), ...hotKeyNotes(queue), ...pauseNotes(queue)])
+}
+
+/** Jobs that stay where they are until somebody acts: dead letters, and jobs that no worker reads. */
+export function findUnattendedJobs(queues: readonly QueueDescription[]): Note[] {
+  return queues.flatMap((queue) => [...deadLetterNotes(queue, queues), ...workerNotes(queue)])
+}
+
+/** Whether no worker subscribes to the topic. While the first workers wait for their assignments, that is not known. */
+export function isUnread({ members }: QueueDescription, topic: string): boolean {
+  const assigned = members.flatMap(({ assignment }) => assignment ?? [])
+  return members.length === 0 || (assigned.length > 0 && assigned.every((one) => one.topic !== topic))
 }
 
 export function findCompactedDeadLetters(
@@ -72,6 +84,40 @@ function lossNotes({ groupId, settings, partitions }: QueueDescription, nowMs: n
           ]
     return { message, advice, partitions: affected.map(({ topic, partition }) => `${topic}-${partition}`) }
   })
+}
+
+function deadLetterNotes(queue: QueueDescription, queues: readonly QueueDescription[]): Note[] {
+  const { groupId, settings, deadLetters, deadLettered } = queue
+  // The count of a shared topic includes the dead letters of the other queues.
+  const isShared = queues.some(
+    (other) => other !== queue && other.settings.deadLetterTopic === settings.deadLetterTopic,
+  )
+  const count = Math.min(deadLetters ?? 0, (isShared ? deadLettered : null) ?? Infinity)
+  if (count === 0) return []
+  const letters = count === 1 ? '1 dead letter' : `${humanCount(count)} dead letters`
+  return [
+    {
+      message: `Queue ${groupId} has ${isShared ? 'up to ' : ''}${letters}`,
+      advice: `See why with \`${millraceCommand('queue dead-letters', nameOrPlaceholder(groupId), '--by-error')}\`, then redrive or discard them`,
+      partitions: [],
+    },
+  ]
+}
+
+function workerNotes(queue: QueueDescription): Note[] {
+  const { groupId, members, partitions, depth } = queue
+  if (members.length === 0) {
+    const message = `Queue ${groupId} has no worker, and ${countJobs(depth ?? 0)} unfinished`
+    return (depth ?? 0) > 0 ? [{ message, advice: 'Start a worker', partitions: [] }] : []
+  }
+  const waiting = partitions.filter((one) => (one.depth ?? 0) > 0)
+  return [...groupBy(waiting, ({ topic }) => topic)]
+    .filter(([topic]) => isUnread(queue, topic))
+    .map(([topic, some]) => ({
+      message: `No worker of queue ${groupId} reads topic ${topic}, which has ${countJobs(some.reduce((sum, one) => sum + one.depth!, 0))} unfinished`,
+      advice: 'Add that topic, or its priority, to the workers, and restart them',
+      partitions: some.map(({ partition }) => `${topic}-${partition}`),
+    }))
 }
 
 function pauseNotes({ groupId, settings, depth }: QueueDescription): Note[] {

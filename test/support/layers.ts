@@ -292,6 +292,12 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     level: 12,
+    folders: ['inspection'],
+    purpose: 'finds and explains jobs and dead letters, for the command and the console',
+    mayImport: ['client.ts', 'client', 'health', 'records', 'protocol', 'base'],
+  },
+  {
+    level: 12,
     folders: ['transfer'],
     purpose: 'copies a cluster: the kinds of state, backups, restores and declared state',
     mayImport: ['client', 'health', 'metadata', 'security', 'schemas', 'records', 'protocol', ...BASE],
@@ -306,7 +312,7 @@ export const LAYERS: readonly Layer[] = [
     level: 12,
     folders: ['console'],
     purpose: 'the web console, a page that every broker serves',
-    mayImport: ['browser.ts', 'health', 'schemas', 'base'],
+    mayImport: ['browser.ts', 'inspection', 'health', 'schemas', 'base'],
   },
   {
     level: null,
@@ -315,6 +321,7 @@ export const LAYERS: readonly Layer[] = [
     mayImport: [
       'index.ts',
       'internal.ts',
+      'inspection',
       'health',
       'transfer',
       'mirror',
@@ -401,6 +408,7 @@ export const BROWSER_FOLDERS: readonly string[] = [
     'client',
     'env/browser',
     'health',
+    'inspection',
     'console',
   ].map((name) => `src/${name}/`),
   ...['src/client.ts', 'src/browser.ts', 'src/protocol.ts'],

@@ -81,6 +81,20 @@ export async function listJobs(
   return jobs
 }
 
+/** One response of a partition's leader, with what `Job` lacks. It is for the command and the console. */
+export async function readJobsFrom(
+  requests: AdminRequests,
+  groupId: string,
+  { topic, partition, offset: fromOffset }: QueueOffset,
+  limit: number,
+  options: AdminOptions,
+): Promise<(Job & { readonly acquiredMs: number | null })[]> {
+  const call = { requests, groupId, attempted: `Cannot read a job of queue '${groupId}'`, options }
+  const states = STATES.reduce((bits, name) => bits | JOB_STATES[name], 0)
+  const { jobs } = await readPage(call, { topic, partition }, { fromOffset, states, limit })
+  return jobs.map((job) => ({ ...job, acquiredMs: null }))
+}
+
 export function cancelJob(
   requests: AdminRequests,
   groupId: string,

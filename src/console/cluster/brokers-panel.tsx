@@ -40,7 +40,8 @@ export function BrokersPanel({ cluster, partitions }: Props): ReactNode {
     nameColumn('Address', ({ host, port, rack }) => `${host}:${port}${rack === null ? '' : ` (${rack})`}`),
     {
       ...nameColumn<BrokerDescription>('Version', ({ id }) => {
-        const build = disks?.get(id)?.build
+        if (disks === undefined) return '–'
+        const build = disks.get(id)?.build
         return build === undefined ? 'Unknown' : `${build.version} (${build.commit})`
       }),
       width: 'minmax(112px, 2fr)',

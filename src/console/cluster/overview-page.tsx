@@ -16,9 +16,11 @@ import { useFindings } from './use-findings.ts'
 import { statusOf } from '../../health/finding.ts'
 import { FindingsAlert, NotesAlert } from './findings-alert.tsx'
 
-const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral' } as const
+const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral', Checking: 'neutral' } as const
 
 const STATUS_LABELS = { healthy: 'Healthy', degraded: 'Degraded', unavailable: 'Unavailable' } as const
+
+const COVERAGE_LABELS = { loading: 'Checks are running', failed: 'Some checks failed' } as const
 
 export function OverviewPage(): ReactNode {
   const cluster = useCluster()
@@ -51,9 +53,9 @@ interface Props {
 function Overview({ cluster, topics }: Props): ReactNode {
   const usage = useUsage('', topics).data
   const partitions = partitionRows(topics, usage)
-  const { findings, notes } = useFindings(cluster, topics)
+  const { findings, notes, coverage } = useFindings(cluster, topics)
   const disks = [...(useDisks()?.values() ?? [])]
-  const status = useCluster().isError ? 'Unknown' : STATUS_LABELS[statusOf(findings)]
+  const status = useCluster().isError ? 'Unknown' : coverage === 'loading' && findings.length === 0 ? 'Checking' : STATUS_LABELS[statusOf(findings)]
   const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
   const problemCount = partitions.filter(hasProblem).length
   const internalCount = topics.filter(({ isInternal }) => isInternal).length
@@ -61,6 +63,7 @@ function Overview({ cluster, topics }: Props): ReactNode {
     [
       ...(findings.length === 0 ? [] : [counted(findings.length, 'problem')]),
       ...(notes.length === 0 ? [] : [counted(notes.length, 'note')]),
+      ...(coverage === 'complete' ? [] : [COVERAGE_LABELS[coverage]]),
     ].join(', ') || 'No problems found'
   return (
     <>

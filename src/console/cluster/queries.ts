@@ -40,6 +40,10 @@ export function useDisks(): ReadonlyMap<number, Disk> | undefined {
 
 /** A broker that does not respond or does not permit the request is absent. */
 export function useLogDirs(): DiskFacts | undefined {
+  return useLogDirsQuery().data
+}
+
+export function useLogDirsQuery(): UseQueryResult<DiskFacts> {
   const { admin } = useSession()
   const ids =
     useCluster()
@@ -50,7 +54,7 @@ export function useLogDirs(): DiskFacts | undefined {
     enabled: !useIsClusterHidden(),
     refetchInterval: DISK_POLL_MS,
     queryFn: () => describeDisks(admin, ids, READ),
-  }).data
+  })
 }
 
 /** @param scope - Names the set of topics, whose samples are compared with each other. */

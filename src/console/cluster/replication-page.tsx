@@ -12,7 +12,7 @@ import { useCluster } from '../session/use-cluster.ts'
 import { ReplicaMap } from './replica-map.tsx'
 
 export function ReplicationPage(): ReactNode {
-  const brokers = useCluster().data?.brokers ?? []
+  const cluster = useCluster()
   const topics = useTopics()
   const usage = useUsage('', topics.data).data
   const matches = useFilter()
@@ -36,7 +36,7 @@ export function ReplicationPage(): ReactNode {
       <Loaded query={topics}>
         {() => (
           <>
-            <ReplicaMap brokers={brokers} partitions={rows} />
+            <Loaded query={cluster}>{({ brokers }) => <ReplicaMap brokers={brokers} partitions={rows} />}</Loaded>
             <Panel
               title="Partitions"
               aside={<span className="dimmed">{counted(rows.length, 'partition')}</span>}

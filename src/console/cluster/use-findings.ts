@@ -1,5 +1,6 @@
-/** Polls the facts that the health rules need. A fact that the user may not see produces no finding. */
+/** Polls the facts that the health rules need. A fact that has not arrived, or that the user may not see, produces no finding. */
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
+import { useRef } from 'react'
 import type { Admin, ClusterDescription, TopicDescription } from '../../browser.ts'
 import { assessHealth } from '../../health/assess-health.ts'
 import type { Health } from '../../health/assess-health.ts'
@@ -11,7 +12,7 @@ import { isDenied } from '../errors.ts'
 import { describeEach } from '../session/describe-each.ts'
 import { READ, useSession } from '../session/session.ts'
 import { isUnderReplicated } from './partitions.ts'
-import { useLogDirs, useQuorum } from './queries.ts'
+import { useLogDirsQuery, useQuorum } from './queries.ts'
 
 const QUEUE_POLL_MS = 10_000
 const MIRROR_POLL_MS = 10_000
@@ -20,19 +21,34 @@ const TRANSACTION_POLL_MS = 60_000
 /** This one reads a config of every replicated topic. */
 const CONFIG_POLL_MS = 60_000
 
+interface Findings extends Pick<Health, 'findings' | 'notes'> {
+  /** Unless it is `complete`, the absence of findings proves nothing. */
+  readonly coverage: 'loading' | 'failed' | 'complete'
+}
+
 export function useFindings(
   cluster: ClusterDescription,
   topics: readonly TopicDescription[],
-): Pick<Health, 'findings' | 'notes'> {
+): Findings {
   const { admin, client } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
-  const minimums = useQuery({
-    queryKey: ['min-insync-replicas', names],
+  // These tell a replica that is missing from one that is being added, so they are read again for each new set of topics.
+  const replication = useQuery({
+    queryKey: ['health-replication', names],
     enabled: names.length > 0,
-    placeholderData: keepPreviousData,
-    queryFn: () => readMinimums(admin, names),
+    gcTime: 0,
+    queryFn: async () => {
+      // Without a controller, or without the right to see moves, replicas that are out of sync must still be reported.
+      const [minimums, reassignments, balance] = await Promise.all([
+        readMinimums(admin, names).catch(() => []),
+        admin.listPartitionReassignments(null, READ).catch(() => []),
+        admin.describeBalance(READ).catch(() => null),
+      ])
+      return { minimums, reassignments, balancerMoves: balance?.moves }
+    },
   })
+  const logDirs = useLogDirsQuery()
   const replicated = topics
     .filter(({ partitions }) => partitions.some(({ replicas }) => replicas.length > 1))
     .map(({ name }) => name)
@@ -41,16 +57,6 @@ export function useFindings(
     refetchInterval: CONFIG_POLL_MS,
     placeholderData: keepPreviousData,
     queryFn: () => readMinimums(admin, replicated),
-  })
-  const reassignments = useQuery({
-    queryKey: ['health-reassignments'],
-    enabled: names.length > 0,
-    queryFn: () => admin.listPartitionReassignments(null, READ),
-  })
-  const balance = useQuery({
-    queryKey: ['balance'],
-    enabled: names.length > 0,
-    queryFn: () => admin.describeBalance(READ),
   })
   const queues = useQuery({
     queryKey: ['health-queues'],
@@ -82,21 +88,30 @@ export function useFindings(
     cluster,
     topics,
     quorum: hasNoController ? null : quorum.data,
-    minInsyncReplicas: minimums.data ?? new Map(),
-    reassignments: names.length > 0 ? (reassignments.data ?? []) : [],
-    balancerMoves: balance.data?.moves,
-    ...(useLogDirs() ?? { logDirs: [] }),
+    minInsyncReplicas: new Map([...(allMinimums.data ?? []), ...(replication.data?.minimums ?? [])]),
+    reassignments: replication.data?.reassignments ?? [],
+    balancerMoves: replication.data?.balancerMoves,
+    ...(logDirs.data ?? { logDirs: [] }),
     queues: queues.data,
     topicConfigs: deadLetterConfigs.data,
     nowMs: queues.dataUpdatedAt,
     mirrors: mirrors.data,
     stuckTransactions: stuckTransactions.data,
   }
-  // A minimum that is not known must raise neither a finding, as a high one would, nor a note, as a low one would.
-  const forNotes = new Map(replicated.map((name) => [name, allMinimums.data?.get(name) ?? Infinity]))
+  const { findings, notes } = assessHealth(facts)
+  const checks = [quorum, replication, logDirs, allMinimums, queues, deadLetterConfigs, stuckTransactions, mirrors]
+  // A query without data forgets its error during each new attempt.
+  const failures = useRef<boolean[]>([])
+  failures.current = checks.map(({ isEnabled, data, error }, index) =>
+    isEnabled && (error === null ? data === undefined && failures.current[index] === true : !isDenied(error)),
+  )
+  const isLoading = checks.some(({ isEnabled, isFetched }) => isEnabled && !isFetched)
   return {
-    findings: assessHealth(facts).findings,
-    notes: assessHealth({ ...facts, minInsyncReplicas: forNotes }).notes,
+    findings: findings.filter(
+      ({ name }) => replication.data !== undefined || (name !== 'under-replicated' && name !== 'below-min-isr'),
+    ),
+    notes,
+    coverage: isLoading ? 'loading' : failures.current.includes(true) ? 'failed' : 'complete',
   }
 }
 

@@ -1,86 +1,87 @@
-/** The forms that redrive and discard a queue's dead letters. */
+/** The form that redrives or discards a queue's dead letters. It acts only on those that it has counted. */
 import { Text, TextInput } from '@mantine/core'
-import { useInputState } from '@mantine/hooks'
+import { useDebouncedValue, useInputState } from '@mantine/hooks'
+import { useId } from 'react'
 import type { ReactNode } from 'react'
 import type { DeadLetter } from '../../browser.ts'
-import { useSession } from '../session/session.ts'
+import { tallyDeadLetters } from '../../inspection/search-dead-letters.ts'
+import type { LetterFilter } from '../../inspection/search-dead-letters.ts'
+import { READ, useSession } from '../session/session.ts'
 import { ActionForm } from '../ui/action.tsx'
-import { counted } from '../ui/format.ts'
+import { counted, visible } from '../ui/format.ts'
 import { parseInteger } from '../ui/input.ts'
+import { ErrorAlert } from '../ui/states.tsx'
+import { useScan } from './use-scan.tsx'
 
 interface Props {
+  readonly verb: 'Redrive' | 'Discard'
   readonly groupId: string
-  /** Default: the oldest ones. */
+  /** Default: all. */
+  readonly filter?: LetterFilter
   readonly only?: readonly DeadLetter[]
 }
 
-export function RedriveForm({ groupId, only }: Props): ReactNode {
-  const { admin } = useSession()
-  const [limit, setLimit] = useInputState('')
+const TYPING_PAUSE_MS = 300
+
+export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: Props): ReactNode {
+  const { admin, client } = useSession()
+  const [typedLimit, setLimit] = useInputState('')
+  const [limitText] = useDebouncedValue(typedLimit, TYPING_PAUSE_MS)
   const [topic, setTopic] = useInputState('')
+  // Closing the dialog cancels the count.
+  const { query } = useScan(
+    ['dead-letter-tally', useId(), limitText],
+    (signal) => {
+      const limit = limitText === '' ? Infinity : parseInteger('the limit', limitText, 1)
+      return tallyDeadLetters(client, groupId, { ...READ, ...filter, only, limit, signal })
+    },
+    () => false,
+  )
+  const tally = query.data?.found
+  const isCounted = query.isSuccess && tally?.isDone === true && limitText === typedLimit
   const run = async (): Promise<string> => {
-    const count = await admin.redriveDeadLetters(groupId, {
-      limit: parseLimit(limit),
-      only,
-      topic: topic === '' ? undefined : topic,
-    })
+    const { selection } = tally!
+    if (verb === 'Discard')
+      return `Discarded ${counted(await admin.discardDeadLetters(groupId, selection), 'dead letter')}`
+    const count = await admin.redriveDeadLetters(groupId, { ...selection, topic: topic || undefined })
     return `Redrove ${counted(count, 'dead letter')}`
   }
+  const letters = (
+    <>
+      <b>{counted(tally?.count ?? 0, only === undefined ? 'dead letter' : 'chosen dead letter')}</b>
+      {filter.error !== undefined && <> with the error “<bdi>{visible(filter.error)}</bdi>”</>}
+      {filter.text !== '' && <> containing “<bdi>{visible(filter.text)}</bdi>”</>}
+    </>
+  )
   return (
-    <ActionForm submit="Redrive" run={run}>
-      <Text size="sm">
-        This appends {selection(only)} to the topic again. Every group that reads the topic receives them.
-      </Text>
+    <ActionForm submit={verb} run={run} isDestructive={verb === 'Discard'} isDisabled={!isCounted || tally.count === 0}>
+      {query.error !== null ? (
+        <ErrorAlert error={query.error} />
+      ) : (
+        <Text size="sm" className="wrapping" role="status">
+          {!isCounted ? (
+            `Counting: ${counted(tally?.searchedCount ?? 0, 'dead letter')} searched so far.`
+          ) : verb === 'Redrive' ? (
+            <>This appends {letters} to the topic again. Every group that reads the topic receives them.</>
+          ) : (
+            <>This marks {letters} as handled. They stay in the dead-letter topic until its retention ends.</>
+          )}
+        </Text>
+      )}
       {only === undefined && (
         <TextInput
           label="At most"
+          description="The oldest of each partition come first."
           placeholder="All"
           inputMode="numeric"
           data-autofocus
-          value={limit}
+          value={typedLimit}
           onChange={setLimit}
         />
       )}
-      <TextInput
-        label="Destination topic"
-        placeholder="The original topic"
-        value={topic}
-        onChange={setTopic}
-      />
-    </ActionForm>
-  )
-}
-
-export function DiscardForm({ groupId, only }: Props): ReactNode {
-  const { admin } = useSession()
-  const [limit, setLimit] = useInputState('')
-  const run = async (): Promise<string> => {
-    const count = await admin.discardDeadLetters(groupId, { limit: parseLimit(limit), only })
-    return `Discarded ${counted(count, 'dead letter')}`
-  }
-  return (
-    <ActionForm submit="Discard" run={run} isDestructive>
-      <Text size="sm">
-        This marks {selection(only)} as handled. They stay in the dead-letter topic until its retention ends.
-      </Text>
-      {only === undefined && (
-        <TextInput
-          label="At most"
-          placeholder="All"
-          inputMode="numeric"
-          data-autofocus
-          value={limit}
-          onChange={setLimit}
-        />
+      {verb === 'Redrive' && (
+        <TextInput label="Destination topic" placeholder="The original topic" value={topic} onChange={setTopic} />
       )}
     </ActionForm>
   )
-}
-
-function selection(only: Props['only']): string {
-  return only === undefined ? 'the dead letters, oldest first,' : counted(only.length, 'chosen dead letter')
-}
-
-function parseLimit(text: string): number | undefined {
-  return text === '' ? undefined : parseInteger('the limit', text, 1)
 }

@@ -1,26 +1,39 @@
-/** The oldest dead letters of a queue that were neither redriven nor discarded. */
-import { Box, Checkbox, Group } from '@mantine/core'
-import { keepPreviousData, useQuery } from '@tanstack/react-query'
+/** The dead letters of a queue that were neither redriven nor discarded: their counts by error, and a page of them. */
+import { Box, Button, Checkbox, Group } from '@mantine/core'
 import { Redo2, Trash2 } from 'lucide-react'
-import { useState } from 'react'
+import { Fragment, useState } from 'react'
 import type { ReactNode } from 'react'
 import type { DeadLetter, QueueDescription } from '../../browser.ts'
-import { countFitting, detached } from '../records/kept-records.ts'
+import { placeText } from '../../inspection/job-text.ts'
+import { letterId, searchDeadLetters, sentIdOf } from '../../inspection/search-dead-letters.ts'
+import type { LetterPlace } from '../../inspection/search-dead-letters.ts'
+import { codeOf } from '../errors.ts'
+import { countFitting } from '../records/kept-records.ts'
 import { Preview } from '../records/record-details.tsx'
 import { useRecordDrawer } from '../records/record-drawer.tsx'
+import { useParameter } from '../route.ts'
+import { useMay } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
-import { formatTime, visible } from '../ui/format.ts'
+import { counted, formatCount, formatTime, visible } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
 import { Name } from '../ui/text.tsx'
-import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
-import { useMay } from '../session/permissions.ts'
+import { DeadLetterForm } from './dead-letter-forms.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
-import { codeOf } from '../errors.ts'
+import { ErrorCounts } from './error-counts.tsx'
+import { Facts } from './facts.tsx'
+import { usePages } from './use-pages.tsx'
+import { ScanStatus, useScan } from './use-scan.tsx'
 
-const LISTED_MAX = 100
+interface Props {
+  readonly queue: QueueDescription
+  /** What to search for; empty for all dead letters. */
+  readonly text: string
+}
+
+const PAGE_LETTERS = 100
 /** Each listing opens a consumer and reads records. */
 const LIST_POLL_MS = 10_000
 
@@ -48,76 +61,107 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   { title: 'Value', width: 'minmax(160px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
 ]
 
-export function DeadLettersPanel({
-  queue: { groupId, settings, deadLetters },
-}: {
-  readonly queue: QueueDescription
-}): ReactNode {
-  const { admin, isReadOnly } = useSession()
+export function DeadLettersPanel(props: Props): ReactNode {
+  const topic = props.queue.settings.deadLetterTopic
+  if (topic) return <Letters {...props} topic={topic} />
+  return <Panel title="Dead letters">{explainAbsence(topic, null)}</Panel>
+}
+
+function Letters({ queue, text, topic }: Props & { readonly topic: string }): ReactNode {
+  const { groupId, deadLetters } = queue
+  const { client, isReadOnly } = useSession()
   const [drawer, open] = useRecordDrawer(failureOf)
   const [chosenIds, setChosenIds] = useState<readonly string[]>([])
-  const { deadLetterTopic: topic = '' } = settings
-  const query = useQuery({
-    queryKey: ['dead-letters', groupId, topic, Math.min(deadLetters ?? 0, LISTED_MAX)],
-    enabled: topic !== '',
-    placeholderData: keepPreviousData,
-    refetchInterval: LIST_POLL_MS,
-    gcTime: 0,
-    queryFn: async (): Promise<DeadLetter[]> => {
-      const letters = await admin.listDeadLetters(groupId, { ...READ, limit: LISTED_MAX })
-      return letters
-        .slice(0, countFitting(letters, LISTED_MAX))
-        .map((letter) => ({ ...letter, ...detached(letter) }))
+  const [error, setError] = useParameter('error')
+  const filter = { text, error: error || undefined }
+  const isFiltered = text !== '' || error !== ''
+  const { after, buttons } = usePages<LetterPlace>(JSON.stringify(filter))
+  const scan = useScan(
+    ['dead-letters', groupId, topic, filter, after && letterId(after), deadLetters === 0],
+    async function* (signal) {
+      const search = { ...READ, ...filter, after, limit: PAGE_LETTERS, signal }
+      for await (const found of searchDeadLetters(client, groupId, search)) {
+        const rows = found.rows.slice(0, countFitting(found.rows, PAGE_LETTERS))
+        if (rows.length === found.rows.length) yield found
+        else return yield { ...found, rows, next: rows.at(-1)! }
+      }
     },
-  })
+    () => !isFiltered && LIST_POLL_MS,
+  )
+  const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
   const mayChoose = useMay(discardNeeds(groupId, topic)) && !isReadOnly
-  const absence = explainAbsence(settings.deadLetterTopic, query.error)
+  const absence = explainAbsence(topic, scan.query.error)
   if (absence !== null) return <Panel title="Dead letters">{absence}</Panel>
-  const chosen = query.data?.filter((letter) => chosenIds.includes(idOf(letter))) ?? []
+  const chosen = rows.filter((letter) => chosenIds.includes(letterId(letter)))
   const toggle = (id: string): void =>
-    setChosenIds(chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(idOf), id])
+    setChosenIds(chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(letterId), id])
   const choice: Column<DeadLetter> = {
     title: 'Choose',
     width: '80px',
     cell: (letter) => (
       <Checkbox
         size="xs"
-        aria-label={`Choose dead letter ${idOf(letter)}`}
-        checked={chosenIds.includes(idOf(letter))}
-        onChange={() => toggle(idOf(letter))}
+        aria-label={`Choose dead letter ${letterId(letter)}`}
+        checked={chosenIds.includes(letterId(letter))}
+        onChange={() => toggle(letterId(letter))}
         onClick={(event) => event.stopPropagation()}
       />
     ),
   }
-  const aside =
-    chosen.length > 0 ? (
-      <Group gap="xs">
-        <Action needs={discardNeeds(groupId, topic)} label={`Discard ${chosen.length} chosen`} icon={Trash2}>
-          <DiscardForm groupId={groupId} only={chosen} />
-        </Action>
-        <Action needs={redriveNeeds(groupId, topic)} label={`Redrive ${chosen.length} chosen`} icon={Redo2}>
-          <RedriveForm groupId={groupId} only={chosen} />
-        </Action>
-      </Group>
+  const [scope, selection] = chosen.length > 0 ? [`${chosen.length} chosen`, { only: chosen }] : ['all that match', { filter }]
+  const aside = (
+    <Group gap="xs">
+      {chosen.length > 0 || (isFiltered && rows.length > 0) ? (
+        <Fragment key={scope}>
+          <Action needs={discardNeeds(groupId, topic)} label={`Discard ${scope}`} icon={Trash2}>
+            <DeadLetterForm verb="Discard" groupId={groupId} {...selection} />
+          </Action>
+          <Action needs={redriveNeeds(groupId, topic)} label={`Redrive ${scope}`} icon={Redo2}>
+            <DeadLetterForm verb="Redrive" groupId={groupId} {...selection} />
+          </Action>
+        </Fragment>
+      ) : (
+        <span className="dimmed wrapping">
+          Oldest first, from <Name text={topic} to={['topics', topic]} />
+        </span>
+      )}
+      {buttons(scan.isRunning ? null : next)}
+    </Group>
+  )
+  const empty =
+    isFiltered || after !== undefined ? (
+      <Empty title={isFiltered ? 'No dead letters match' : 'No dead letters on this page'} />
     ) : (
-      <span className="dimmed">
-        The oldest {LISTED_MAX} at most, from <Name text={topic} to={['topics', topic]} />
-      </span>
+      <Empty title="No dead letters">Records that are rejected or fail too often appear here.</Empty>
     )
   return (
     <Panel title="Dead letters" aside={aside}>
-      <Loaded query={query}>
-        {(letters) => (
+      {error !== '' && (
+        <Group gap="xs" px={16} pb={10} wrap="nowrap">
+          <Name text={`Error: ${error}`} />
+          <Button size="compact-xs" variant="default" flex="none" onClick={() => setError('')}>
+            Show all errors
+          </Button>
+        </Group>
+      )}
+      {isFiltered && (
+        <ScanStatus scan={scan}>
+          Found {formatCount(rows.length)} in {counted(searchedCount, 'dead letter')}
+          {!scan.isRunning && next !== null && '; Next continues the search'}
+        </ScanStatus>
+      )}
+      {!isFiltered && deadLetters !== 0 && (rows.length > 0 || after !== undefined) && <ErrorCounts queue={queue} />}
+      <Loaded query={scan.query}>
+        {({ state }) => (
           <DataTable
             label="Dead letters"
-            rows={letters}
+            rows={rows}
             columns={!mayChoose ? COLUMNS : [choice, ...COLUMNS]}
-            keyOf={idOf}
+            firstOnPhone={['Reason', 'Value']}
+            keyOf={letterId}
             maxHeight="300px"
             onRowClick={open}
-            empty={
-              <Empty title="No dead letters">Records that are rejected or fail too often appear here.</Empty>
-            }
+            empty={state === 'done' && empty}
           />
         )}
       </Loaded>
@@ -147,16 +191,20 @@ function explainAbsence(topic: string | undefined, error: unknown): ReactNode {
   )
 }
 
-function idOf({ partition, offset }: DeadLetter): string {
-  return `${partition}:${offset}`
-}
-
-function failureOf({ reason, error }: DeadLetter): ReactNode {
-  const lines = [reason ?? 'Unknown.', ...(error?.split(/\r?\n/) ?? [])]
+function failureOf(letter: DeadLetter): ReactNode {
+  const { reason, error, origin, deliveryCount } = letter
   return (
     <Box mb="md">
       <Panel title="Reason">
-        <pre className="payload">{lines.map((line) => visible(line)).join('\n')}</pre>
+        <Facts
+          facts={{
+            Reason: reason ?? 'Unknown.',
+            Error: error,
+            Attempts: deliveryCount,
+            Job: placeText(origin),
+            ID: sentIdOf(letter),
+          }}
+        />
       </Panel>
     </Box>
   )

@@ -3,6 +3,7 @@ import { Text, TextInput } from '@mantine/core'
 import { useInputState } from '@mantine/hooks'
 import type { ReactNode } from 'react'
 import type { JobSelection, QueueOffset } from '../../browser.ts'
+import { placeText } from '../../inspection/job-text.ts'
 import { useSession } from '../session/session.ts'
 import { ActionForm, ConfirmForm } from '../ui/action.tsx'
 import { counted } from '../ui/format.ts'
@@ -15,7 +16,7 @@ interface Props {
 export function CancelForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
   const run = async (): Promise<string> =>
-    (await admin.cancelJob(groupId, job)) ? `Cancelled job ${nameOf(job)}` : finished(job)
+    (await admin.cancelJob(groupId, job)) ? `Cancelled job ${placeText(job)}` : finished(job)
   return (
     <ActionForm submit="Cancel the job" run={run} isDestructive>
       <Text size="sm">This queue will not run the job. Its record stays in the topic.</Text>
@@ -37,7 +38,7 @@ export function CancelManyForm({ groupId, states }: JobSelection & { readonly gr
 export function RunNowForm({ groupId, job }: Props): ReactNode {
   const { admin } = useSession()
   const run = async (): Promise<string> =>
-    (await admin.runJobNow(groupId, job)) ? `Job ${nameOf(job)} is due now` : finished(job)
+    (await admin.runJobNow(groupId, job)) ? `Job ${placeText(job)} is due now` : finished(job)
   return (
     <ActionForm submit="Run the job now" run={run}>
       <Text size="sm">This ends the delay. A pause, a rate limit and the order of its key still apply.</Text>
@@ -50,7 +51,7 @@ export function RescheduleForm({ groupId, job }: Props): ReactNode {
   const [time, setTime] = useInputState('')
   const run = async (): Promise<string> =>
     (await admin.rescheduleJob(groupId, job, new Date(time)))
-      ? `Rescheduled job ${nameOf(job)}`
+      ? `Rescheduled job ${placeText(job)}`
       : finished(job)
   return (
     <ActionForm submit="Reschedule the job" run={run} isDisabled={time === ''}>
@@ -65,10 +66,6 @@ export function RescheduleForm({ groupId, job }: Props): ReactNode {
   )
 }
 
-export function nameOf({ topic, partition, offset }: QueueOffset): string {
-  return `${topic}:${partition}:${offset}`
-}
-
 function finished(job: QueueOffset): string {
-  return `Job ${nameOf(job)} was already finished`
+  return `Job ${placeText(job)} was already finished`
 }

@@ -1,35 +1,33 @@
 /** The unfinished jobs of a queue, a page at a time, with their controls. */
-import { Button, Group, SegmentedControl } from '@mantine/core'
-import { useQuery } from '@tanstack/react-query'
+import { Group, SegmentedControl } from '@mantine/core'
 import { CalendarClock, Play, X } from 'lucide-react'
-import { useState } from 'react'
 import type { ReactNode } from 'react'
-import type { Job, JobState, QueueOffset } from '../../browser.ts'
+import type { Job, JobState, QueueDescription, QueueOffset } from '../../browser.ts'
+import { placeText } from '../../inspection/job-text.ts'
+import { searchJobs } from '../../inspection/search-jobs.ts'
 import { Preview } from '../records/record-details.tsx'
+import { navigate, useParameter } from '../route.ts'
 import { onGroup, onTopic } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
-import { formatTime } from '../ui/format.ts'
+import { counted, formatCount, formatTime } from '../ui/format.ts'
 import { Empty, Loaded, Panel } from '../ui/states.tsx'
-import { CancelForm, CancelManyForm, nameOf, RescheduleForm, RunNowForm } from './job-forms.tsx'
+import { Name } from '../ui/text.tsx'
+import { CancelForm, CancelManyForm, RescheduleForm, RunNowForm } from './job-forms.tsx'
+import { usePages } from './use-pages.tsx'
+import { ScanStatus, useScan } from './use-scan.tsx'
 
 const PAGE_JOBS = 100
 /** Each listing reads records. */
 const POLL_MS = 5000
-const LABELS = { all: 'All', waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
 
-interface View {
-  readonly state: JobState | 'all'
-  /** The last job of each earlier page. */
-  readonly pageEnds: readonly QueueOffset[]
-}
+export const STATE_LABELS = { waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
 
 const COLUMNS: readonly Column<Job>[] = [
-  { title: 'Job', width: 'minmax(150px, 1.2fr)', cell: nameColumn('Job', nameOf).cell },
-  { title: 'State', width: '90px', cell: ({ state }) => LABELS[state] },
-  numberColumn('Deliveries', ({ deliveryCount }) => deliveryCount),
+  { title: 'State', width: '80px', cell: ({ state }) => STATE_LABELS[state] },
+  { ...numberColumn<Job>('Deliveries', ({ deliveryCount }) => deliveryCount), width: '84px' },
   {
     title: 'Due',
     width: '170px',
@@ -37,8 +35,8 @@ const COLUMNS: readonly Column<Job>[] = [
       dueMs !== null && <span className="dimmed mono">{formatTime(dueMs).slice(0, 19)}</span>,
   },
   { title: 'Key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
-  { title: 'Value', width: 'minmax(100px, 1.5fr)', cell: ({ value }) => <Preview bytes={value} /> },
-  { title: 'ID', width: 'minmax(80px, 1fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
+  { title: 'Value', width: 'minmax(140px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
+  { title: 'ID', width: 'minmax(70px, 0.8fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
   {
     title: 'Last error',
     width: 'minmax(100px, 1.5fr)',
@@ -46,78 +44,80 @@ const COLUMNS: readonly Column<Job>[] = [
   },
 ]
 
-export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode {
-  const { admin } = useSession()
-  const [{ state, pageEnds }, setView] = useState<View>({ state: 'all', pageEnds: [] })
-  const after = pageEnds.at(-1)
-  const query = useQuery({
-    queryKey: ['jobs', groupId, state, after && nameOf(after)],
-    refetchInterval: POLL_MS,
-    gcTime: 0,
-    queryFn: () =>
-      admin.listJobs(groupId, {
-        ...READ,
-        states: state === 'all' ? undefined : [state],
-        limit: PAGE_JOBS + 1,
-        after,
-      }),
-  })
-  const pageEnd =
-    query.data !== undefined && query.data.length > PAGE_JOBS ? query.data[PAGE_JOBS - 1] : undefined
-  const controls: Column<Job> = {
-    title: 'Actions',
-    width: '120px',
-    cell: (job) => <JobControls groupId={groupId} job={job} />,
-  }
+/** @param text - What to search for; empty for all jobs. */
+export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; readonly text: string }): ReactNode {
+  const { groupId, deadLetters } = queue
+  const { client } = useSession()
+  const [parameter, setState] = useParameter('state')
+  const state = Object.hasOwn(STATE_LABELS, parameter) ? (parameter as JobState) : undefined
+  const { after, buttons } = usePages<QueueOffset>(`${parameter} ${text}`)
+  const scan = useScan(
+    ['jobs', groupId, state, text, after && placeText(after)],
+    (signal) => searchJobs(client, groupId, { ...READ, states: state && [state], text, after, limit: PAGE_JOBS, signal }),
+    () => text === '' && POLL_MS,
+  )
+  const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
+  const columns: Column<Job>[] = [
+    {
+      title: 'Job',
+      width: 'minmax(150px, 1.3fr)',
+      cell: (job) => <Name text={placeText(job)} to={['queues', groupId, placeText(job)]} />,
+    },
+    ...COLUMNS,
+    {
+      title: 'Actions',
+      width: '108px',
+      // Clicks in a dialog would reach the row too.
+      cell: (job) => (
+        <Group gap={2} wrap="nowrap" onClick={(event) => event.stopPropagation()}>
+          <JobControls groupId={groupId} job={job} look="icon" />
+        </Group>
+      ),
+    },
+  ]
   const aside = (
     <Group gap="xs">
-      {state !== 'running' && state !== 'failed' && (query.data?.length ?? 0) > 0 && (
-        <Action
-          needs={[onGroup('READ', groupId)]}
-          label={state === 'all' ? 'Cancel all' : `Cancel all ${state}`}
-          icon={X}
-        >
-          <CancelManyForm groupId={groupId} states={state === 'all' ? ['waiting', 'delayed'] : [state]} />
+      {state !== 'running' && state !== 'failed' && text === '' && rows.length > 0 && (
+        <Action needs={[onGroup('READ', groupId)]} label={state ? `Cancel all ${state}` : 'Cancel all'} icon={X}>
+          <CancelManyForm groupId={groupId} states={state ? [state] : ['waiting', 'delayed']} />
         </Action>
       )}
-      {after !== undefined && (
-        <Button
-          size="xs"
-          variant="default"
-          onClick={() => setView({ state, pageEnds: pageEnds.slice(0, -1) })}
-        >
-          Previous
-        </Button>
-      )}
-      {pageEnd !== undefined && (
-        <Button
-          size="xs"
-          variant="default"
-          onClick={() => setView({ state, pageEnds: [...pageEnds, pageEnd] })}
-        >
-          Next
-        </Button>
-      )}
+      {buttons(scan.isRunning ? null : next)}
       <SegmentedControl
         size="xs"
         aria-label="State of the jobs"
-        value={state}
-        data={Object.entries(LABELS).map(([value, label]) => ({ value, label }))}
-        onChange={(value) => setView({ state: value as View['state'], pageEnds: [] })}
+        value={state ?? 'all'}
+        data={Object.entries({ all: 'All', ...STATE_LABELS }).map(([value, label]) => ({ value, label }))}
+        onChange={(value) => setState(value === 'all' ? '' : value)}
       />
     </Group>
   )
+  const empty =
+    state === 'failed' && deadLetters !== 0 ? (
+      <Empty title={`Failed jobs are listed under Dead letters${deadLetters === null ? '' : `: ${formatCount(deadLetters)}`}`}>
+        A job appears here only until it is copied to the dead-letter topic.
+      </Empty>
+    ) : (
+      <Empty title={`No ${state ?? 'unfinished'} jobs${text === '' ? '' : ' match'}${after ? ' on this page' : ''}`} />
+    )
   return (
     <Panel title="Jobs" aside={aside}>
-      <Loaded query={query}>
-        {(jobs) => (
+      {text !== '' && (
+        <ScanStatus scan={scan}>
+          Found {formatCount(rows.length)} in {counted(searchedCount, 'job')}
+        </ScanStatus>
+      )}
+      <Loaded query={scan.query}>
+        {(scanned) => (
           <DataTable
             label="Jobs"
-            rows={jobs.slice(0, PAGE_JOBS)}
-            columns={[...COLUMNS, controls]}
-            keyOf={nameOf}
+            rows={rows}
+            columns={columns}
+            firstOnPhone={['Job', 'State', 'Value']}
+            keyOf={placeText}
             maxHeight="300px"
-            empty={<Empty title={`No ${state === 'all' ? 'unfinished' : state} jobs`} />}
+            onRowClick={(job) => navigate('queues', groupId, placeText(job))}
+            empty={scanned.state === 'done' && empty}
           />
         )}
       </Loaded>
@@ -125,22 +125,29 @@ export function JobsPanel({ groupId }: { readonly groupId: string }): ReactNode 
   )
 }
 
-function JobControls({ groupId, job }: { readonly groupId: string; readonly job: Job }): ReactNode {
+interface ControlsProps {
+  readonly groupId: string
+  readonly job: Job
+  readonly look: 'icon' | 'default'
+}
+
+export function JobControls({ groupId, job, look }: ControlsProps): ReactNode {
   if (job.state !== 'waiting' && job.state !== 'delayed') return null
-  const shared = { needs: [onGroup('READ', groupId), onTopic('READ', job.topic)], look: 'icon' } as const
+  const shared = { needs: [onGroup('READ', groupId), onTopic('READ', job.topic)], look }
+  const name = look === 'icon' ? `job ${placeText(job)}` : 'job'
   return (
-    <Group gap={2} wrap="nowrap">
-      <Action {...shared} label={`Cancel job ${nameOf(job)}`} icon={X}>
+    <>
+      <Action {...shared} label={`Cancel ${name}`} icon={X}>
         <CancelForm groupId={groupId} job={job} />
       </Action>
-      <Action {...shared} label={`Reschedule job ${nameOf(job)}`} icon={CalendarClock}>
+      <Action {...shared} label={`Reschedule ${name}`} icon={CalendarClock}>
         <RescheduleForm groupId={groupId} job={job} />
       </Action>
       {job.state === 'delayed' && (
-        <Action {...shared} label={`Run job ${nameOf(job)} now`} icon={Play}>
+        <Action {...shared} label={`Run ${name} now`} icon={Play}>
           <RunNowForm groupId={groupId} job={job} />
         </Action>
       )}
-    </Group>
+    </>
   )
 }

@@ -1,23 +1,26 @@
 /** One queue: its depth over time, jobs, dead letters, partitions and workers. */
+import { useDebouncedValue } from '@mantine/hooks'
 import { useQuery } from '@tanstack/react-query'
 import { Gauge, Pause, Play, Redo2, Trash2 } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { QueueDescription, QueuePartition } from '../../browser.ts'
 import { partitionKey } from '../groups/group-lag.ts'
 import { MembersTable } from '../groups/members-table.tsx'
+import { useParameter } from '../route.ts'
 import { onGroup } from '../session/permissions.ts'
 import { READ, useSession } from '../session/session.ts'
 import { Action } from '../ui/action.tsx'
 import { DataTable, nameColumn, numberColumn } from '../ui/data-table.tsx'
 import type { Column } from '../ui/data-table.tsx'
+import { FilterInput } from '../ui/filter-input.tsx'
 import { formatCount } from '../ui/format.ts'
 import { withSample } from '../ui/history.ts'
 import type { Sample } from '../ui/history.ts'
 import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
-import { DiscardForm, RedriveForm } from './dead-letter-forms.tsx'
-import { countLostJobs, findDeadLetterFailures, findQueueNotes } from '../../health/queue-findings.ts'
+import { DeadLetterForm } from './dead-letter-forms.tsx'
+import { countLostJobs, findDeadLetterFailures, findQueueNotes, findUnattendedJobs } from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 import { JobsPanel } from './jobs-panel.tsx'
@@ -28,6 +31,8 @@ interface QueueView {
   readonly queue: QueueDescription
   readonly depths: readonly Sample[]
 }
+
+const TYPING_PAUSE_MS = 400
 
 const COLUMNS: readonly Column<QueuePartition>[] = [
   nameColumn('Topic', ({ topic }) => topic, 'topics'),
@@ -76,7 +81,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
   const actions = deadLetterTopic !== '' && (
     <>
       <Action needs={discardNeeds(groupId, deadLetterTopic)} label="Discard dead letters" icon={Trash2}>
-        <DiscardForm groupId={groupId} />
+        <DeadLetterForm verb="Discard" groupId={groupId} />
       </Action>
       <Action
         needs={redriveNeeds(groupId, deadLetterTopic)}
@@ -84,7 +89,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
         icon={Redo2}
         look="primary"
       >
-        <RedriveForm groupId={groupId} />
+        <DeadLetterForm verb="Redrive" groupId={groupId} />
       </Action>
     </>
   )
@@ -107,6 +112,7 @@ export function QueuePage({ groupId }: { readonly groupId: string }): ReactNode 
 
 function Details({ queue, depths }: QueueView): ReactNode {
   const { rateLimit = 0, rateLimitIntervalMs = 1000 } = queue.settings
+  const [text] = useDebouncedValue(useParameter('q')[0].trim(), TYPING_PAUSE_MS)
   const problem = findDeadLetterFailures([queue])[0]?.message ?? null
   return (
     <>
@@ -138,10 +144,11 @@ function Details({ queue, depths }: QueueView): ReactNode {
         </Stat>
       </div>
       {problem !== null && <ErrorAlert error={new Error(problem)} />}
-      <NotesAlert notes={findQueueNotes([queue], Date.now())} />
+      <NotesAlert notes={[...findQueueNotes([queue], Date.now()), ...findUnattendedJobs([queue])]} />
+      <FilterInput label="Find a job by name, ID or content" width="min(100%, 420px)" />
+      <JobsPanel queue={queue} text={text} />
+      <DeadLettersPanel queue={queue} text={text} />
       <TimeChart title="Depth over time" samples={depths} />
-      <JobsPanel key={queue.groupId} groupId={queue.groupId} />
-      <DeadLettersPanel queue={queue} />
       <Panel title="Partitions">
         <DataTable
           label="Partitions"

@@ -18,6 +18,7 @@ import {
 } from 'lucide-react'
 import type { LucideIcon } from 'lucide-react'
 import type { ReactNode } from 'react'
+import { parsePlace } from '../../inspection/job-text.ts'
 import { BalancerPage } from '../balancer/balancer-page.tsx'
 import { BrokerPage } from '../cluster/broker-page.tsx'
 import { OverviewPage } from '../cluster/overview-page.tsx'
@@ -27,6 +28,7 @@ import { GroupsPage } from '../groups/groups-page.tsx'
 import { KeysPage } from '../keys/keys-page.tsx'
 import { LocksPage } from '../locks/locks-page.tsx'
 import { MirrorPage, MirrorsPage } from '../mirrors/mirrors-page.tsx'
+import { JobPage } from '../queues/job-page.tsx'
 import { QueuePage } from '../queues/queue-page.tsx'
 import { QueuesPage } from '../queues/queues-page.tsx'
 import { SchedulesPage } from '../schedules/schedules-page.tsx'
@@ -80,7 +82,11 @@ export const SECTIONS: readonly Section[] = [
     label: 'Queues',
     icon: ListChecks,
     key: 'q',
-    page: (name) => (name === '' ? <QueuesPage /> : <QueuePage groupId={name} />),
+    page: (name, tab) => {
+      const place = parsePlace(tab)
+      if (place !== null) return <JobPage key={tab} groupId={name} place={place} />
+      return name === '' ? <QueuesPage /> : <QueuePage groupId={name} />
+    },
   },
   { path: 'schedules', label: 'Schedules', icon: CalendarClock, key: 'e', page: () => <SchedulesPage /> },
   {

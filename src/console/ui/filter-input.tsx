@@ -4,14 +4,14 @@ import { Search } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { useParameter } from '../route.ts'
 
-export function FilterInput({ label }: { readonly label: string }): ReactNode {
+export function FilterInput({ label, width = 250 }: { readonly label: string; readonly width?: number | string }): ReactNode {
   const [text, setText] = useParameter('q')
   return (
     <TextInput
       type="search"
       aria-label={label}
       placeholder={label}
-      w={250}
+      w={width}
       leftSection={<Search size={15} />}
       value={text}
       onChange={(event) => setText(event.target.value)}

@@ -17,7 +17,7 @@ const MESSAGE_LENGTH_MAX = 600
 
 interface PageProps {
   readonly title: string
-  readonly parent?: { readonly path: string; readonly label: string }
+  readonly parent?: { readonly path: string | readonly string[]; readonly label: string }
   readonly badge?: ReactNode
   readonly actions?: ReactNode
   readonly children: ReactNode
@@ -29,7 +29,7 @@ export function Page({ title, parent, badge, actions, children }: PageProps): Re
     <>
       <header className="page-header" data-has-parent={parent !== undefined}>
         <div className="page-title">
-          {parent !== undefined && <a href={hrefOf([parent.path])}>{parent.label}</a>}
+          {parent !== undefined && <a href={hrefOf([parent.path].flat())}><Name text={parent.label} /></a>}
           <Title order={1}>
             <Name text={title} />
           </Title>

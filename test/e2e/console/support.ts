@@ -85,9 +85,9 @@ export async function submit(dialog, name) {
 }
 
 /** Saves a picture of the page for review if CONSOLE_SCREENSHOTS names a directory. */
-export async function screenshot(page, name) {
+export async function screenshot(page, name, options = {}) {
   const directory = process.env.CONSOLE_SCREENSHOTS
-  if (directory !== undefined) await page.screenshot({ path: `${directory}/${name}.png` })
+  if (directory !== undefined) await page.screenshot({ ...options, path: `${directory}/${name}.png` })
 }
 
 export async function downloadFrom(page, control) {

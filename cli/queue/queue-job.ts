@@ -1,0 +1,89 @@
+/** `millrace queue job`: one job in full, and why it has not finished. */
+import { Command } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
+import type { Client, QueueOffset } from '../../src/index.ts'
+import { inspectJob } from '../../src/inspection/inspect-job.ts'
+import type { JobDetails } from '../../src/inspection/inspect-job.ts'
+import { placeText } from '../../src/inspection/job-text.ts'
+import { addConnectOptions, withClient } from '../connect.ts'
+import type { OutputOptions } from '../connect.ts'
+import type { Context } from '../context.ts'
+import { codeOf, CommandError } from '../errors.ts'
+import { EXIT } from '../exit-codes.ts'
+import { memberHost } from '../group/group-view.ts'
+import { payloadText, toRecordObject } from '../records/record-format.ts'
+import { addOutputOption, formatJson, jsonLine, outputFormat, printFields } from '../terminal/output.ts'
+import type { Column } from '../terminal/output.ts'
+import { JOB_HELP, LIST_ADVICE, parseJob } from './queue-jobs.ts'
+import { getQueue } from './queue-view.ts'
+
+type Row = JobDetails & { readonly place: QueueOffset }
+
+const FIELDS: readonly Column<Row>[] = [
+  { name: 'job', title: 'JOB', value: ({ place }) => placeText(place) },
+  { name: 'state', title: 'STATE', value: ({ job }) => job?.state ?? 'ended' },
+  { name: 'waitsFor', title: 'WAITS FOR', value: ({ waitsFor }) => waitsFor.join('; ') || null },
+  { name: 'name', title: 'NAME', value: ({ name }) => name },
+  { name: 'id', title: 'ID', value: ({ id }) => id },
+  { name: 'priority', title: 'PRIORITY', value: ({ priority }) => priority },
+  { name: 'timestampMs', title: 'ADDED', value: ({ job, record }) => (job ?? record)!.timestamp, unit: 'time' },
+  { name: 'dueMs', title: 'DUE', value: ({ job }) => job?.dueMs ?? null, unit: 'time' },
+  { name: 'deliveryCount', title: 'DELIVERIES', value: ({ job }) => job?.deliveryCount ?? null },
+  { name: 'deliveryLimit', title: 'DELIVERY LIMIT', value: ({ queue }) => queue.settings.deliveryLimit ?? null },
+  { name: 'worker', title: 'WORKER', value: ({ worker }) => worker && `${worker.clientId} at ${memberHost(worker)}` },
+  { name: 'memberId', title: 'WORKER ID', value: ({ job }) => job?.memberId ?? null },
+  { name: 'acquiredMs', title: 'RUNNING SINCE', value: ({ acquiredMs }) => acquiredMs, unit: 'time' },
+  { name: 'progress', title: 'PROGRESS', value: ({ progress }) => progress },
+  { name: 'error', title: 'LAST ERROR', value: ({ job }) => job?.error ?? null },
+]
+
+export function jobCommand(context: Context): Command {
+  const command = new Command('job')
+    .summary('show one job in full, and what it waits for')
+    .description(
+      'Show the whole value of a job, its deliveries, last error and progress, and either its worker or what it waits for. ' +
+        'A job that was completed, cancelled or dead-lettered has the state "ended".',
+    )
+    .argument('<group>', 'queue name')
+    .argument('<job>', JOB_HELP, parseJob)
+  addOutputOption(command)
+  return addConnectOptions(command).action((groupId: string, place: QueueOffset, options: OutputOptions) =>
+    withClient(context, options, async (client) => {
+      const { out, err } = context
+      const queue = await getQueue(client, groupId)
+      const details = await inspectJob(client, queue, place, {}).catch((error: unknown) => {
+        if (codeOf(error) !== 'RESOURCE_NOT_FOUND') throw error
+        throw new CommandError(EXIT.notFound, (error as Error).message, LIST_ADVICE)
+      })
+      const row = { ...details, place }
+      const record = details.record ?? { ...details.job!, headers: [] }
+      const format = outputFormat(options.output, out)
+      if (format === 'json' || format === 'ndjson') {
+        const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
+        const progress: unknown = JSON.parse(details.progress ?? 'null')
+        const json = { ...fields, ...place, ...toRecordObject(record), waitsFor: details.waitsFor, progress }
+        await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
+      } else {
+        const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
+        const columns: Column<Row>[] = [
+          ...FIELDS,
+          { name: 'key', title: 'KEY', value: () => key },
+          { name: 'value', title: 'VALUE', value: () => value },
+        ]
+        const shown = format === 'plain' ? columns : columns.filter((one) => one.value(row) !== null)
+        await printFields(out, format, shown, row)
+      }
+      if (details.job === null && (queue.deadLetters ?? 0) > 0)
+        await err.note(
+          `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, `--search ${placeText(place)}`)}\``,
+        )
+    }),
+  )
+}
+
+async function textOf(client: Client, bytes: Uint8Array | null): Promise<string | null> {
+  if (bytes?.[0] !== 0) return bytes && payloadText(bytes)
+  // What cannot be decoded is shown as it is.
+  const decoded = await client.schemas().toJson(bytes).catch(() => null)
+  return payloadText(decoded === null ? bytes : Buffer.from(decoded.json))
+}

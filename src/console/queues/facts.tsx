@@ -1,0 +1,20 @@
+/** Facts about a job or a dead letter, in full. They only ever become text nodes. */
+import type { ReactNode } from 'react'
+import { visible } from '../ui/format.ts'
+
+/** A fact without a value is left out. */
+export function Facts({ facts }: { readonly facts: Readonly<Record<string, ReactNode>> }): ReactNode {
+  return (
+    <dl className="facts">
+      {Object.entries(facts).map(
+        ([label, value]) =>
+          (value ?? '') !== '' && (
+            <div key={label}>
+              <dt className="dimmed">{label}</dt>
+              <dd>{typeof value === 'string' ? visible(value.replaceAll('\r\n', '\n'), true) : value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  )
+}

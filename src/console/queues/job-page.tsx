@@ -1,0 +1,89 @@
+/** One job in full: its worker, or what it waits for. */
+import { Badge } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import type { QueueOffset } from '../../browser.ts'
+import { inspectJob } from '../../inspection/inspect-job.ts'
+import type { JobDetails } from '../../inspection/inspect-job.ts'
+import { placeText } from '../../inspection/job-text.ts'
+import { detached } from '../records/kept-records.ts'
+import { RecordDetails } from '../records/record-details.tsx'
+import { hrefOf } from '../route.ts'
+import { READ, useSession } from '../session/session.ts'
+import { formatDuration, formatTime } from '../ui/format.ts'
+import { Loaded, Page, Panel } from '../ui/states.tsx'
+import { Facts } from './facts.tsx'
+import { JobControls, STATE_LABELS } from './jobs-panel.tsx'
+
+const COLORS = { waiting: 'gray', delayed: 'gray', running: 'blue', failed: 'red' }
+
+export function JobPage({ groupId, place }: { readonly groupId: string; readonly place: QueueOffset }): ReactNode {
+  const { admin, client, queries } = useSession()
+  const queryKey = ['job', groupId, placeText(place)]
+  const query = useQuery({
+    queryKey,
+    gcTime: 0,
+    structuralSharing: false,
+    queryFn: async ({ signal }): Promise<JobDetails> => {
+      const [queue] = await admin.describeQueues([groupId], READ)
+      const known = queries.getQueryData<JobDetails>(queryKey)?.record
+      const details = await inspectJob(client, queue!, place, { ...READ, signal }, known)
+      return { ...details, record: known ?? (details.record && detached(details.record)) }
+    },
+  })
+  const job = query.data?.job
+  return (
+    <Page
+      title={placeText(place)}
+      parent={{ path: ['queues', groupId], label: groupId }}
+      badge={job !== undefined && <Badge color={job ? COLORS[job.state] : 'gray'}>{job ? STATE_LABELS[job.state] : 'Ended'}</Badge>}
+      actions={job && <JobControls groupId={groupId} job={job} look="default" />}
+    >
+      <Loaded query={query}>
+        {(details) => (
+          <>
+            <Panel title="Job">
+              <Facts facts={factsOf(details, place)} />
+            </Panel>
+            {details.record !== null && <RecordDetails record={details.record} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactNode> {
+  const { queue, job, record, worker, acquiredMs, waitsFor } = details
+  const { deliveryLimit } = queue.settings
+  const isRunning = job?.state === 'running'
+  return {
+    State: job ? null : (
+      <>
+        It was completed, cancelled or dead-lettered.{' '}
+        <a href={hrefOf(['queues', queue.groupId], { q: placeText(place) })}>Look for its dead letter</a>
+      </>
+    ),
+    'Waits for': waitsFor.map((text) => text[0]!.toUpperCase() + text.slice(1)).join('\n'),
+    Due: timeOf(job?.dueMs ?? null),
+    Worker: !isRunning
+      ? null
+      : worker === null
+        ? `${job.memberId!}, which has left the queue. The job returns when its lock expires`
+        : `${worker.clientId} at ${worker.clientHost.replace(/^\//, '')} (${worker.memberId})`,
+    'Running since': isRunning ? (timeOf(acquiredMs) ?? 'Unknown') : null,
+    Progress: details.progress,
+    Attempts: job && `${job.deliveryCount}${deliveryLimit === undefined ? '' : ` of ${deliveryLimit}`}`,
+    'Last error': job?.error,
+    Name: details.name,
+    ID: details.id,
+    Priority: details.priority,
+    Added: timeOf((job ?? record)!.timestamp),
+  }
+}
+
+function timeOf(ms: number | null): string | null {
+  if (ms === null || ms < 0) return null
+  const now = Date.now()
+  return `${formatTime(ms).slice(0, 19)} (${ms > now ? `in ${formatDuration(ms - now)}` : `${formatDuration(now - ms)} ago`})`
+}

@@ -1,0 +1,116 @@
+/** Everything that is known about one job, including what it waits for. */
+import { humanCount } from '../base/human-count.ts'
+import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueOffset } from '../client.ts'
+import { readJobsFrom } from '../client/admin/admin-jobs.ts'
+import { Admin } from '../client/admin/admin.ts'
+import { ClientError } from '../client/client-error.ts'
+import { isUnread } from '../health/queue-findings.ts'
+import { LISTED_JOBS_MAX } from '../protocol/messages/queue-jobs.ts'
+import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
+import { findHeader, placeText } from './job-text.ts'
+import type { ReadOptions } from './job-text.ts'
+import { readRecords } from './read-records.ts'
+
+export interface JobDetails {
+  readonly queue: QueueDescription
+  /** Null if it has ended. */
+  readonly job: Job | null
+  /** With the whole key and value. Null if the topic no longer has it. */
+  readonly record: ConsumerRecord | null
+  readonly name: string | null
+  readonly id: string | null
+  readonly priority: string | null
+  /** Null unless it is running, and its worker is still a member of the queue. */
+  readonly worker: GroupMember | null
+  /** When its worker acquired it. Null unless it is running, and after a change of leader. */
+  readonly acquiredMs: number | null
+  /** As JSON. Null if none was reported. */
+  readonly progress: string | null
+  /** Each obstacle, as words that follow "Waits for". */
+  readonly waitsFor: readonly string[]
+}
+
+/**
+ * @param known - The job's record from an earlier call, which saves reading it again.
+ * @throws {ClientError} `RESOURCE_NOT_FOUND` if there is no such job.
+ */
+export async function inspectJob(
+  client: Client,
+  queue: QueueDescription,
+  place: QueueOffset,
+  options: ReadOptions,
+  known: ConsumerRecord | null = null,
+): Promise<JobDetails> {
+  const { groupId, partitions, members } = queue
+  const { topic, partition, offset } = place
+  const notFound = (cause: string): ClientError =>
+    new ClientError('RESOURCE_NOT_FOUND', `Cannot find job ${placeText(place)}: ${cause}`, place)
+  if (!partitions.some((one) => one.topic === topic && one.partition === partition))
+    throw notFound(`queue '${groupId}' does not read that partition`)
+  const requests = Admin.requestsOf(client.admin())
+  const [first] = await readJobsFrom(requests, groupId, place, 1, options)
+  const job = first?.offset === offset ? first : null
+  let record = known
+  if (record === null) for await (const found of readRecords(client, [place], options)) record = found
+  if (job === null && record === null) throw notFound('it does not exist, or was deleted from its topic')
+  const line =
+    job?.state === 'waiting'
+      ? await readJobsFrom(requests, groupId, { ...place, offset: 0 }, LISTED_JOBS_MAX, options)
+      : []
+  return {
+    queue,
+    job,
+    record,
+    name: null,
+    id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
+    priority: null,
+    worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
+    acquiredMs: job?.acquiredMs ?? null,
+    progress: null,
+    waitsFor: job === null ? [] : findObstacles(queue, job, line),
+  }
+}
+
+/** @param line - The first unfinished jobs of the job's partition. */
+export function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[]): string[] {
+  const { settings, members, partitions, inFlight } = queue
+  if (job.state === 'running') return []
+  const own = partitions.find(({ topic, partition }) => topic === job.topic && partition === job.partition)
+  if (job.state === 'failed')
+    return [`its copy to the dead-letter topic${own?.deadLetterError ? `: ${own.deadLetterError}` : ''}`]
+  const obstacles: string[] = []
+  if (job.state === 'delayed') obstacles.push(job.deliveryCount > 0 ? 'the time of its retry' : 'its due time')
+  if (settings.paused === true) obstacles.push('the queue to be resumed')
+  if (members.length === 0) obstacles.push('a worker: the queue has none')
+  else if (isUnread(queue, job.topic)) obstacles.push(`a worker: none reads topic ${job.topic}`)
+  const earlier = line.filter(({ offset }) => offset < job.offset)
+  const blocker = settings.orderByKey === true ? earlier.find((one) => hasSameKey(one, job)) : undefined
+  if (blocker !== undefined)
+    obstacles.push(`job ${placeText(blocker)}, which has the same key and is ${blocker.state}`)
+  if (obstacles.length > 0) return obstacles
+
+  const aheadCount = earlier.filter(({ state }) => state === 'waiting').length
+  const isLineKnown = earlier.length < line.length
+  const facts = [
+    ...(inFlight === null ? [] : [`workers hold ${countJobs(inFlight)}`]),
+    `its partition has ${isLineKnown ? '' : 'at least '}${countJobs(aheadCount)} waiting before it`,
+  ]
+  obstacles.push(`a free worker: ${facts.join(', and ')}`)
+  if (settings.orderByKey === true && job.key !== null && !isLineKnown)
+    obstacles.push('any earlier job with the same key')
+  if ((own?.inFlight ?? 0) >= (settings.inFlightMax ?? Infinity))
+    obstacles.push(`the limit of ${countJobs(settings.inFlightMax!)} in flight in its partition`)
+  if ((settings.rateLimit ?? 0) > 0)
+    obstacles.push(
+      `its turn under the rate limit of ${countJobs(settings.rateLimit!)} per ${humanCount(settings.rateLimitIntervalMs ?? 1000)} ms`,
+    )
+  return obstacles
+}
+
+function hasSameKey({ key: a }: Job, { key: b }: Job): boolean {
+  return a !== null && a.length === b?.length && a.every((byte, index) => byte === b[index])
+}
+
+function countJobs(count: number): string {
+  return count === 1 ? '1 job' : `${humanCount(count)} jobs`
+}

@@ -1,0 +1,56 @@
+/** How the command and the console write the place of a job, and what a search for a text finds. */
+import type { Client, QueueOffset } from '../client.ts'
+import { ClientError } from '../client/client-error.ts'
+
+export interface ReadOptions {
+  readonly signal?: AbortSignal | undefined
+  /** For each request. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** Bytes that only look as if they had a schema, or whose schema the user may not read, are searched as they are. */
+const UNDECODABLE = /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
+
+const decoder = new TextDecoder()
+
+export function placeText({ topic, partition, offset }: QueueOffset): string {
+  return `${topic}:${partition}:${offset}`
+}
+
+/** The inverse of `placeText`. Null for any other text. */
+export function parsePlace(text: string): QueueOffset | null {
+  const match = /^([\w.-]+):(\d{1,9}):(\d{1,15})$/.exec(text)
+  return match && { topic: match[1]!, partition: Number(match[2]), offset: Number(match[3]) }
+}
+
+/** Whether one of the parts contains the text, ignoring case. Bytes that have a schema also count as their JSON. */
+export async function containsText(
+  client: Client,
+  text: string,
+  parts: readonly (Uint8Array | string | null | undefined)[],
+  { signal, timeoutMs }: ReadOptions,
+): Promise<boolean> {
+  const needle = text.toLowerCase()
+  for (const part of parts) {
+    if (part === null || part === undefined) continue
+    if ((typeof part === 'string' ? part : decoder.decode(part)).toLowerCase().includes(needle)) return true
+    if (typeof part === 'string' || part[0] !== 0) continue
+    try {
+      const decoded = await client.schemas().toJson(part, { signal, timeoutMs })
+      if (decoded?.json.toLowerCase().includes(needle) === true) return true
+    } catch (error) {
+      // Any other failure could hide a match.
+      if (!(error instanceof ClientError && UNDECODABLE.test(error.code))) throw error
+    }
+  }
+  return false
+}
+
+/** The last header of that name, as text. */
+export function findHeader(
+  { headers }: { readonly headers: readonly { readonly key: string; readonly value: Uint8Array | null }[] },
+  name: string,
+): string | null {
+  const value = headers.findLast(({ key }) => key === name)?.value ?? null
+  return value && decoder.decode(value)
+}

@@ -1,0 +1,156 @@
+/**
+ * Finds and counts the dead letters that match a filter, in steps.
+ *
+ * Invariant: the selection of a tally covers exactly the dead letters that it counted, so none that arrives later.
+ */
+import type { Client, DeadLetter, DeadLetterOptions } from '../client.ts'
+import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
+import { containsText, findHeader, placeText } from './job-text.ts'
+import type { ReadOptions } from './job-text.ts'
+import type { Found } from './search-jobs.ts'
+
+export type LetterPlace = Pick<DeadLetter, 'partition' | 'offset'>
+
+export interface LetterFilter {
+  /** A part of the name, key, ID, value or error, or the whole place of the letter or its origin. Empty for all. */
+  readonly text: string
+  /** The whole of `errorOf`. */
+  readonly error?: string | undefined
+}
+
+export interface LetterSearch extends LetterFilter, ReadOptions {
+  readonly only?: readonly LetterPlace[] | undefined
+  readonly after?: LetterPlace | undefined
+  /** Of matches. */
+  readonly limit: number
+}
+
+export interface Tally {
+  readonly count: number
+  readonly searchedCount: number
+  /** The most frequent first. */
+  readonly errors: readonly ErrorCount[]
+  /** Matches whose errors are not among `errors`, because there were too many different ones. */
+  readonly otherCount: number
+  /** Whether the search has ended. Only then is `selection` complete. */
+  readonly isDone: boolean
+  /** Whether there are more matches than the limit. */
+  readonly hasMore: boolean
+  /** The options that make a redrive or discard act on these matches. */
+  readonly selection: Pick<DeadLetterOptions, 'only' | 'upTo'>
+}
+
+export interface ErrorCount {
+  readonly error: string
+  readonly count: number
+}
+
+/** A step is sized by the letters of the previous one, so that it holds about this many bytes. */
+const STEP_BYTES = 16 * 2 ** 20
+const STEP_LETTERS = { first: 101, max: 2000 }
+/** Errors that contain an ID are all different. */
+const ERRORS_MAX = 1000
+
+/** What dead letters are counted by: the first line of the handler's error, or else the broker's reason. */
+export function errorOf({ error, reason }: DeadLetter): string {
+  return (error ?? reason ?? '').trim().split(/\r?\n/, 1)[0]! || 'Unknown'
+}
+
+/** The `id` with which the job was sent. */
+export function sentIdOf(letter: DeadLetter): string | null {
+  return findHeader(letter, DEDUPLICATION_ID_HEADER)
+}
+
+export function letterId({ partition, offset }: LetterPlace): string {
+  return `${partition}:${offset}`
+}
+
+/** Yields after each step, and ends when the page is full or no dead letter is left. */
+export async function* searchDeadLetters(
+  client: Client,
+  groupId: string,
+  search: LetterSearch,
+): AsyncGenerator<Found<DeadLetter, LetterPlace>> {
+  const rows: DeadLetter[] = []
+  for await (const step of steps(client, groupId, search)) {
+    for (const letter of step.rows) rows.push(detached(letter))
+    yield { ...step, rows: [...rows] }
+  }
+}
+
+/** Yields after each step. It keeps no payloads. */
+export async function* tallyDeadLetters(
+  client: Client,
+  groupId: string,
+  search: LetterSearch,
+): AsyncGenerator<Tally> {
+  const isFiltered = search.text !== '' || (search.error ?? search.only ?? search.after) !== undefined
+  const counts = new Map<string, number>()
+  const only: LetterPlace[] = []
+  const lastPlaces = new Map<number, LetterPlace>()
+  let [count, otherCount] = [0, 0]
+  for await (const { rows, searchedCount, next, isFull } of steps(client, groupId, search)) {
+    for (const letter of rows) {
+      const { partition, offset } = letter
+      const error = errorOf(letter)
+      if (counts.has(error) || counts.size < ERRORS_MAX) counts.set(error, (counts.get(error) ?? 0) + 1)
+      else otherCount++
+      if (isFiltered) only.push({ partition, offset })
+      else lastPlaces.set(partition, { partition, offset })
+    }
+    count += rows.length
+    yield {
+      count,
+      searchedCount,
+      errors: Array.from(counts, ([error, count]) => ({ error, count })).sort((a, b) => b.count - a.count),
+      otherCount,
+      isDone: isFull || next === null,
+      hasMore: isFull,
+      selection: isFiltered ? { only } : { upTo: [...lastPlaces.values()] },
+    }
+  }
+}
+
+/** Yields the matches of each step alone. */
+async function* steps(
+  client: Client,
+  groupId: string,
+  search: LetterSearch,
+): AsyncGenerator<Found<DeadLetter, LetterPlace> & { readonly isFull: boolean }> {
+  const { only, signal, timeoutMs } = search
+  let { after, limit: room } = search
+  let searchedCount = 0
+  for (let limit = STEP_LETTERS.first; ; ) {
+    const letters = await client.admin().listDeadLetters(groupId, { only, after, limit, signal, timeoutMs })
+    const rows: DeadLetter[] = []
+    let isFull = false
+    for (const letter of letters) {
+      const isMatch = await matches(client, letter, search)
+      isFull = isMatch && rows.length === room
+      if (isFull) break
+      if (isMatch) rows.push(letter)
+      searchedCount++
+      after = { partition: letter.partition, offset: letter.offset }
+    }
+    room -= rows.length
+    const next = isFull || letters.length === limit ? after! : null
+    yield { rows, searchedCount, next, isFull }
+    if (isFull || next === null) return
+    const bytes = letters.reduce((sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0), 1)
+    limit = Math.min(STEP_LETTERS.max, Math.ceil((STEP_BYTES / bytes) * letters.length))
+  }
+}
+
+async function matches(client: Client, letter: DeadLetter, search: LetterSearch): Promise<boolean> {
+  const { text, error } = search
+  if (error !== undefined && errorOf(letter) !== error) return false
+  if (text === '' || text === letterId(letter) || text === placeText(letter.origin)) return true
+  return containsText(client, text, [letter.key, sentIdOf(letter), letter.value, letter.error ?? letter.reason], search)
+}
+
+/** A fetched record's bytes are views that would keep the whole response in memory. */
+function detached(letter: DeadLetter): DeadLetter {
+  const copy = (bytes: Uint8Array | null): Uint8Array | null => bytes && new Uint8Array(bytes)
+  const headers = letter.headers.map(({ key, value }) => ({ key, value: copy(value) }))
+  return { ...letter, key: copy(letter.key), value: copy(letter.value), headers }
+}

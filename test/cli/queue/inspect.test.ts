@@ -1,0 +1,165 @@
+/** Finding a stuck job, and repairing dead letters, with the command. */
+import { expect, it, onTestFinished } from 'vitest'
+import { RejectError } from '../../../src/index.ts'
+import { tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
+import { until } from '../../support/cluster-processes.ts'
+import { useBroker } from '../embedded.ts'
+
+const broker = useBroker()
+const { millrace } = broker
+const json = async (line) => JSON.parse((await millrace(`${line} -o json`)).out)
+const send = (topic, records) => broker.client.producer().sendAll(records.map((one) => ({ topic, ...one })))
+const numbered = (count, make) => Array.from({ length: count }, (_, index) => make(index))
+const countLetters = async (group) => (await broker.client.admin().describeQueues([group]))[0].deadLetters
+
+/** Writes dead letters as a broker would, which is quicker than failing thousands of jobs. */
+function addLetters(group, errors, { topic = `${group}-dead-letters`, partition = 0 } = {}) {
+  const headersOf = (detail, offset) =>
+    Object.entries({ group, topic: group, partition: '0', offset: String(offset), detail }).map(([name, value]) => [
+      `__dlq.errors.${name}`,
+      value,
+    ])
+  return send(
+    topic,
+    errors.map((error, index) => ({ partition, value: `order ${index}.`, headers: headersOf(error, index) })),
+  )
+}
+
+/** A worker whose jobs run until the test ends. */
+function hold(group, topics, handle = () => undefined) {
+  let finish
+  const finished = new Promise((resolve) => (finish = resolve))
+  const worker = broker.client.queue({ group, topics })
+  const running = worker.run(
+    async (job, context) => {
+      await handle(job, context)
+      await finished
+    },
+    { onError: () => undefined },
+  )
+  onTestFinished(async () => {
+    finish()
+    await worker.close()
+    await running
+  })
+}
+
+it('shows a job in full, with its worker or what it waits for', async () => {
+  await millrace('queue create stuck -p 1 --order-by-key')
+  const value = `${'x'.repeat(3000)}\u001b[2Jend`
+  await send('stuck', [
+    { key: 'a', value, id: 'first' },
+    { key: 'a', value: 'second' },
+    { value: 'later', notBefore: Date.now() + 3_600_000 },
+  ])
+  expect(await json('queue job stuck stuck:0:0')).toMatchObject({
+    state: 'waiting',
+    value,
+    id: 'first',
+    waitsFor: ['a worker: the queue has none'],
+  })
+  const table = (await millrace('queue job stuck stuck:0:0 -o table')).out
+  expect([table.includes('[2Jend'), table.includes('\u001b')]).toEqual([true, false])
+
+  const beforeMs = Date.now()
+  hold('stuck', ['stuck'])
+  await until('it runs', async () => (await json('queue job stuck stuck:0:0')).state === 'running')
+  const running = await json('queue job stuck stuck:0:0')
+  expect(running).toMatchObject({ deliveryCount: 1, deliveryLimit: 10, waitsFor: [] })
+  expect(running.worker).toContain(' at ')
+  expect(running.acquiredMs).toBeGreaterThanOrEqual(beforeMs)
+  expect((await json('queue job stuck stuck:0:1')).waitsFor).toEqual([
+    'job stuck:0:0, which has the same key and is running',
+  ])
+  await millrace('queue pause stuck')
+  expect((await json('queue job stuck stuck:0:2')).waitsFor).toEqual(['its due time', 'the queue to be resumed'])
+  await millrace('queue cancel stuck stuck:0:2')
+  expect(await json('queue job stuck stuck:0:2')).toMatchObject({ state: 'ended', value: 'later' })
+  for (const missing of ['stuck:0:3', 'stuck:0:99', 'stuck:1:0', 'other:0:0'])
+    expect(await millrace(`queue job stuck ${missing}`)).toMatchObject({
+      code: 4,
+      err: expect.stringContaining(`Cannot find job ${missing}`),
+    })
+})
+
+it('finds jobs by key, ID, whole value and decoded value, beyond the first step', async () => {
+  await millrace('queue create many -p 2')
+  await send('many', numbered(2500, (index) => ({ partition: index % 2, value: `job-${index}.` })))
+  await send('many', [
+    { partition: 1, key: 'Report:7', value: '' },
+    { partition: 1, id: 'mail-9', value: '' },
+    { partition: 1, value: `${'x'.repeat(5000)}needle` },
+  ])
+  const schema = JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'order', type: 'int' }] })
+  const value = await broker.client.schemas().serde({ subject: 'many-value', type: 'AVRO', schema })
+  await broker.client.producer({ value }).send({ topic: 'many', partition: 1, value: { order: 98765 } })
+  const find = async (text) => (await json(`queue jobs many --search ${text}`)).map(({ job }) => job)
+  expect(await find('job-2499.')).toEqual(['many:1:1249'])
+  expect(await find('report:7')).toEqual(['many:1:1250'])
+  expect(await find('mail-9')).toEqual(['many:1:1251'])
+  expect(await find('NEEDLE')).toEqual(['many:1:1252'])
+  expect(await find('98765')).toEqual(['many:1:1253'])
+  expect((await millrace('queue jobs many --search job- -n 1000')).err).toContain('--after many:0:999')
+  expect((await millrace('queue jobs many --search job- -n 2500')).err).toBe('')
+})
+
+it('pages through dead letters, says that there are more, and counts them by error', async () => {
+  await broker.client.admin().createTopics([{ name: 'paged-dead-letters', partitions: 2 }])
+  await millrace('queue create paged')
+  await addLetters('paged', numbered(150, (index) => (index % 3 === 0 ? 'bounced\n at line 1' : 'timeout')))
+  await addLetters('paged', numbered(50, () => 'timeout'), { partition: 1 })
+  expect((await millrace('queue dead-letters paged')).err).toContain('There are more; continue with --after 0:99')
+  const rest = await millrace('queue dead-letters paged --after 0:99 -o json')
+  expect([JSON.parse(rest.out).length, JSON.parse(rest.out).at(-1).id, rest.err]).toEqual([100, '1:49', ''])
+  expect(await json('queue dead-letters paged --by-error')).toEqual([
+    { count: 150, error: 'timeout' },
+    { count: 50, error: 'bounced' },
+  ])
+  expect((await millrace('queue dead-letters paged --by-error -n 1')).err).toContain('in 50 dead letters')
+  expect(await json('queue dead-letters paged --search 149.')).toMatchObject([{ id: '0:149' }])
+  expect((await millrace('queue jobs paged --state failed')).err).toContain('200 dead letters')
+  expect((await millrace('queue discard paged --error bounce')).out).toContain('Discarded 0 dead letters')
+  expect((await millrace('queue discard paged --search=')).code).toBe(2)
+  expect((await millrace('queue discard paged --error bounced -n 20')).out).toContain('Discarded 20 dead')
+  expect(await countLetters('paged')).toBe(180)
+})
+
+it('redrives thousands of dead letters that are not adjacent, and changes nothing beyond the limit', async () => {
+  await millrace('queue create mixed -p 1')
+  await addLetters('mixed', numbered(20_000, (index) => (index % 2 === 0 ? 'even' : index < 10_000 ? 'early' : 'late')))
+  const refused = await millrace('queue redrive mixed --error even')
+  expect(refused.err).toContain('Redrive or discard the oldest first')
+  expect(await json('queue describe mixed')).toMatchObject([{ depth: 0, deadLetters: 20_000 }])
+
+  expect((await millrace('queue redrive mixed --error late')).out).toContain('Redrove 5,000 dead letters')
+  expect(await json('queue describe mixed')).toMatchObject([{ depth: 5000, deadLetters: 15_000 }])
+  expect((await millrace('queue discard mixed --error even')).out).toContain('Discarded 10,000 dead letters')
+  expect(await json('queue dead-letters mixed --by-error')).toEqual([{ count: 5000, error: 'early' }])
+}, 60_000)
+
+it.each([{ text: '' }, { text: 'order' }])('leaves dead letters that arrive after the count of %o', async (filter) => {
+  const group = `late-${filter.text}`
+  await broker.client.admin().createTopics([{ name: `${group}-dead-letters`, partitions: 2 }])
+  await millrace(`queue create ${group}`)
+  await addLetters(group, ['a', 'b'], { partition: 1 })
+  let tally
+  for await (tally of tallyDeadLetters(broker.client, group, { ...filter, limit: Infinity }));
+  for (const partition of [0, 1]) await addLetters(group, ['new'], { partition })
+  expect([tally.count, await broker.client.admin().redriveDeadLetters(group, tally.selection)]).toEqual([2, 2])
+  expect(await json(`queue dead-letters ${group} --by-error`)).toEqual([{ count: 2, error: 'new' }])
+})
+
+it('notes dead letters, jobs without a worker and an unread topic in health, and stays healthy', async () => {
+  await millrace('queue create noted')
+  await millrace('queue create noted --topic noted-extra')
+  await send('noted', [{ value: 'bad' }])
+  await send('noted-extra', [{ value: 'unread' }])
+  expect((await millrace('cluster health')).err).toContain('Queue noted has no worker, and 2 jobs unfinished')
+  hold('noted', ['noted'], () => Promise.reject(new RejectError('no')))
+  await until('it is dead-lettered', async () => (await countLetters('noted')) === 1)
+  const { code, err } = await millrace('cluster health')
+  expect(code).toBe(0)
+  expect(err).toContain('Queue noted has 1 dead letter')
+  expect(err).toContain('No worker of queue noted reads topic noted-extra, which has 1 job unfinished')
+  expect(err).not.toMatch(/Queue noted has no worker|reads topic noted,/)
+})

@@ -1,0 +1,158 @@
+/** Finding and repairing jobs in the console, among 2,000 of them. */
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { Client, RejectError } from '../../../src/index.ts'
+import { ClusterProcesses } from '../../support/cluster-processes.ts'
+import { skipUnless } from '../../support/programs.ts'
+import { temporaryDirectory } from '../../support/temp-directory.ts'
+import { button, eventually, go, openAction, program, rows, screenshot, STEADY_SETTINGS, submit, useBrowser } from './support.ts'
+
+const MARKUP = '<img src=x onerror=alert(1)>'
+const ERRORS = ['SMTP 550: the mailbox does not exist', `Cannot render ${MARKUP}`, 'Timeout after 30 s']
+const PHONE = { viewport: { width: 390, height: 844 } }
+
+skipUnless(program)('jobs in the console', () => {
+  const openPage = useBrowser()
+  let cluster, client, admin, producer
+  const open = (path, options) => openPage(`http://${cluster.bootstrap[0]}/#/${path}`, options)
+  const describe = async (group) => (await admin.describeQueues([group]))[0]
+  const order = (topic, orderId) => ({ topic, value: JSON.stringify({ orderId, to: `user${orderId}@example.com` }) })
+  const facts = (page) =>
+    page
+      .locator('.facts > div')
+      .evaluateAll((all) => Object.fromEntries(all.map((one) => [...one.children].map((cell) => cell.textContent))))
+
+  async function fail(group, count) {
+    const { deadLetters } = await describe(group)
+    await producer.sendAll(Array.from({ length: count }, (_, index) => order(group, index)))
+    const worker = client.queue({ group, topics: [group] })
+    const running = worker.run(({ offset }) => Promise.reject(new RejectError(ERRORS[offset % 3])), {
+      concurrency: 50,
+      onError: () => undefined,
+    })
+    await eventually(async () => (await describe(group)).deadLetters).toBe(deadLetters + count)
+    await worker.close()
+    await running
+  }
+
+  beforeAll(async () => {
+    const settings = { ...STEADY_SETTINGS, 'min.insync.replicas': '2' }
+    cluster = await ClusterProcesses.start({ directory: temporaryDirectory('console-jobs'), settings })
+    client = new Client({ bootstrap: cluster.bootstrap })
+    admin = client.admin()
+    producer = client.producer()
+    await admin.createQueue('emails', { partitions: 1 })
+    await fail('emails', 366)
+    await producer.sendAll(Array.from({ length: 2000 }, (_, index) => order('emails', 1000 + index)))
+  })
+
+  afterAll(async () => {
+    await client?.close()
+    await cluster?.kill()
+  })
+
+  it('notes dead letters and jobs without a worker, and claims nothing while it loads', async () => {
+    const page = await open('topics')
+    await page.addInitScript(`
+      window.claims = new Set()
+      new MutationObserver(() => {
+        for (const claim of document.body?.textContent.match(/acks=all is rejected|min.insync.replicas=1|No problems found|No dead letters|No unfinished jobs/g) ?? [])
+          window.claims.add(claim)
+      }).observe(document, { childList: true, subtree: true, characterData: true })`)
+    await go(page, '')
+    await page.reload()
+    await page.getByText('Queue emails has 366 dead letters').waitFor()
+    await page.getByText('Queue emails has no worker, and 2,000 jobs unfinished').waitFor()
+    await page.getByText('2 notes', { exact: true }).waitFor()
+    await screenshot(page, 'jobs-overview')
+    await page.getByRole('link', { name: 'Queues' }).click()
+    await page.getByRole('link', { name: 'emails' }).click()
+    await eventually(() => rows(page, 'Errors')).toHaveLength(3)
+    expect(await page.evaluate('[...window.claims]')).toEqual([])
+  })
+
+  it.each([
+    ['desktop', {}],
+    ['phone', PHONE],
+  ])('finds a job and says what it waits for, on a %s', async (name, options) => {
+    const page = await open('queues/emails', options)
+    await eventually(() => rows(page, 'Errors')).toHaveLength(3)
+    await screenshot(page, `jobs-queue-${name}`, { fullPage: true })
+    await page.getByLabel('Find a job').fill('user2999@')
+    await page.getByText('Found 1 in 2,000 jobs').waitFor()
+    await page.getByText('No dead letters match').waitFor()
+    await screenshot(page, `jobs-search-${name}`)
+    await page.getByRole('link', { name: 'emails:0:2365' }).click()
+    await eventually(() => facts(page)).toMatchObject({ 'Waits for': 'A worker: the queue has none', Attempts: '0 of 10' })
+    await page.getByText('user2999@example.com').waitFor()
+    await screenshot(page, `jobs-waiting-${name}`)
+    expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true)
+  })
+
+  it('shows the worker, progress and last error of a running job, as text', async () => {
+    const reports = client.jobs('reports', { priorities: ['urgent', 'normal'], outcomes: true, retryBackoffMs: 1 })
+    await reports.add({ text: `${'long '.repeat(400)}${MARKUP}` }, { name: `report ${MARKUP}`, priority: 'urgent' })
+    const stop = new AbortController()
+    const running = reports.run(
+      async ({ deliveryCount }, { progress }) => {
+        if (deliveryCount === 1) throw new Error(`broken ${MARKUP}`)
+        await progress({ percent: 40 })
+        await new Promise((resolve) => stop.signal.addEventListener('abort', resolve))
+      },
+      { signal: stop.signal, onError: () => undefined },
+    )
+    const page = await open('queues/reports')
+    await page.getByRole('table', { name: 'Jobs' }).getByText('Running').click()
+    await eventually(() => facts(page)).toMatchObject({
+      Name: `report ${MARKUP}`,
+      Priority: 'urgent',
+      Attempts: '2 of 10',
+      Progress: '{"percent":40}',
+      'Last error': expect.stringContaining(`broken ${MARKUP}`),
+      Worker: expect.stringContaining('127.0.0.1'),
+      'Running since': expect.stringContaining('ago'),
+    })
+    await page.getByText(`long ${MARKUP}`).waitFor()
+    await screenshot(page, 'jobs-running')
+    await page.setViewportSize(PHONE.viewport)
+    await screenshot(page, 'jobs-running-phone', { fullPage: true })
+    stop.abort()
+    await running
+    await page.getByText('Ended', { exact: true }).waitFor()
+  })
+
+  it('pages through dead letters, and redrives those of one error that it counted', async () => {
+    await admin.createQueue('faxes', { partitions: 1 })
+    await fail('faxes', 366)
+    const page = await open('queues/faxes?state=failed')
+    await page.getByText('Failed jobs are listed under Dead letters: 366').waitFor()
+    const panel = page.getByRole('region', { name: 'Dead letters' })
+    await button(panel, 'Next').click()
+    await panel.getByLabel('Choose dead letter 0:100').waitFor()
+    expect((await rows(page, 'Errors')).sort()).toEqual(ERRORS.map((error) => ['122', error]).sort())
+
+    await button(page.getByRole('table', { name: 'Errors' }), ERRORS[1]).click()
+    const redrive = await openAction(page, 'Redrive all that match')
+    await redrive.getByText('122 dead letters').waitFor()
+    await eventually(() => button(redrive, 'Redrive').isEnabled()).toBe(true)
+    await screenshot(page, 'jobs-redrive')
+    await fail('faxes', 3)
+    await submit(redrive, 'Redrive')
+    expect(await describe('faxes')).toMatchObject({ depth: 122, deadLetters: 247 })
+
+    const discard = await openAction(page, 'Discard dead letters')
+    await discard.getByText('This marks 247 dead letters').waitFor()
+    await submit(discard, 'Discard')
+    expect((await describe('faxes')).deadLetters).toBe(0)
+  })
+
+  it('cancels a search that is waiting for the brokers', async () => {
+    const page = await open('queues/emails')
+    await eventually(() => rows(page, 'Errors')).toHaveLength(3)
+    await page.evaluate('WebSocket.prototype.send = () => undefined')
+    await page.getByLabel('Find a job').fill('nothing')
+    const jobs = page.getByRole('region', { name: 'Jobs' })
+    await button(jobs, 'Cancel').click()
+    await jobs.getByText('Cancelled. Found 0').waitFor()
+    expect(await jobs.getByText('No unfinished jobs').count()).toBe(0)
+  })
+})
