@@ -1,6 +1,8 @@
 /** `millrace queue configure`, `pause` and `resume`: they change the settings of a queue. */
 import { Command, Option } from 'commander'
+import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, QueueSettings, QueueSettingsChange } from '../../src/index.ts'
+import { extraTopicsOf } from '../../src/transfer/extra-topics.ts'
 import { parseCount, parseDuration, parseWhole } from '../arguments.ts'
 import { addConnectOptions, findTopicMissing, withClient } from '../connect.ts'
 import type { ConnectOptions } from '../connect.ts'
@@ -19,6 +21,9 @@ export interface ConfigureOptions extends ConnectOptions {
   readonly inFlightMax?: number
   readonly retryBackoff?: number
   readonly retryBackoffMax?: number
+  readonly retryJitter?: number
+  readonly priorities?: readonly string[]
+  readonly outcomes?: boolean
   readonly delays?: boolean
   readonly orderByKey?: boolean
   readonly adaptivePrefetch?: boolean
@@ -38,6 +43,7 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
     ['inFlightMax', 'In flight per partition'],
     ['retryBackoffMs', 'Retry backoff'],
     ['retryBackoffMaxMs', 'Longest retry backoff'],
+    ['retryJitterPercent', 'Retry jitter in %'],
     ['delays', 'Delays'],
     ['deadLetterTopic', 'Dead-letter topic'],
     ['orderByKey', 'Order by key'],
@@ -45,6 +51,8 @@ export const SETTING_COLUMNS: readonly Column<Partial<QueueSettings>>[] = (
     ['paused', 'Paused'],
     ['rateLimit', 'Rate limit'],
     ['rateLimitIntervalMs', 'Rate limit interval'],
+    ['priorities', 'Priorities'],
+    ['outcomes', 'Outcomes'],
   ] as const
 ).map(([name, title]) => ({
   name,
@@ -82,6 +90,11 @@ export function configureCommand(context: Context): Command {
         await context.err.note(
           `Topic ${deadLetterTopic} does not exist; failed records stay in the queue until you create it with retention.ms=-1`,
         )
+      for (const topic of extraTopicsOf(groupId, change))
+        if ((await findTopicMissing(client, topic)) !== null)
+          await context.err.note(
+            `Topic ${topic} does not exist; create it with \`${millraceCommand('queue create', groupId)}\`, and add --topic if the queue's topic has another name`,
+          )
     })
   })
 }
@@ -143,6 +156,10 @@ export function addSettingOptions(command: Command): void {
     .option('--in-flight-max <count>', 'locked records per partition', parseCount)
     .option('--retry-backoff <time>', 'delay before the first retry; it doubles each time', parseDuration)
     .option('--retry-backoff-max <time>', 'longest delay before a retry', parseDuration)
+    .option('--retry-jitter <percent>', 'vary each delay at random by up to this much', (text) => parseWhole(text, 0, 100))
+    .option('--priorities <list>', 'most urgent first, such as urgent,normal; only `queue create` creates their topics', (text) => text.split(',').map((name) => name.trim()))
+    .option('--outcomes', 'store the progress and results of jobs in the topic NAME-outcomes')
+    .option('--no-outcomes', 'do not store them')
     .option('--delays', 'honour the header millrace-not-before')
     .option('--no-delays', 'ignore that header')
     .option('--order-by-key', 'run the jobs of a key one at a time, in order')
@@ -168,6 +185,9 @@ export function settingsChangeOf(options: ConfigureOptions): QueueSettingsChange
     inFlightMax: options.inFlightMax,
     retryBackoffMs: options.retryBackoff,
     retryBackoffMaxMs: options.retryBackoffMax,
+    retryJitterPercent: options.retryJitter,
+    priorities: options.priorities,
+    outcomes: options.outcomes,
     delays: options.delays,
     orderByKey: options.orderByKey,
     adaptivePrefetch: options.adaptivePrefetch,

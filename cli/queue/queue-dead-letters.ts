@@ -124,7 +124,7 @@ export function deadLettersCommand(context: Context): Command {
 }
 
 function toJson(letter: DeadLetter): object {
-  const { topic, partition, origin, deliveryCount, reason, error = null } = letter
+  const { topic, partition, origin, deliveryCount, reason, error = null, name = null } = letter
   return {
     topic,
     partition,
@@ -134,6 +134,7 @@ function toJson(letter: DeadLetter): object {
     reason,
     error,
     id: letterId(letter),
+    name,
   }
 }
 

@@ -33,8 +33,10 @@ const FIELDS: readonly Column<Row>[] = [
   { name: 'worker', title: 'WORKER', value: ({ worker }) => worker && `${worker.clientId} at ${memberHost(worker)}` },
   { name: 'memberId', title: 'WORKER ID', value: ({ job }) => job?.memberId ?? null },
   { name: 'acquiredMs', title: 'RUNNING SINCE', value: ({ acquiredMs }) => acquiredMs, unit: 'time' },
-  { name: 'progress', title: 'PROGRESS', value: ({ progress }) => progress },
-  { name: 'error', title: 'LAST ERROR', value: ({ job }) => job?.error ?? null },
+  { name: 'progress', title: 'PROGRESS', value: ({ progress }) => jsonOf(progress) },
+  { name: 'outcome', title: 'OUTCOME', value: ({ outcome }) => outcome?.state ?? null },
+  { name: 'result', title: 'RESULT', value: (row) => jsonOf(resultOf(row)) },
+  { name: 'error', title: 'LAST ERROR', value: ({ job, outcome }) => (outcome !== null && 'error' in outcome ? outcome.error : job?.error) ?? null },
 ]
 
 export function jobCommand(context: Context): Command {
@@ -42,7 +44,7 @@ export function jobCommand(context: Context): Command {
     .summary('show one job in full, and what it waits for')
     .description(
       'Show the whole value of a job, its deliveries, last error and progress, and either its worker or what it waits for. ' +
-        'A job that was completed, cancelled or dead-lettered has the state "ended".',
+        'A job that was completed, cancelled, replaced or dead-lettered has the state "ended".',
     )
     .argument('<group>', 'queue name')
     .argument('<job>', JOB_HELP, parseJob)
@@ -60,8 +62,8 @@ export function jobCommand(context: Context): Command {
       const format = outputFormat(options.output, out)
       if (format === 'json' || format === 'ndjson') {
         const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
-        const progress: unknown = JSON.parse(details.progress ?? 'null')
-        const json = { ...fields, ...place, ...toRecordObject(record), waitsFor: details.waitsFor, progress }
+        const { waitsFor, progress = null } = details
+        const json = { ...fields, ...place, ...toRecordObject(record), waitsFor, progress, result: resultOf(row) ?? null }
         await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
       } else {
         const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
@@ -73,12 +75,20 @@ export function jobCommand(context: Context): Command {
         const shown = format === 'plain' ? columns : columns.filter((one) => one.value(row) !== null)
         await printFields(out, format, shown, row)
       }
-      if (details.job === null && (queue.deadLetters ?? 0) > 0)
+      if (details.job === null && details.outcome === null && (queue.deadLetters ?? 0) > 0)
         await err.note(
           `To see whether it failed, run \`${millraceCommand('queue dead-letters', groupId, `--search ${placeText(place)}`)}\``,
         )
     }),
   )
+}
+
+function resultOf({ outcome }: Row): unknown {
+  return outcome?.state === 'completed' ? outcome.result : undefined
+}
+
+function jsonOf(value: unknown): string | null {
+  return value === undefined ? null : JSON.stringify(value)
 }
 
 async function textOf(client: Client, bytes: Uint8Array | null): Promise<string | null> {

@@ -2,7 +2,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { millraceCommand } from '../../src/base/shell-command.ts'
 import type { Client, Job, JobSelection, JobState, QueueOffset } from '../../src/index.ts'
-import { parsePlace, placeText } from '../../src/inspection/job-text.ts'
+import { parsePlace, placeText, priorityOf } from '../../src/inspection/job-text.ts'
 import { searchJobs } from '../../src/inspection/search-jobs.ts'
 import { parseDuration, parseTime, parseWhole } from '../arguments.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
@@ -79,19 +79,23 @@ export function jobsCommand(context: Context): Command {
     withClient(context, options, async (client) => {
       const { out, err } = context
       const { state, limit, after, search: text = '' } = options
-      const { deadLetters } = await getQueue(client, groupId)
+      const queue = await getQueue(client, groupId)
+      const { deadLetters, settings } = queue
       const { rows: jobs, next } = await finishSearch(
         context,
         searchJobs(client, groupId, { states: state && [state], text, limit, after }),
       )
+      const priority = { name: 'priority', title: 'PRIORITY', value: (job: Job) => priorityOf(queue, job.topic) }
+      const tableColumns = TABLE_COLUMNS.toSpliced(2, 0, ...((settings.priorities?.length ?? 0) > 1 ? [priority] : []))
+      const objects = jobs.map((job) => ({ ...toJson(job), priority: priority.value(job) }))
       const format = outputFormat(options.output, out)
-      if (format === 'json') await out.line(formatJson(jobs.map(toJson)))
-      else if (format === 'ndjson') for (const job of jobs) await out.line(jsonLine(toJson(job)))
+      if (format === 'json') await out.line(formatJson(objects))
+      else if (format === 'ndjson') for (const object of objects) await out.line(jsonLine(object))
       else
         await printRows(
           out,
           format,
-          format === 'table' ? TABLE_COLUMNS : COLUMNS,
+          format === 'table' ? tableColumns : COLUMNS,
           jobs,
           `The queue has no ${state ?? 'unfinished'} jobs${text === '' ? '' : ' that match'}`,
         )

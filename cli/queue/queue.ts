@@ -1,6 +1,7 @@
 /** `millrace queue …`: the command tree, and listing and deletion. */
 import { Command } from 'commander'
 import type { Client, QueueDescription } from '../../src/index.ts'
+import { extraTopicsOf } from '../../src/transfer/extra-topics.ts'
 import { addConnectOptions, withClient } from '../connect.ts'
 import type { ConnectOptions, OutputOptions } from '../connect.ts'
 import type { Context } from '../context.ts'
@@ -90,8 +91,11 @@ async function deleteQueues(
   const depth = queues.reduce((sum, queue) => sum + (queue.depth ?? 0), 0)
   const question = `Delete ${counted(queues.length, 'queue')} with ${counted(depth, 'unfinished record')}?`
   await requireConfirmation(context, options, 'Cannot delete queues', question)
-  for (const { groupId } of queues) {
+  for (const { groupId, settings } of queues) {
     await client.admin().deleteGroups([groupId])
     await context.out.line(`Deleted queue ${printable(groupId)}`)
+    const topics = extraTopicsOf(groupId, settings)
+    if (topics.length > 0)
+      await context.err.note(`Its topics remain, including ${topics.join(', ')}; delete them with \`millrace topic delete\``)
   }
 }

@@ -32,7 +32,17 @@ export function recordDecoder(
   return async (record, part) => {
     const { topic, partition, offset, [part]: bytes } = record
     try {
-      return bytes === null || isOff ? null : await registry.toJson(bytes, options)
+      if (bytes === null || isOff) return null
+      const decoded = await registry.toJson(bytes, options)
+      // Only for values, because an integer key often looks like a schema ID.
+      const isMissed = decoded === null && part === 'value' && bytes.length >= SCHEMA_PREFIX_BYTES
+      if (isMissed && verb === 'filtering' && !hasNoted) {
+        hasNoted = true
+        await err.note(
+          `filtering offset ${offset} of ${topic}-${partition} and others like it undecoded. If it has a schema, name its registry with --registry`,
+        )
+      }
+      return decoded
     } catch (error) {
       const isBadPayload = codeOf(error) === 'CLIENT_BAD_FORMAT'
       if (signal.aborted || (isRequested && !isBadPayload)) throw error

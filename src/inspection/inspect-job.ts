@@ -3,11 +3,16 @@ import { humanCount } from '../base/human-count.ts'
 import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueOffset } from '../client.ts'
 import { readJobsFrom } from '../client/admin/admin-jobs.ts'
 import { Admin } from '../client/admin/admin.ts'
+import type { AdminRequests } from '../client/admin/admin-requests.ts'
 import { ClientError } from '../client/client-error.ts'
+import { findOutcome, isSameJob } from '../client/jobs/job-lookups.ts'
 import { isUnread } from '../health/queue-findings.ts'
 import { LISTED_JOBS_MAX } from '../protocol/messages/queue-jobs.ts'
+import { JOB_NAME_HEADER } from '../records/job-names.ts'
+import { outcomeKey } from '../records/job-outcomes.ts'
+import type { JobIdentity, OutcomeReport } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
-import { findHeader, placeText } from './job-text.ts'
+import { findHeader, placeText, priorityOf } from './job-text.ts'
 import type { ReadOptions } from './job-text.ts'
 import { readRecords } from './read-records.ts'
 
@@ -24,11 +29,15 @@ export interface JobDetails {
   readonly worker: GroupMember | null
   /** When its worker acquired it. Null unless it is running, and after a change of leader. */
   readonly acquiredMs: number | null
-  /** As JSON. Null if none was reported. */
-  readonly progress: string | null
+  /** Undefined if none was reported, or the user may not read the queue's outcomes. */
+  readonly progress: unknown
+  /** How it ended, if the queue has stored that. */
+  readonly outcome: Exclude<OutcomeReport, { state: 'running' }> | null
   /** Each obstacle, as words that follow "Waits for". */
   readonly waitsFor: readonly string[]
 }
+
+const NO_REPORTS = { progress: undefined, outcome: null }
 
 /**
  * @param known - The job's record from an earlier call, which saves reading it again.
@@ -57,22 +66,46 @@ export async function inspectJob(
     job?.state === 'waiting'
       ? await readJobsFrom(requests, groupId, { ...place, offset: 0 }, LISTED_JOBS_MAX, options)
       : []
+  const name = record && findHeader(record, JOB_NAME_HEADER)
+  const identity = { ...place, timestamp: (job ?? record)!.timestamp, name }
+  const reports = queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
   return {
     queue,
     job,
     record,
-    name: null,
+    name,
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
-    priority: null,
+    priority: priorityOf(queue, topic),
     worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
     acquiredMs: job?.acquiredMs ?? null,
-    progress: null,
-    waitsFor: job === null ? [] : findObstacles(queue, job, line),
+    progress: reports.progress,
+    outcome: job === null ? reports.outcome : null,
+    waitsFor: job === null ? [] : findObstacles(queue, job, line, name !== null),
+  }
+}
+
+async function findReports(
+  requests: AdminRequests,
+  groupId: string,
+  job: JobIdentity,
+  options: ReadOptions,
+): Promise<Pick<JobDetails, 'progress' | 'outcome'>> {
+  const lookup = { requests, attempted: `Cannot read the progress of job ${placeText(job)}`, options }
+  try {
+    const { outcome, progress } = await findOutcome(lookup, groupId, { key: outcomeKey(job), sinceMs: job.timestamp })
+    return {
+      progress: progress !== null && isSameJob(progress, job) ? progress.progress : undefined,
+      outcome: outcome !== null && outcome.state !== 'running' && isSameJob(outcome, job) ? outcome : null,
+    }
+  } catch (error) {
+    // A missing, forbidden or unavailable outcome topic must not hide the rest of the job.
+    if (error instanceof ClientError && error.code !== 'CLIENT_ABORTED') return NO_REPORTS
+    throw error
   }
 }
 
 /** @param line - The first unfinished jobs of the job's partition. */
-export function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[]): string[] {
+function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], isNamed: boolean): string[] {
   const { settings, members, partitions, inFlight } = queue
   if (job.state === 'running') return []
   const own = partitions.find(({ topic, partition }) => topic === job.topic && partition === job.partition)
@@ -84,9 +117,10 @@ export function findObstacles(queue: QueueDescription, job: Job, line: readonly 
   if (members.length === 0) obstacles.push('a worker: the queue has none')
   else if (isUnread(queue, job.topic)) obstacles.push(`a worker: none reads topic ${job.topic}`)
   const earlier = line.filter(({ offset }) => offset < job.offset)
-  const blocker = settings.orderByKey === true ? earlier.find((one) => hasSameKey(one, job)) : undefined
+  // A name is also the key, and a replacement waits until the delivery of its predecessor ends.
+  const blocker = settings.orderByKey === true || isNamed ? earlier.find((one) => hasSameKey(one, job)) : undefined
   if (blocker !== undefined)
-    obstacles.push(`job ${placeText(blocker)}, which has the same key and is ${blocker.state}`)
+    obstacles.push(`job ${placeText(blocker)}, which has the same ${isNamed ? 'name' : 'key'} and is ${blocker.state}`)
   if (obstacles.length > 0) return obstacles
 
   const aheadCount = earlier.filter(({ state }) => state === 'waiting').length
@@ -96,6 +130,11 @@ export function findObstacles(queue: QueueDescription, job: Job, line: readonly 
     `its partition has ${isLineKnown ? '' : 'at least '}${countJobs(aheadCount)} waiting before it`,
   ]
   obstacles.push(`a free worker: ${facts.join(', and ')}`)
+  const rankOf = (topic: string): number => settings.priorities?.indexOf(priorityOf(queue, topic) ?? '') ?? 0
+  const urgentCount = partitions
+    .filter(({ topic }) => rankOf(topic) < rankOf(job.topic) && !isUnread(queue, topic))
+    .reduce((sum, one) => sum + (one.depth ?? 0) - (one.delayed ?? 0) - (one.inFlight ?? 0), 0)
+  if (urgentCount > 0) obstacles.push(`${countJobs(urgentCount)} of a higher priority`)
   if (settings.orderByKey === true && job.key !== null && !isLineKnown)
     obstacles.push('any earlier job with the same key')
   if ((own?.inFlight ?? 0) >= (settings.inFlightMax ?? Infinity))

@@ -1,6 +1,7 @@
 /** How the command and the console write the place of a job, and what a search for a text finds. */
-import type { Client, QueueOffset } from '../client.ts'
+import type { Client, QueueDescription, QueueOffset } from '../client.ts'
 import { ClientError } from '../client/client-error.ts'
+import { priorityOfTopic } from '../protocol/queue-topics.ts'
 
 export interface ReadOptions {
   readonly signal?: AbortSignal | undefined
@@ -21,6 +22,11 @@ export function placeText({ topic, partition, offset }: QueueOffset): string {
 export function parsePlace(text: string): QueueOffset | null {
   const match = /^([\w.-]+):(\d{1,9}):(\d{1,15})$/.exec(text)
   return match && { topic: match[1]!, partition: Number(match[2]), offset: Number(match[3]) }
+}
+
+/** Null if the queue has only one. */
+export function priorityOf({ groupId, settings: { priorities = [] } }: QueueDescription, topic: string): string | null {
+  return priorities.length > 1 ? priorityOfTopic(groupId, priorities, topic) : null
 }
 
 /** Whether one of the parts contains the text, ignoring case. Bytes that have a schema also count as their JSON. */

@@ -202,6 +202,7 @@ function failureOf(letter: DeadLetter): ReactNode {
             Error: error,
             Attempts: deliveryCount,
             Job: placeText(origin),
+            Name: letter.name,
             ID: sentIdOf(letter),
           }}
         />

@@ -54,13 +54,13 @@ export function JobPage({ groupId, place }: { readonly groupId: string; readonly
 }
 
 function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactNode> {
-  const { queue, job, record, worker, acquiredMs, waitsFor } = details
+  const { queue, job, record, worker, acquiredMs, waitsFor, outcome } = details
   const { deliveryLimit } = queue.settings
   const isRunning = job?.state === 'running'
   return {
-    State: job ? null : (
+    State: job ? null : outcome !== null && outcome.state !== 'failed' ? `It was ${outcome.state}.` : (
       <>
-        It was completed, cancelled or dead-lettered.{' '}
+        {outcome === null ? 'It was completed, cancelled, replaced or dead-lettered.' : 'It failed.'}{' '}
         <a href={hrefOf(['queues', queue.groupId], { q: placeText(place) })}>Look for its dead letter</a>
       </>
     ),
@@ -72,9 +72,10 @@ function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactN
         ? `${job.memberId!}, which has left the queue. The job returns when its lock expires`
         : `${worker.clientId} at ${worker.clientHost.replace(/^\//, '')} (${worker.memberId})`,
     'Running since': isRunning ? (timeOf(acquiredMs) ?? 'Unknown') : null,
-    Progress: details.progress,
+    Progress: JSON.stringify(details.progress),
+    Result: outcome?.state === 'completed' ? JSON.stringify(outcome.result) : null,
     Attempts: job && `${job.deliveryCount}${deliveryLimit === undefined ? '' : ` of ${deliveryLimit}`}`,
-    'Last error': job?.error,
+    'Last error': outcome !== null && 'error' in outcome ? outcome.error : job?.error,
     Name: details.name,
     ID: details.id,
     Priority: details.priority,

@@ -3,7 +3,7 @@ import { Group, SegmentedControl } from '@mantine/core'
 import { CalendarClock, Play, X } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { Job, JobState, QueueDescription, QueueOffset } from '../../browser.ts'
-import { placeText } from '../../inspection/job-text.ts'
+import { placeText, priorityOf } from '../../inspection/job-text.ts'
 import { searchJobs } from '../../inspection/search-jobs.ts'
 import { Preview } from '../records/record-details.tsx'
 import { navigate, useParameter } from '../route.ts'
@@ -34,7 +34,7 @@ const COLUMNS: readonly Column<Job>[] = [
     cell: ({ dueMs }) =>
       dueMs !== null && <span className="dimmed mono">{formatTime(dueMs).slice(0, 19)}</span>,
   },
-  { title: 'Key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
+  { title: 'Name or key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
   { title: 'Value', width: 'minmax(140px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
   { title: 'ID', width: 'minmax(70px, 0.8fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
   {
@@ -63,6 +63,7 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
       width: 'minmax(150px, 1.3fr)',
       cell: (job) => <Name text={placeText(job)} to={['queues', groupId, placeText(job)]} />,
     },
+    ...((queue.settings.priorities?.length ?? 0) > 1 ? [{ title: 'Priority', width: '80px', cell: (job: Job) => <Name text={priorityOf(queue, job.topic)!} /> }] : []),
     ...COLUMNS,
     {
       title: 'Actions',

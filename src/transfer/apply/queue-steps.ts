@@ -5,6 +5,7 @@ import { ClientError } from '../../client/client-error.ts'
 import { warnIfCompacted, warnOfDropping } from '../../client/dead-letter-warnings.ts'
 import { groupConfigsOf, SETTING_NAMES, typeOfSetting } from '../../client/queue-settings.ts'
 import { requestsOf } from '../cluster-queries.ts'
+import { extraTopicsOf } from '../extra-topics.ts'
 import { DeclarationError, describeChange, located } from './declaration.ts'
 import type { DeclaredQueue, DeclaredTopic, Difference, Step } from './declaration.ts'
 
@@ -77,6 +78,8 @@ export async function planQueue(
       name: deadLetterTopic,
       detail: `dead letters of queue ${name}`,
     })
+  for (const extra of extraTopicsOf(name, settings).filter((one) => !willExist(one)))
+    differences.push({ action: 'create', kind: 'topic', name: extra, detail: `for queue ${name}` })
   // New partitions need a position, and the dead letters follow their topic into the bucket.
   if (differences.length + topicPlan.steps.length === 0) return []
   return [{ differences, run: () => client.admin().createQueue(name, queue) }]

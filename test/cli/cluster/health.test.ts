@@ -286,3 +286,7 @@ describe('what one failure would take down', () => {
     ])
   })
 })
+
+it('draws no note from a minimum ISR that it does not know', () => {
+  expect(assessHealth(facts({}, { minInsyncReplicas: new Map() })).notes).toEqual([])
+})

@@ -1,14 +1,17 @@
 /** Finding a stuck job, and repairing dead letters, with the command. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { RejectError } from '../../../src/index.ts'
 import { tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
 import { until } from '../../support/cluster-processes.ts'
+import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { useBroker } from '../embedded.ts'
 
 const broker = useBroker()
 const { millrace } = broker
 const json = async (line) => JSON.parse((await millrace(`${line} -o json`)).out)
-const send = (topic, records) => broker.client.producer().sendAll(records.map((one) => ({ topic, ...one })))
+const send = (topic, records, options) => broker.client.producer().sendAll(records.map((one) => ({ topic, ...one })), options)
 const numbered = (count, make) => Array.from({ length: count }, (_, index) => make(index))
 const countLetters = async (group) => (await broker.client.admin().describeQueues([group]))[0].deadLetters
 
@@ -47,11 +50,9 @@ function hold(group, topics, handle = () => undefined) {
 it('shows a job in full, with its worker or what it waits for', async () => {
   await millrace('queue create stuck -p 1 --order-by-key')
   const value = `${'x'.repeat(3000)}\u001b[2Jend`
-  await send('stuck', [
-    { key: 'a', value, id: 'first' },
-    { key: 'a', value: 'second' },
-    { value: 'later', notBefore: Date.now() + 3_600_000 },
-  ])
+  await send('stuck', [{ key: 'a', value }], { id: 'first' })
+  await send('stuck', [{ key: 'a', value: 'second' }])
+  await send('stuck', [{ value: 'later' }], { notBefore: Date.UTC(2100, 0) })
   expect(await json('queue job stuck stuck:0:0')).toMatchObject({
     state: 'waiting',
     value,
@@ -61,13 +62,12 @@ it('shows a job in full, with its worker or what it waits for', async () => {
   const table = (await millrace('queue job stuck stuck:0:0 -o table')).out
   expect([table.includes('[2Jend'), table.includes('\u001b')]).toEqual([true, false])
 
-  const beforeMs = Date.now()
   hold('stuck', ['stuck'])
   await until('it runs', async () => (await json('queue job stuck stuck:0:0')).state === 'running')
   const running = await json('queue job stuck stuck:0:0')
   expect(running).toMatchObject({ deliveryCount: 1, deliveryLimit: 10, waitsFor: [] })
   expect(running.worker).toContain(' at ')
-  expect(running.acquiredMs).toBeGreaterThanOrEqual(beforeMs)
+  expect(running.acquiredMs).toBeGreaterThanOrEqual(running.timestampMs)
   expect((await json('queue job stuck stuck:0:1')).waitsFor).toEqual([
     'job stuck:0:0, which has the same key and is running',
   ])
@@ -85,11 +85,9 @@ it('shows a job in full, with its worker or what it waits for', async () => {
 it('finds jobs by key, ID, whole value and decoded value, beyond the first step', async () => {
   await millrace('queue create many -p 2')
   await send('many', numbered(2500, (index) => ({ partition: index % 2, value: `job-${index}.` })))
-  await send('many', [
-    { partition: 1, key: 'Report:7', value: '' },
-    { partition: 1, id: 'mail-9', value: '' },
-    { partition: 1, value: `${'x'.repeat(5000)}needle` },
-  ])
+  await send('many', [{ partition: 1, key: 'Report:7', value: '' }])
+  await send('many', [{ partition: 1, value: '' }], { id: 'mail-9' })
+  await send('many', [{ partition: 1, value: `${'x'.repeat(5000)}needle` }])
   const schema = JSON.stringify({ type: 'record', name: 'Order', fields: [{ name: 'order', type: 'int' }] })
   const value = await broker.client.schemas().serde({ subject: 'many-value', type: 'AVRO', schema })
   await broker.client.producer({ value }).send({ topic: 'many', partition: 1, value: { order: 98765 } })
@@ -162,4 +160,40 @@ it('notes dead letters, jobs without a worker and an unread topic in health, and
   expect(err).toContain('Queue noted has 1 dead letter')
   expect(err).toContain('No worker of queue noted reads topic noted-extra, which has 1 job unfinished')
   expect(err).not.toMatch(/Queue noted has no worker|reads topic noted,/)
+})
+
+it('creates a queue with priorities and outcomes, and shows the name, priority and result of a job', async () => {
+  await millrace('queue create ranked -p 1 --priorities urgent,normal --outcomes --retry-jitter 20')
+  expect((await json('queue describe ranked'))[0].settings).toMatchObject({
+    priorities: ['urgent', 'normal'],
+    outcomes: true,
+    retryJitterPercent: 20,
+  })
+  expect((await millrace('queue describe ranked -o table')).out).toMatch(/Priorities +urgent, normal/)
+  const jobs = broker.client.jobs('ranked')
+  const job = await jobs.add({ to: 'bob' }, { name: 'report:7', priority: 'urgent' })
+  expect(await json('queue jobs ranked --search report:7')).toMatchObject([{ priority: 'urgent' }])
+  const stop = new AbortController()
+  const running = jobs.run(() => 42, { signal: stop.signal })
+  await job.result()
+  stop.abort()
+  await running
+  expect(await json('queue job ranked ranked-priority-urgent:0:0')).toMatchObject({
+    state: 'ended',
+    name: 'report:7',
+    priority: 'urgent',
+    outcome: 'completed',
+    result: 42,
+  })
+  expect((await millrace('queue configure ranked --priorities urgent,normal,low')).err).toContain(
+    'ranked-priority-low does not exist',
+  )
+  expect((await millrace('queue configure ranked --priorities urgent')).err).toContain('one of which is normal')
+
+  const file = join(temporaryDirectory('ranked'), 'queues.yaml')
+  writeFileSync(file, 'queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n')
+  expect((await millrace(`apply ${file}`)).out).toContain('ranked-priority-low')
+  expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
+  expect((await millrace(`apply ${file}`)).out).not.toContain('ranked')
+  expect((await millrace('queue delete ranked')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
 })
