@@ -10,6 +10,7 @@ import type { TransactionsPort } from './produce/partition-verifier.ts'
 import type { TokenFences } from './produce/token-fences.ts'
 import type { RetentionParts } from './retention-port.ts'
 import type { DeduplicationPort } from './produce/deduplication-port.ts'
+import type { JobNamesPort } from './produce/job-names-port.ts'
 
 type Validated = RecordsResult | Promise<RecordsResult>
 
@@ -17,6 +18,7 @@ export interface ServicePorts extends RetentionParts {
   readonly transactions: TransactionsPort
   readonly fences: TokenFences
   readonly deduplication: DeduplicationPort
+  readonly jobNames: JobNamesPort
   readonly schemaValidation: {
     run(
       topic: string,

@@ -67,6 +67,9 @@ const CONDITION_CONFIGS = [
   [shareConfigShape.isPaused, VersionLevel.QUEUE_CONTROLS],
   [shareConfigShape.rateLimit, VersionLevel.QUEUE_CONTROLS],
   [shareConfigShape.rateLimitIntervalMs, VersionLevel.QUEUE_CONTROLS],
+  [shareConfigShape.priorities, VersionLevel.NAMED_JOBS],
+  [shareConfigShape.storesOutcomes, VersionLevel.NAMED_JOBS],
+  [shareConfigShape.retryJitterPercent, VersionLevel.NAMED_JOBS],
 ] as const
 
 /** A broker of level 2 would ignore them. */

@@ -1,6 +1,7 @@
 /** The group settings that govern delivery in a share group: Kafka's (KIP-932, KIP-1191), and Millrace's delays. */
 import type { Principal } from '../security/principal.ts'
-import { booleanConfig, defineConfig, intConfig, wordConfig } from './config-table.ts'
+import { arePriorities, DEFAULT_PRIORITY, PRIORITIES_RULE } from '../protocol/queue-topics.ts'
+import { booleanConfig, defineConfig, intConfig, splitList, wordConfig } from './config-table.ts'
 import type { ConfigOf } from './config-table.ts'
 import { findTopicNameProblem } from './topic-name.ts'
 
@@ -71,6 +72,29 @@ export const shareConfigShape = {
     min: 0,
     fallback: '300000',
     documentation: 'The delay at which the retry backoff stops doubling.',
+  }),
+  retryJitterPercent: intConfig({
+    name: 'share.retry.jitter.percent',
+    min: 0,
+    max: 100,
+    fallback: '0',
+    documentation: 'Each retry backoff is shortened by a random part of up to this percentage.',
+  }),
+  priorities: defineConfig<readonly string[]>(
+    {
+      name: 'share.priorities',
+      fallback: DEFAULT_PRIORITY,
+      documentation:
+        'The order in which topics are served. The priority P is the topic GROUP-priority-P, and normal is any other topic.',
+    },
+    'list',
+    PRIORITIES_RULE,
+    (text) => (arePriorities(splitList(text)) ? splitList(text) : undefined),
+  ),
+  storesOutcomes: booleanConfig({
+    name: 'share.outcomes.enable',
+    fallback: 'false',
+    documentation: 'Whether the progress and outcomes of jobs are written to the topic GROUP-outcomes.',
   }),
   honorsNotBefore: booleanConfig({
     name: 'share.not.before.enable',

@@ -94,6 +94,8 @@ export const VersionLevel = {
   KEY_PLACEMENT: 6,
   /** Mirrors and restores store a zstd frame with a window that holds its content. */
   COPIED_ZSTD_WINDOWS: 7,
+  /** Names of jobs, and the group configs for priorities, outcomes and the jitter of retries. */
+  NAMED_JOBS: 8,
 } as const
 export type VersionLevel = (typeof VersionLevel)[keyof typeof VersionLevel]
 

@@ -221,6 +221,10 @@ import {
   CancelJobResponse,
   ChangeJobsRequest,
   ChangeJobsResponse,
+  FindJobsRequest,
+  FindJobsResponse,
+  FindOutcomeRequest,
+  FindOutcomeResponse,
   ListJobsRequest,
   ListJobsResponse,
 } from './messages/queue-jobs.ts'
@@ -489,6 +493,8 @@ const extensionApis = {
   CancelJob: api('CancelJob', 1071, CancelJobRequest, CancelJobResponse),
   ChangeJobs: api('ChangeJobs', 1072, ChangeJobsRequest, ChangeJobsResponse),
   TakePermits: peerApi('TakePermits', 1073, TakePermitsRequest, TakePermitsResponse),
+  FindJobs: api('FindJobs', 1074, FindJobsRequest, FindJobsResponse),
+  FindOutcome: api('FindOutcome', 1075, FindOutcomeRequest, FindOutcomeResponse),
 
   // Cluster management: 1040 to 1049.
   BalanceCluster: api('BalanceCluster', 1040, BalanceClusterRequest, BalanceClusterResponse),

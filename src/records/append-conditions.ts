@@ -4,6 +4,9 @@
  */
 import { keyHash, partitionOfHash } from '../bytes/key-hash.ts'
 import { xxHash32 } from './compression/xxhash32.ts'
+import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, nameText } from './job-names.ts'
+import type { NamedRecord } from './job-names.ts'
+import { NOT_BEFORE_HEADER, parseNotBefore } from './not-before.ts'
 import { reject } from './produce-rejection.ts'
 import type { Rejection } from './produce-rejection.ts'
 import { VarintCursor } from './varint-cursor.ts'
@@ -28,6 +31,8 @@ export const CHECKS_OFFSET = 1
 export const CHECKS_TOKEN = 2
 export const CHECKS_KEY = 4
 export const CHECKS_ID = 8
+/** A record is refused for its name only if its producer requires this check. */
+export const CHECKS_NAME = 16
 
 export interface AppendConditions {
   /** The offset that the batch's first record must get, or `NO_CONDITION`. */
@@ -37,6 +42,8 @@ export interface AppendConditions {
   readonly keys: BatchKeys | null
   /** Set with `CHECKS_ID` if a record has an ID. @internal */
   readonly ids?: BatchIds | undefined
+  /** Set with `CHECKS_NAME` if a record has a name. @internal */
+  readonly named?: readonly NamedRecord[] | undefined
   /** The first record that the job's `placement` does not allow. @internal */
   readonly misplaced?: MisplacedKey | undefined
 }
@@ -67,6 +74,16 @@ const OFFSET_NAME = new TextEncoder().encode(EXPECTED_OFFSET_HEADER)
 const TOKEN_NAME = new TextEncoder().encode(FENCING_TOKEN_HEADER)
 const KEY_NAME = new TextEncoder().encode(KEY_CONDITION_HEADER)
 const ID_NAME = new TextEncoder().encode(DEDUPLICATION_ID_HEADER)
+const JOB_NAME = new TextEncoder().encode(JOB_NAME_HEADER)
+const REPLACES_NAME = new TextEncoder().encode(JOB_REPLACES_HEADER)
+const NOT_BEFORE_NAME = new TextEncoder().encode(NOT_BEFORE_HEADER)
+const OFFSET_CONDITIONS: ReadonlySet<string> = new Set([
+  EXPECTED_OFFSET_HEADER,
+  KEY_CONDITION_HEADER,
+  DEDUPLICATION_ID_HEADER,
+  JOB_NAME_HEADER,
+  JOB_REPLACES_HEADER,
+])
 const DIGIT_0 = 0x30
 /** As many as 2^53 - 1 has. */
 const DIGITS_MAX = 16
@@ -76,11 +93,11 @@ export function isConditionHeader(name: string): boolean {
 }
 
 /**
- * Whether a header was a condition on the place of its record, or on being the first with its ID. It is false for any later write, so
+ * Whether a header was a condition on the place of its record, or on being the first with its ID or the newest with its name. It is false for any later write, so
  * every path that appends a copy of a record leaves it out.
  */
 export function isOffsetCondition(name: string): boolean {
-  return name === EXPECTED_OFFSET_HEADER || name === KEY_CONDITION_HEADER || name === DEDUPLICATION_ID_HEADER
+  return OFFSET_CONDITIONS.has(name)
 }
 
 /** @param bytes - Uncompressed records from `start` on, which `walkRecords` has accepted. @internal */
@@ -95,13 +112,14 @@ export function readConditions(
   let expectedOffset = NO_CONDITION
   let token = NO_CONDITION
   let ids: BatchIds | undefined
+  let named: NamedRecord[] | undefined
   let misplaced: MisplacedKey | undefined
   const keys: BatchKeys | null =
     (checks & CHECKS_KEY) === 0 || recordCount > KEYED_RECORDS_MAX ? null : { hashes: [], unchangedSince: [] }
   for (let index = 0; index < recordCount; index++) {
     cursor.varint()
     cursor.position++
-    cursor.varlong()
+    const timestampDelta = cursor.varlong()
     cursor.varint()
     // The length of a null key is negative, which is odd in zigzag encoding.
     const lacksKey = (bytes[cursor.position]! & 1) === 1
@@ -109,13 +127,16 @@ export function readConditions(
     const keyEnd = cursor.position
     keys?.hashes.push(lacksKey ? NO_KEY : hashKey(bytes, keyEnd - keyLength, keyEnd))
     skipBytes(cursor)
+    const headersStart = cursor.position
     let hasToken = false
+    let hasName = false
     for (let left = cursor.varint(); left > 0; left--) {
       const nameLength = skipBytes(cursor)
       const isOffset = (checks & CHECKS_OFFSET) !== 0 && endsWith(cursor, nameLength, OFFSET_NAME)
       const isToken = (checks & CHECKS_TOKEN) !== 0 && endsWith(cursor, nameLength, TOKEN_NAME)
       const isKey = (checks & CHECKS_KEY) !== 0 && endsWith(cursor, nameLength, KEY_NAME)
       const isId = (checks & CHECKS_ID) !== 0 && endsWith(cursor, nameLength, ID_NAME)
+      hasName ||= (checks & CHECKS_NAME) !== 0 && endsWith(cursor, nameLength, JOB_NAME)
       const valueLength = skipBytes(cursor)
       if (isId) {
         ids ??= { indexes: [], texts: [], lacksKey }
@@ -150,6 +171,9 @@ export function readConditions(
       else token = ofBatch
       hasToken ||= isToken
     }
+    const record = hasName ? readNamed(new VarintCursor(bytes, headersStart), index, timestampDelta) : null
+    if (record !== null && (named ??= []).push(record) > KEYED_RECORDS_MAX)
+      return invalid(`more than ${KEYED_RECORDS_MAX} of its records have the header ${JOB_NAME_HEADER}`)
     // Clients disagree on whether an empty key is hashed.
     if (
       placement &&
@@ -166,7 +190,24 @@ export function readConditions(
       )
   }
   if (keys !== null && keys.unchangedSince.length > 1) markRepeatedKeys(keys)
-  return { expectedOffset, token, keys, ids, ...(misplaced && { misplaced }) }
+  return { expectedOffset, token, keys, ids, ...(named && { named }), ...(misplaced && { misplaced }) }
+}
+
+/** Reads a record's headers as `jobNameOf` and `notBeforeOf` do. @returns Null if its name is invalid. */
+function readNamed(cursor: VarintCursor, index: number, timestampDelta: number): NamedRecord | null {
+  let name: Uint8Array = new Uint8Array()
+  let [isReplacement, dueMs] = [false, 0]
+  for (let left = cursor.varint(); left > 0; left--) {
+    const nameLength = skipBytes(cursor)
+    const isName = endsWith(cursor, nameLength, JOB_NAME)
+    const isNotBefore = endsWith(cursor, nameLength, NOT_BEFORE_NAME)
+    isReplacement ||= endsWith(cursor, nameLength, REPLACES_NAME)
+    const valueLength = skipBytes(cursor)
+    const value = cursor.bytes.subarray(cursor.position - valueLength, cursor.position)
+    if (isName) name = value
+    if (isNotBefore) dueMs = parseNotBefore(value) ?? 0
+  }
+  return isValidName(name) ? { index, name: nameText(name), isReplacement, dueMs, timestampDelta } : null
 }
 
 /** @returns Why the ID is invalid, or null. */

@@ -13,6 +13,8 @@ import type { RecordView } from './record-reader.ts'
 export const DEAD_LETTER_HEADER_PREFIX = '__dlq.errors.'
 /** Its value is `checksumOf` the original, or one of `NO_CHECKSUM`. Brokers before 0.5.0 wrote none. */
 export const CHECKSUM_HEADER = `${DEAD_LETTER_HEADER_PREFIX}checksum`
+/** The name of the job. Its own header is left out, because a redriven copy must not replace a newer job of that name. */
+export const NAME_HEADER = `${DEAD_LETTER_HEADER_PREFIX}name`
 /** `copy`: the dead letter is all that there is to send. `unknown`: the original cannot be identified. */
 export const NO_CHECKSUM = { copy: 'copy', unknown: 'unknown' } as const
 /** A consumer group with the queue's ID and this suffix records which dead letters were handled. Its offsets do not expire. */

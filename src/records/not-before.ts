@@ -13,7 +13,11 @@ const DIGIT_ZERO = 0x30
 /** The last such header counts. @returns 0 if there is none, and null if it is malformed. */
 export function notBeforeOf(headers: readonly RecordHeader[]): number | null {
   const value = headers.findLast(({ key }) => key === NOT_BEFORE_HEADER)?.value
-  if (value === undefined) return 0
+  return value === undefined ? 0 : parseNotBefore(value)
+}
+
+/** @returns Null if the header's value is malformed. */
+export function parseNotBefore(value: Uint8Array | null): number | null {
   if (value === null || value.length === 0 || value.length > TIME_DIGITS_MAX) return null
   let timeMs = 0
   for (const byte of value) {

@@ -1,6 +1,6 @@
 /**
- * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token, unique IDs and the partitions
- * of keys. Produce knows only this class, and calls it in this order:
+ * The checks that a topic can require of an append: an expected offset, key conditions, a fencing token, unique IDs, names of jobs and
+ * the partitions of keys. Produce knows only this class, and calls it in this order:
  *
  *   findMissing ─► prepare ─► findFailure ─► the append, then appended
  *                                  └───────► confirm, if the failure is a conflict
@@ -10,25 +10,30 @@
  */
 import type { Clock } from '../../env/index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import type { TopicConfig } from '../../metadata/topic-config.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import type { ErrorName } from '../../protocol/errors.ts'
 import {
   CHECKS_ID,
   CHECKS_KEY,
+  CHECKS_NAME,
   CHECKS_OFFSET,
   CHECKS_TOKEN,
   conflictMessage,
   NO_CONDITION,
   staleTokenMessage,
 } from '../../records/append-conditions.ts'
-import { isTransactional } from '../../records/batch-header.ts'
+import { isLogAppendTime, isTransactional } from '../../records/batch-header.ts'
+import type { BatchHeader } from '../../records/batch-header.ts'
+import type { NamedRecord } from '../../records/job-names.ts'
 import type { RecordsJob, RecordsResult } from '../../records/produced-records.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { PartitionRegistry } from '../partitions/partition-registry.ts'
 import { checksOf, confirmConflict, keyConflict, staleCount } from './conditional-append.ts'
 import type { ConditionFailure } from './conditional-append.ts'
 import type { DeduplicationPort } from './deduplication-port.ts'
+import type { JobNamesPort } from './job-names-port.ts'
 import type { KeyConditions } from './key-conditions.ts'
 import { KeyPlacement } from './key-placement.ts'
 import { isCountStale, noteCountedAppend } from './partition-count-fence.ts'
@@ -53,6 +58,7 @@ export interface AppendChecksParts {
   readonly keyConditions: KeyConditions
   readonly fences: TokenFences
   readonly deduplication: DeduplicationPort
+  readonly jobNames: JobNamesPort
 }
 
 export class AppendChecks {
@@ -67,7 +73,14 @@ export class AppendChecks {
   /** A topic ignores the headers unless it opts in, so a producer names the checks that it relies on. @returns An error message, or null. */
   findMissing({ requiredChecks }: PartitionData, config: TopicConfig): string | null {
     const missing = requiredChecks & ~checksOf(config)
+    if (
+      (requiredChecks & CHECKS_NAME) !== 0 &&
+      !isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS)
+    )
+      return `Cannot append a job with a name: ${upgradeRequired(this.#parts.image(), VersionLevel.NAMED_JOBS)}`
     if (missing === 0) return null
+    if ((missing & CHECKS_NAME) !== 0)
+      return "Cannot append a job with a name: the topic's retention.share.groups lists no queue. Run millrace queue create"
     if ((missing & CHECKS_ID) !== 0) return NOT_DEDUPLICATED
     if ((missing & CHECKS_KEY) !== 0)
       return 'Cannot append with a key condition: the topic does not check it. Set key.condition.enable=true'
@@ -78,20 +91,21 @@ export class AppendChecks {
 
   /** Whether `prepare` must be called. */
   needsPreparation({ checks = 0 }: RecordsJob): boolean {
-    return (checks & (CHECKS_TOKEN | CHECKS_KEY | CHECKS_ID)) !== 0
+    return (checks & (CHECKS_TOKEN | CHECKS_KEY | CHECKS_ID | CHECKS_NAME)) !== 0
   }
 
   /**
-   * Waits for earlier IDs, for earlier keys and for the key store, as far as the batch needs them, and then calls `next`.
+   * Waits for the names of jobs, for earlier IDs, for earlier keys and for the key store, as far as the batch needs them, and then calls `next`.
    *
    * @returns Undefined if `next` has been called already.
    */
   prepare(
     partition: Partition,
+    data: PartitionData,
     records: RecordsResult,
     next: (records: RecordsResult, preparation: Preparation | null) => void,
   ): Promise<void> | undefined {
-    const { deduplication, keyConditions, fences, partitions } = this.#parts
+    const { deduplication, jobNames, keyConditions, fences, partitions } = this.#parts
     const conditions = records.kind === 'valid' ? records.conditions : undefined
     const checkToken = (): Promise<void> | undefined => {
       const token = conditions?.token ?? NO_CONDITION
@@ -108,20 +122,26 @@ export class AppendChecks {
       const reading = keys === null ? null : keyConditions.prepare(partition, keys)
       return reading === null ? checkToken() : reading.then(checkToken)
     }
-    const reading = conditions?.ids === undefined ? null : deduplication.prepare(partition, conditions.ids)
-    return reading === null ? readKeys() : reading.then(readKeys)
+    const readIds = (): Promise<void> | undefined => {
+      const reading = conditions?.ids === undefined ? null : deduplication.prepare(partition, conditions.ids)
+      return reading === null ? readKeys() : reading.then(readKeys)
+    }
+    const named = checkedNames(data, conditions?.named)
+    const reading = named === undefined ? null : jobNames.prepare(partition, named)
+    return reading === null ? readIds() : reading.then(readIds)
   }
 
   /** @returns Why the batch must not be appended, or null. */
   findFailure(
     partition: Partition,
-    { partitionCount, requiredChecks }: PartitionData,
+    data: PartitionData,
     { header, checks }: RecordsJob,
     { conditions }: ValidRecords,
     acks: number,
     preparation: Preparation | null,
   ): ConditionFailure | null {
-    const { partitions, deduplication, fences, keyConditions, image } = this.#parts
+    const { partitions, deduplication, jobNames, fences, keyConditions, image } = this.#parts
+    const { partitionCount, requiredChecks } = data
     const config = partitions.topicConfig(partition.topic)
     if (checksOf(config) !== checks)
       return {
@@ -135,6 +155,16 @@ export class AppendChecks {
     const isPlacedById = (requiredChecks & CHECKS_ID) !== 0
     const idFailure = ids && deduplication.findFailure(partition, { header, ids, acks, isPlacedById })
     if (idFailure) return idFailure
+    const named = checkedNames(data, conditions.named)
+    if (named !== undefined && partition.log.producers().check(header).kind === 'new') {
+      if (acks !== -1 || isTransactional(header.attributes))
+        return {
+          error: 'INVALID_RECORD',
+          message: 'Cannot append a job with a name: it needs acks=all, and no transaction',
+        }
+      const nameFailure = jobNames.findFailure(partition, named)
+      if (nameFailure !== null) return nameFailure
+    }
     const hasStaleCount = isCountStale(image(), partition, partitionCount)
     if (acks !== -1 && (expectedOffset !== NO_CONDITION || (keys?.unchangedSince.length ?? 0) > 0)) {
       const what = expectedOffset === NO_CONDITION ? 'under a key condition' : 'at an expected offset'
@@ -166,13 +196,15 @@ export class AppendChecks {
   }
 
   /** @returns Null if the conflict is final; otherwise the retriable error to report instead. */
-  confirm(partition: Partition, deadlineMs: number): Promise<ErrorName | null> {
-    return confirmConflict(this.#parts.clock, partition, deadlineMs)
+  confirm(partition: Partition, failure: ConditionFailure, deadlineMs: number): Promise<ErrorName | null> {
+    const confirmed = confirmConflict(this.#parts.clock, partition, deadlineMs)
+    if (failure.confirm === undefined) return confirmed
+    return failure.confirm().then((isCurrent) => (isCurrent ? confirmed : 'NOT_ENOUGH_REPLICAS'))
   }
 
-  /** The next leader finds the window of an ID by the timestamp, which therefore must not be the producer's. */
-  needsAppendTime({ conditions }: ValidRecords): boolean {
-    return conditions?.ids !== undefined
+  /** The next leader finds the window of an ID by the timestamp, which therefore must not be the producer's. The jobs of a name are ordered by it. */
+  needsAppendTime(data: PartitionData, { conditions }: ValidRecords): boolean {
+    return conditions?.ids !== undefined || checkedNames(data, conditions?.named) !== undefined
   }
 
   /** Not for a retry of a batch that the log already has. */
@@ -182,13 +214,28 @@ export class AppendChecks {
     { checks = 0 }: RecordsJob,
     { conditions }: ValidRecords,
     baseOffset: number,
-    timestamp: number,
+    header: BatchHeader,
   ): void {
     const keys = conditions?.keys ?? null
     if (keys !== null) this.#parts.keyConditions.appended(partition, keys, baseOffset)
     if ((checks & CHECKS_ID) !== 0)
-      this.#parts.deduplication.appended(partition, conditions?.ids, baseOffset, timestamp)
+      this.#parts.deduplication.appended(partition, conditions?.ids, baseOffset, header.maxTimestamp)
+    if ((checks & CHECKS_NAME) !== 0) {
+      // A transaction may be aborted, so its records replace no job.
+      const named = isTransactional(header.attributes) ? undefined : conditions?.named
+      this.#parts.jobNames.appended(partition, named ?? [], baseOffset, ({ timestampDelta }) =>
+        isLogAppendTime(header.attributes) ? header.maxTimestamp : header.baseTimestamp + timestampDelta,
+      )
+    }
     if (conditions?.misplaced !== undefined) this.keyPlacement.note(partition)
     if (partitionCount > 0) noteCountedAppend(this.#parts.image(), partition)
   }
+}
+
+/** A restore or another client writes its named records unchecked, and each replaces the job that has its name. */
+function checkedNames(
+  { requiredChecks }: PartitionData,
+  named: readonly NamedRecord[] | undefined,
+): readonly NamedRecord[] | undefined {
+  return (requiredChecks & CHECKS_NAME) === 0 ? undefined : named
 }

@@ -7,6 +7,7 @@ import type { ErrorName } from '../../protocol/errors.ts'
 import {
   CHECKS_ID,
   CHECKS_KEY,
+  CHECKS_NAME,
   CHECKS_OFFSET,
   CHECKS_TOKEN,
   keyConflictMessage,
@@ -15,6 +16,8 @@ import {
 import type { BatchHeader } from '../../records/batch-header.ts'
 import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
 import type { InvalidRecord } from '../../records/produce-rejection.ts'
+import { duplicateMessage } from '../../records/record-ids.ts'
+import type { Original } from '../../records/record-ids.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ReplicaLog } from '../coordinator/replica-log.ts'
 import type { KeyConflicts } from './key-conditions.ts'
@@ -24,6 +27,8 @@ export interface ConditionFailure {
   readonly message: string
   /** The failure reports the log end offset, and must pass `confirmConflict` first. */
   readonly isConflict?: true
+  /** Whether the state outside the log that a conflict relies on is current. It never rejects. */
+  readonly confirm?: () => Promise<boolean>
   readonly recordErrors?: readonly InvalidRecord[]
 }
 
@@ -32,9 +37,19 @@ export function checksOf(config: TopicConfig): number {
   return (
     (config.conditionalAppendEnable ? CHECKS_OFFSET : 0) |
     (config.deduplicationWindowMs > 0 ? CHECKS_ID : 0) |
+    (config.retentionShareGroups.length > 0 ? CHECKS_NAME : 0) |
     (config.keyConditionEnable ? CHECKS_KEY : 0) |
     (config.fencingLock === '' ? 0 : CHECKS_TOKEN)
   )
+}
+
+/** @param records - By index in the batch. An original is null if it is an earlier record of the batch. */
+export function duplicateFailure(records: readonly (readonly [number, Original | null])[]): ConditionFailure {
+  const recordErrors = records.slice(0, RECORD_ERRORS_MAX).map(([batchIndex, original]) => ({
+    batchIndex,
+    batchIndexErrorMessage: duplicateMessage(batchIndex, original),
+  }))
+  return { error: 'INVALID_RECORD', message: recordErrors[0]!.batchIndexErrorMessage, recordErrors }
 }
 
 export function staleCount({ recordCount }: BatchHeader, retryOffset: number): ConditionFailure {

@@ -1,20 +1,23 @@
 /**
- * ListJobs, CancelJob and ChangeJobs (API keys 1070 to 1072, Millrace's own): the unfinished records of a share group in one partition. The
- * partition's leader serves them.
+ * ListJobs, CancelJob, ChangeJobs and FindJobs (API keys 1070 to 1072 and 1074, Millrace's own): the unfinished records of a share group in
+ * one partition. FindOutcome (1075): the records of one job in the group's outcome topic. The partition's leader serves them.
  */
 import { OWN_TAG_FIRST } from '../schema/check.ts'
-import { array, bytes, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
+import { array, bool, bytes, int16, int32, int64, int8, message, string, struct } from '../schema/fields.ts'
 
 /** The values of `state`, and the bits of `states`. `failed`: it waits to be dead-lettered. */
 export const JOB_STATES = { waiting: 1, delayed: 2, running: 4, failed: 8 } as const
 /** Jobs in one response. */
 export const LISTED_JOBS_MAX = 1000
-/** Jobs in one ChangeJobs request. */
+/** Jobs in one ChangeJobs or FindJobs request. */
 export const CHANGED_JOBS_MAX = 1000
 /** The values of `action`. */
 export const JOB_ACTIONS = { cancel: 0, move: 1 } as const
 /** A listed key or value is truncated to this size. */
 export const JOB_PREVIEW_BYTES = 1024
+
+/** The offset of a job that is finished or does not exist. */
+export const NO_JOB = -1
 
 const VERSION_0 = { versions: '0', flexible: '0+' } as const
 const queuePartition = { groupId: string(), topicName: string(), partition: int32() }
@@ -62,4 +65,42 @@ export const ChangeJobsRequest = message('ChangeJobsRequest', VERSION_0, {
 export const ChangeJobsResponse = message('ChangeJobsResponse', VERSION_0, {
   ...outcome,
   results: array(struct(outcome)), // one for each offset; none after an error
+})
+
+/** Needs `millrace.version` 8. */
+export const FindJobsRequest = message('FindJobsRequest', VERSION_0, {
+  ...queuePartition,
+  queries: array(struct({ name: bytes(), offset: int64() })), // by offset if the name is empty
+})
+
+export const FindJobsResponse = message('FindJobsResponse', VERSION_0, {
+  ...outcome,
+  // One for each query; none after an error.
+  found: array(
+    struct({
+      offset: int64(), // or `NO_JOB`
+      firstOffset: int64(), // the oldest job that it has replaced, or its own offset; 0 if that is unknown
+      timestamp: int64(), // 0 in a query by offset
+      state: int8(),
+      deliveryCount: int16(),
+      dueMs: int64(),
+      error: string(),
+    }),
+  ),
+})
+
+/** Needs `millrace.version` 8. */
+export const FindOutcomeRequest = message('FindOutcomeRequest', VERSION_0, {
+  groupId: string(),
+  key: string(),
+  sinceMs: int64(), // only records from this timestamp on
+  endOffset: int64(), // only an outcome below this offset; -1 for any
+  includesProgress: bool(),
+})
+
+export const FindOutcomeResponse = message('FindOutcomeResponse', VERSION_0, {
+  ...outcome,
+  outcomeOffset: int64({ fallback: -1 }), // of the newest outcome; -1 if there is none
+  outcome: bytes({ nullable: '0+', fallback: null }),
+  progress: bytes({ nullable: '0+', fallback: null }),
 })

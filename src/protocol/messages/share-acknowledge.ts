@@ -14,6 +14,9 @@ export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, ren
 /** Characters of a failure reason that the broker keeps. */
 export const REASON_LENGTH_MAX = 1024
 
+/** The longest delay that a worker can choose for a retry: 365 days. */
+export const RETRY_AFTER_MS_MAX = 31_536_000_000
+
 /** Ascending and disjoint. A batch has one type for all of its offsets, or one for each. */
 export const acknowledgementBatches = array(
   struct({
@@ -22,6 +25,7 @@ export const acknowledgementBatches = array(
     acknowledgeTypes: array(int8()),
     reason: string({ tag: OWN_TAG_FIRST, ignorable: true }), // ours: why the records are released or rejected
     isUnstarted: bool({ tag: OWN_TAG_FIRST + 1, ignorable: true }), // ours: released unseen, which is no delivery
+    retryAfterMs: int64({ tag: OWN_TAG_FIRST + 2, ignorable: true, fallback: -1 }), // ours: replaces the backoff of a release
   }),
 )
 

@@ -32,7 +32,8 @@ export const WORKER_STATES = { unknown: 0, busy: 1, alone: 2 } as const
 
 /**
  * Bits of our `backlog`: more records may be ready; a suspect waits for a worker that is alone; the response holds a suspect;
- * the group has `share.adaptive.prefetch.enable`; a record waits for one of its key that the member holds.
+ * the group has `share.adaptive.prefetch.enable`; a record waits for one of its key that the member holds; the broker honours
+ * `retryAfterMs`.
  */
 export const BACKLOG_BITS = {
   ready: 1,
@@ -40,7 +41,11 @@ export const BACKLOG_BITS = {
   suspectSent: 4,
   mayPrefetch: 8,
   awaitsMember: 16,
+  delaysRetries: 32,
 } as const
+
+/** Values of our `urgency` besides the index of a priority: the group has no priorities; no record is ready. */
+export const URGENCY = { noPriorities: -1, noneReady: 127 } as const
 
 export const ShareFetchRequest = message(
   'ShareFetchRequest',
@@ -101,6 +106,8 @@ export const ShareFetchResponse = message(
     ),
     nodeEndpoints,
     backlog: int8({ tag: OWN_TAG_FIRST, ignorable: true, fallback: -1 }), // ours: sent if the request has a `workerState`
+    // Ours, with `backlog`: the most urgent priority that has records ready, as its index in `share.priorities`.
+    urgency: int8({ tag: OWN_TAG_FIRST + 1, ignorable: true, fallback: -1 }),
   },
 )
 export type ShareFetchResponse = Infer<typeof ShareFetchResponse>

@@ -10,6 +10,7 @@
  * Data plane: one lookup and one entry for each ID.
  */
 import { sleep, within } from '../../base/wait.ts'
+import { duplicateFailure } from '../../broker/produce/conditional-append.ts'
 import type { ConditionFailure } from '../../broker/produce/conditional-append.ts'
 import type {
   AppendNote,
@@ -23,7 +24,6 @@ import { isTransactional } from '../../records/batch-header.ts'
 import { CodecSet } from '../../records/compression/codec-set.ts'
 import { RECORD_ERRORS_MAX } from '../../records/produce-rejection.ts'
 import { RecordError } from '../../records/record-error.ts'
-import { duplicateMessage } from '../../records/record-ids.ts'
 import type { BatchIds, Original } from '../../records/record-ids.ts'
 import type { LeaderState } from '../../replication/leader-state.ts'
 import type { Partition } from '../../replication/partition.ts'
@@ -145,9 +145,9 @@ export class Deduplication implements DeduplicationPort {
       seen.add(text)
     }
     this.duplicateCount += duplicates.length
-    if (duplicates.length > 0) return { ...refusalOf(duplicates), isConflict: true }
+    if (duplicates.length > 0) return { ...duplicateFailure(duplicates), isConflict: true }
     if (isInDoubt) return retriable(known.cause ?? 'the leader is still reading an earlier ID')
-    if (repeats.length > 0) return refusalOf(repeats)
+    if (repeats.length > 0) return duplicateFailure(repeats)
     if (this.#budget.hasRoom(window.account, seen.size * sizeOfId())) return null
     this.#budget.noteRefusal(partition.topic, this.#parts.clock.wallTimeMs())
     return retriable(FULL)
@@ -362,12 +362,4 @@ export class Deduplication implements DeduplicationPort {
 /** Every client retries this error. */
 function retriable(cause: string): ConditionFailure {
   return { error: 'NOT_ENOUGH_REPLICAS', message: `Cannot append a record with an ID: ${cause}` }
-}
-
-function refusalOf(records: readonly (readonly [number, Original | null])[]): ConditionFailure {
-  const recordErrors = records.slice(0, RECORD_ERRORS_MAX).map(([batchIndex, original]) => ({
-    batchIndex,
-    batchIndexErrorMessage: duplicateMessage(batchIndex, original),
-  }))
-  return { error: 'INVALID_RECORD', message: recordErrors[0]!.batchIndexErrorMessage, recordErrors }
 }

@@ -18,6 +18,7 @@ import {
   baseOffsetAt,
   BATCH_HEADER_BYTES,
   isControl,
+  isLogAppendTime,
   isTransactional,
   lastOffsetAt,
   producerIdAt,
@@ -28,6 +29,9 @@ import { splitBatches } from '../../records/fetched-batches.ts'
 import { RecordError } from '../../records/record-error.ts'
 import type { BatchCache } from './batch-cache.ts'
 import type { IndexedBatch } from './indexed-batch.ts'
+
+/** Whether records of a batch may be locked now; see `JobNames.allowsLocks`. */
+export type AllowsLocks = (hasNames: () => boolean) => boolean
 
 export interface AcquireRequest {
   readonly memberId: string
@@ -51,13 +55,22 @@ export class Acquisition {
   readonly #request: AcquireRequest
   readonly #config: ShareConfig
   readonly #cache: BatchCache
+  readonly #allowsLocks: AllowsLocks
   #recordCount = 0
   #bytes = 0
   /** Everything below it has been considered. */
   #offset = 0
   #isThrottled = false
+  #awaitsNames = false
 
-  constructor(window: DeliveryWindow, request: AcquireRequest, config: ShareConfig, cache: BatchCache) {
+  constructor(
+    window: DeliveryWindow,
+    request: AcquireRequest,
+    config: ShareConfig,
+    cache: BatchCache,
+    allowsLocks: AllowsLocks,
+  ) {
+    this.#allowsLocks = allowsLocks
     this.#cache = cache
     this.#window = window
     this.#request = request
@@ -96,6 +109,8 @@ export class Acquisition {
       let indexed: IndexedBatch | undefined
       const index = (): IndexedBatch => (indexed ??= this.#cache.index(batch))
       admitBatch(window, this.#config, span, index, nowMs)
+      this.#awaitsNames = !this.#allowsLocks(() => hasNames(batch, this.#config, index))
+      if (this.#awaitsNames) return
       const locked = this.#lock(
         { ...span, endOffset: Math.min(span.endOffset, endOffset) },
         (_, count) => count,
@@ -113,6 +128,8 @@ export class Acquisition {
     if (batch.sizeAt(batch.indexOf(readOffset)) > leftBytes || batch.storedBytes > this.#request.bytesMax)
       return false
     if (batch.isWhole) admitBatch(this.#window, this.#config, batch, () => batch, nowMs)
+    this.#awaitsNames = !this.#allowsLocks(() => batch.hasNames)
+    if (this.#awaitsNames) return true
     const span = { startOffset: readOffset, endOffset: Math.min(batch.endOffset, this.#endOffset()) }
     const locked = this.#lock(span, (startOffset, countMax) => {
       let index = batch.indexOf(startOffset)
@@ -135,7 +152,10 @@ export class Acquisition {
 
   #isComplete(): boolean {
     return (
-      this.#isThrottled || this.#recordCount >= this.#request.recordsMax || this.#window.freeLockCount === 0
+      this.#isThrottled ||
+      this.#awaitsNames ||
+      this.#recordCount >= this.#request.recordsMax ||
+      this.#window.freeLockCount === 0
     )
   }
 
@@ -217,6 +237,18 @@ export function admitBatch(
     }
     if (order === null) window.admit(endOffset)
     else window.skip({ startOffset: window.nextOffset, endOffset })
+  }
+}
+
+/** A queue without delays does not decode its batches. It decodes those with an append time, which Produce gives to a batch with names. */
+function hasNames(stored: Uint8Array, config: ShareConfig, indexed: () => IndexedBatch): boolean {
+  if (!config.honorsNotBefore && !isLogAppendTime(attributesAt(stored, 0))) return false
+  try {
+    return indexed().hasNames
+  } catch (error) {
+    // As in `chunkOf`, the client gets the stored batch.
+    if (error instanceof RecordError) return false
+    throw error
   }
 }
 

@@ -12,8 +12,10 @@ import {
   CHECKSUM_HEADER,
   checksumOf,
   DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
+  NAME_HEADER,
   NO_CHECKSUM,
 } from '../../records/dead-letter-marks.ts'
+import { jobNameOf } from '../../records/job-names.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { decodeRecords } from '../../records/record-reader.ts'
 import type { RecordView } from '../../records/record-reader.ts'
@@ -123,6 +125,13 @@ async function readOriginals(
   return { endOffset: slice.endOffset, records }
 }
 
+/** Kafka's text for the state of a failed record. */
+export function failureMessage(state: number): string {
+  return state === RecordState.REJECTED
+    ? 'Offset rejected by client.'
+    : 'Offset delivery count exceeded the threshold.'
+}
+
 function letterOf(
   { groupId, partition, copiesRecords, nowMs }: DeadLetterSource,
   { state, deliveryCount, reason }: RecordRange,
@@ -135,10 +144,7 @@ function letterOf(
     offset,
     group: groupId,
     'delivery.count': deliveryCount,
-    message:
-      state === RecordState.REJECTED
-        ? 'Offset rejected by client.'
-        : 'Offset delivery count exceeded the threshold.',
+    message: failureMessage(state),
     ...(reason === '' ? {} : { detail: reason }),
   }
   const copied = copiesRecords ? original : undefined
@@ -149,6 +155,8 @@ function letterOf(
     []
   for (const [name, text] of Object.entries(origin))
     headers.push({ key: HEADER_PREFIX + name, value: encoder.encode(String(text)) })
+  const name = copied && jobNameOf(copied.headers)
+  if (name) headers.push({ key: NAME_HEADER, value: name })
   if (key === null && value === null) {
     const checksum = copiesRecords ? NO_CHECKSUM.copy : original && checksumOf(original)
     headers.push({ key: CHECKSUM_HEADER, value: encoder.encode(checksum ?? NO_CHECKSUM.unknown) })

@@ -1,7 +1,7 @@
 /**
  * Copies the failed records of one share partition to its group's dead-letter topic.
  *
- *   failure committed ─► copy committed with acks=all ─► record finished
+ *   failure committed ─► outcome committed, if any ─► copy committed with acks=all ─► record finished
  *
  * Invariants:
  * - A record is finished only after its copy is committed. A crash in between repeats the copy and loses nothing.
@@ -25,7 +25,8 @@ import type { Partition } from '../../replication/partition.ts'
 import { isSamePrincipal } from '../../security/principal.ts'
 import type { Authorizer, Requester } from '../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
-import { buildDeadLetters } from './dead-letter-batch.ts'
+import { buildDeadLetters, failureMessage } from './dead-letter-batch.ts'
+import type { EndedJob } from './outcome-writer.ts'
 import type { ShareLinks } from './share-links.ts'
 
 const RETRY_BACKOFF = { initialMs: 100, maxMs: 5000 }
@@ -58,6 +59,8 @@ export interface DeadLetterOwner {
   readonly window: DeliveryWindow
   readonly config: () => ShareConfig
   readonly commit: () => Promise<ErrorName>
+  /** @returns NONE, or an error after which a retry may succeed. */
+  readonly writeOutcomes: (consumers: readonly Requester[], jobs: Iterable<EndedJob>) => Promise<ErrorName>
   /** The window, `copiedCount` or `error` has changed. */
   readonly onChange: () => void
 }
@@ -66,6 +69,8 @@ export class DeadLetters {
   readonly #ports: DeadLetterPorts
   readonly #owner: DeadLetterOwner
   #consumers: Requester[] = []
+  /** The failed records whose outcomes are written. A blocked dead letter must not repeat its outcome. */
+  #reported = new Set<number>()
   #copiedCount: number
   #error: string | null = null
   /** A pass is running or scheduled. */
@@ -120,7 +125,9 @@ export class DeadLetters {
     )
     // A fenced leader must not copy a record that its successor delivers again.
     const isCommitted = (await commit()) === 'NONE'
-    const error = isCommitted ? await this.#copyAll(failed) : this.#error
+    const error = isCommitted
+      ? ((await this.#writeOutcomes(failed)) ?? (await this.#copyAll(failed)))
+      : this.#error
     if (this.#isClosed) return
     this.#report(error)
     this.#failureCount = isCommitted && error === null ? 0 : this.#failureCount + 1
@@ -131,6 +138,22 @@ export class DeadLetters {
     })
   }
 
+  /** @returns Why they could not be written, or null. */
+  async #writeOutcomes(failed: readonly RecordRange[]): Promise<string | null> {
+    if (!this.#owner.config().storesOutcomes) return null
+    const jobs = failed.flatMap(({ startOffset, endOffset, state, deliveryCount, reason }) =>
+      Array.from({ length: endOffset - startOffset }, (_, index): EndedJob => {
+        const report = { state: 'failed', error: reason || failureMessage(state) } as const
+        return { offset: startOffset + index, deliveryCount, report }
+      }),
+    )
+    const unreported = jobs.filter(({ offset }) => !this.#reported.has(offset))
+    const error = await this.#owner.writeOutcomes(this.#consumers, unreported)
+    if (error !== 'NONE') return `Cannot write the outcomes of failed jobs: ${error}`
+    this.#reported = new Set(jobs.map(({ offset }) => offset))
+    return null
+  }
+
   /** @returns Why some records remain, or null. */
   async #copyAll(failed: readonly RecordRange[]): Promise<string | null> {
     let left = failed
@@ -139,7 +162,7 @@ export class DeadLetters {
     while (left.length > 0 && !this.#isClosed) {
       const { deadLetterTopic: topic } = this.#owner.config()
       if (topic === '') {
-        // The setting was removed, which means archiving without a copy.
+        // The setting was removed, or the records waited only for their outcomes. They are archived without a copy.
         for (const range of left) this.#owner.window.drop(range)
         this.#owner.onChange()
         return null

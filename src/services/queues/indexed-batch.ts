@@ -3,9 +3,16 @@
  * range and base timestamp, with fewer records. Data plane.
  */
 import { sealCrc } from '../../records/batch-builder.ts'
-import { BATCH_HEADER_BYTES, codecId, readBatchHeader, writeBatchHeader } from '../../records/batch-header.ts'
+import {
+  BATCH_HEADER_BYTES,
+  codecId,
+  isTransactional,
+  readBatchHeader,
+  writeBatchHeader,
+} from '../../records/batch-header.ts'
 import type { BatchHeader } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
+import { jobNameOf } from '../../records/job-names.ts'
 import { notBeforeOf } from '../../records/not-before.ts'
 import { readRecords, RecordCursor } from '../../records/record-reader.ts'
 import type { RecordView } from '../../records/record-reader.ts'
@@ -27,12 +34,15 @@ export class IndexedBatch implements OffsetSpan {
   readonly startOffset: number
   readonly endOffset: number
   readonly count: number
+  /** Whether a record of the stored batch has a name. */
+  readonly hasNames: boolean
   /** Of the stored batch. */
   readonly #header: BatchHeader
   readonly #contents: Contents
   #encodedHeader: Uint8Array | null = null
 
-  private constructor(header: BatchHeader, contents: Contents) {
+  private constructor(header: BatchHeader, contents: Contents, hasNames: boolean) {
+    this.hasNames = hasNames
     this.startOffset = header.baseOffset
     this.endOffset = header.baseOffset + header.lastOffsetDelta + 1
     this.count = contents.offsetDeltas.length
@@ -46,12 +56,15 @@ export class IndexedBatch implements OffsetSpan {
     const header = readBatchHeader(batch)
     const contents = allocate(cursor.remaining, cursor.unreadBytes)
     cursor.copyUnread(contents.records)
+    let hasNames = false
     for (let index = 0; cursor.next(); index++) {
+      const { headers } = cursor
+      hasNames ||= jobNameOf(headers) !== null
       contents.offsetDeltas[index] = cursor.offset - header.baseOffset
       contents.positions[index + 1] = contents.records.length - cursor.unreadBytes
-      contents.dueTimes[index] = notBeforeOf(cursor.headers) ?? 0
+      contents.dueTimes[index] = notBeforeOf(headers) ?? 0
     }
-    return new IndexedBatch(header, contents)
+    return new IndexedBatch(header, contents, hasNames && !isTransactional(header.attributes))
   }
 
   /** Whether it has every record of the stored batch. */
@@ -137,7 +150,7 @@ export class IndexedBatch implements OffsetSpan {
       kept.offsetDeltas[to] = offsetDeltas[from]!
       kept.dueTimes[to] = dueTimes[from]!
     })
-    return new IndexedBatch(this.#header, kept)
+    return new IndexedBatch(this.#header, kept, this.hasNames)
   }
 
   #emptyBatch(recordCount: number, size: number): Uint8Array {

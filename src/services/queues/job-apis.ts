@@ -1,4 +1,4 @@
-/** ListJobs, CancelJob and ChangeJobs, on the partition's leader. All need the rights of a worker. Control plane. */
+/** ListJobs, FindJobs, CancelJob and ChangeJobs, on the partition's leader. All need the rights of a worker. Control plane. */
 import { READ_ONLY } from '../../broker/handlers/api-declaration.ts'
 import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
 import { BY_REQUEST, BY_STATE } from '../../broker/handlers/api-limits.ts'
@@ -6,6 +6,7 @@ import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { toLeader } from '../../broker/handlers/routes.ts'
 import { GROUP_DENIED, TOPIC_DENIED } from '../../broker/handlers/rule.ts'
 import type { Access } from '../../broker/authorization/authorizer.ts'
+import type { RequestContext } from '../../broker/services.ts'
 import { ZERO_UUID } from '../../bytes/uuid.ts'
 import { isVersionFinalized, upgradeRequired, VersionLevel } from '../../metadata/features.ts'
 import { isCopy } from '../../metadata/mirrored-topics.ts'
@@ -24,18 +25,21 @@ import { SharePartition } from './share-partition.ts'
 import { COORDINATOR_WAIT_MS } from './state-writer.ts'
 import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 
-export type JobApi = 'ListJobs' | 'CancelJob' | 'ChangeJobs'
+export type JobApi = 'ListJobs' | 'FindJobs' | 'CancelJob' | 'ChangeJobs'
 type Request = RequestOf<JobApi>
 /** It fits all of the APIs. */
-type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'ChangeJobs'>
+type Response = ResponseInputOf<'ListJobs'> & ResponseInputOf<'FindJobs'> & ResponseInputOf<'ChangeJobs'>
 
 const ALL_STATES = Object.values<number>(JOB_STATES).reduce((all, bit) => all | bit)
 /** The memory of a page. */
 const LIST_WORK_BYTES = 524_288
-const EMPTY = { jobs: [], results: [] }
+const EMPTY = { jobs: [], found: [], results: [] }
 const RETRY: ShareFailure = { error: 'NOT_LEADER_OR_FOLLOWER', message: null }
 
-const forwarding: Forwarding<'ListJobs'> & Forwarding<'CancelJob'> & Forwarding<'ChangeJobs'> = {
+const forwarding: Forwarding<'ListJobs'> &
+  Forwarding<'FindJobs'> &
+  Forwarding<'CancelJob'> &
+  Forwarding<'ChangeJobs'> = {
   route: (ports: Parameters<typeof toLeader>[0], { topicName, partition }: Request) =>
     toLeader(ports, [{ name: topicName, indexes: [partition] }]),
   errorResponse: () => responseOf(RETRY),
@@ -56,6 +60,15 @@ export const jobApis: ApiDeclarations<JobApi, QueueServices> = {
   ListJobs: {
     authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
     handle: handleListJobs,
+    pipelining: 'none',
+    limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
+    retryError: 'REQUEST_TIMED_OUT',
+    ...READ_ONLY,
+    forwarding,
+  },
+  FindJobs: {
+    authorize: ({ access }, request, next) => findDenial(access, request) ?? next(request),
+    handle: handleFindJobs,
     pipelining: 'none',
     limits: { ...BY_STATE, workBytes: () => LIST_WORK_BYTES, retains },
     retryError: 'REQUEST_TIMED_OUT',
@@ -111,17 +124,38 @@ async function handleListJobs(services: QueueServices, request: RequestOf<'ListJ
   })
 }
 
-async function handleCancelJob(services: QueueServices, request: RequestOf<'CancelJob'>): Promise<Response> {
+async function handleFindJobs(services: QueueServices, request: RequestOf<'FindJobs'>): Promise<Response> {
+  const image = services.image()
+  if (!isVersionFinalized(image, VersionLevel.NAMED_JOBS)) {
+    const message = `Cannot find the jobs: ${upgradeRequired(image, VersionLevel.NAMED_JOBS)}`
+    return responseOf({ error: 'UNSUPPORTED_VERSION', message })
+  }
+  if (request.queries.length > CHANGED_JOBS_MAX) {
+    const message = `Cannot find the jobs: expected up to ${CHANGED_JOBS_MAX} queries`
+    return responseOf({ error: 'INVALID_REQUEST', message })
+  }
+  return withPartition(services, request, async (source) => {
+    const found = await source.findJobs(request.queries)
+    return found === null ? responseOf(RETRY) : { ...responseOf(SUCCESS), found }
+  })
+}
+
+async function handleCancelJob(
+  services: QueueServices,
+  request: RequestOf<'CancelJob'>,
+  context: RequestContext,
+): Promise<Response> {
   const refusal = findRefusal(services, request, 'cancel the job', VersionLevel.JOB_TOPICS)
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) =>
-    responseOf((await source.changeJobs([request.offset], null))[0]!),
+    responseOf((await source.changeJobs([request.offset], null, context))[0]!),
   )
 }
 
 async function handleChangeJobs(
   services: QueueServices,
   request: RequestOf<'ChangeJobs'>,
+  context: RequestContext,
 ): Promise<Response> {
   const { action, offsets, dueMs } = request
   const isMove = action === JOB_ACTIONS.move
@@ -142,7 +176,7 @@ async function handleChangeJobs(
   )
   if (refusal !== null) return responseOf(refusal)
   return withPartition(services, request, async (source) => {
-    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null)
+    const outcomes = await source.changeJobs(offsets, isMove ? dueMs : null, context)
     const results = outcomes.map(({ error, message }) => ({
       errorCode: errorCode(error),
       errorMessage: message,

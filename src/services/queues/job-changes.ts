@@ -23,6 +23,8 @@ export interface JobSource extends ReadAheadSource {
   readonly stableEndOffset: () => number
   /** Reads beyond that, up to the high watermark. */
   readonly readUnstable: ReadBatches
+  /** Applies the replacements of named jobs. @returns False if the names are still being read. */
+  readonly applyNames: () => Promise<boolean>
 }
 
 /** The message is only the cause. */
@@ -101,7 +103,11 @@ export class JobChanges {
       this.#last = { startOffset: offset, slice }
     }
     const batch = findSpan(this.#last.slice.batches, offset)
-    return batch?.has(offset) === true ? { offset, dueMs: batch.dueAt(batch.indexOf(offset)) } : MISSING
+    if (batch?.has(offset) !== true) return MISSING
+    // Otherwise the cancellation of a replacement could bring back the job that it has replaced.
+    if (batch.hasNames && !(await this.#source.applyNames()))
+      return notYet('the names of jobs are still being read')
+    return { offset, dueMs: batch.dueAt(batch.indexOf(offset)) }
   }
 
   /** The state of a job that may be changed. */

@@ -13,7 +13,7 @@ const READ_BYTES_MAX = 16 * 2 ** 20
 /** Keys, values, IDs and errors in one page. */
 const PAGE_BYTES_MAX = 262_144
 
-const STATE_BITS: Readonly<Record<number, number>> = {
+export const STATE_BITS: Readonly<Record<number, number>> = {
   [RecordState.AVAILABLE]: JOB_STATES.waiting,
   [RecordState.ACQUIRED]: JOB_STATES.running,
   [RecordState.DELAYED]: JOB_STATES.delayed,

@@ -3,6 +3,7 @@ import { slotsPerUser } from '../../broker/authorization/restricted-user.ts'
 import type { BrokerConfig } from '../../broker/config/broker-config.ts'
 import type { StateKind } from '../../broker/limits/ledger.ts'
 import type { GroupServices } from '../groups/parts.ts'
+import type { OutcomeIndex } from './outcome-index.ts'
 import type { ShareCoordination } from './share-coordination.ts'
 
 /** A share partition that its leader has loaded, without its record ranges. */
@@ -10,6 +11,7 @@ const SHARE_PARTITION_BYTES = 4096
 
 export interface QueueParts {
   readonly shares: ShareCoordination
+  readonly outcomes: OutcomeIndex
   /** Share sessions are keyed by `shareSessionKey`, and share partitions by group ID. */
   readonly queueKinds: Readonly<Record<'shareSession' | 'sharePartitions', StateKind<string>>>
 }

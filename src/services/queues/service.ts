@@ -7,7 +7,9 @@ import type { RetentionParts } from '../../broker/retention-port.ts'
 import type { ServicePorts } from '../../broker/service-ports.ts'
 import type { ServiceDefinition } from '../../broker/service.ts'
 import type { GroupParts } from '../groups/parts.ts'
+import { NamedAppends } from './named-appends.ts'
 import { findOrderedTopics } from './ordered-queues.ts'
+import { OutcomeIndex } from './outcome-index.ts'
 import { queueStateKinds } from './parts.ts'
 import type { QueueParts } from './parts.ts'
 import { QueueHolds } from './queue-holds.ts'
@@ -25,7 +27,7 @@ import { ShareCoordination } from './share-coordination.ts'
 import { shareFamilies } from './share-metrics.ts'
 
 export const queueService: ServiceDefinition<
-  QueueParts & Pick<ServicePorts, 'findFixedTopics'>,
+  QueueParts & Pick<ServicePorts, 'findFixedTopics' | 'jobNames'>,
   GroupParts & RetentionParts,
   keyof typeof shareApis
 > = {
@@ -36,14 +38,17 @@ export const queueService: ServiceDefinition<
   recovery: 'issues no numbers',
   create(env, node) {
     const { groups } = node
-    const shares = new ShareCoordination(env, node)
+    const shares = new ShareCoordination(env, node, env.monitor?.heapLimitBytes)
+    const outcomes = new OutcomeIndex(env.clock, env.random)
     const queueKinds = queueStateKinds(node.config, shares)
     node.retention.holds.add(new QueueHolds(env.clock, node))
     groups.onShareGroupDeleted = (groupId) => releaseHolds(node, groupId)
     return {
       parts: {
         shares,
+        outcomes,
         queueKinds,
+        jobNames: new NamedAppends(env.clock, node.partitions, shares),
         findFixedTopics: (names) => findOrderedTopics(node.image(), shares, names),
       },
       coordinator: null,
@@ -54,7 +59,10 @@ export const queueService: ServiceDefinition<
           findEnd,
         ),
       drain: () => shares.sessions.keepLocks(),
-      close: () => shares.close(),
+      close() {
+        shares.close()
+        outcomes.close()
+      },
     }
   },
 }

@@ -26,6 +26,7 @@ import type { RetainedItem } from '../../broker/handlers/api-limits.ts'
 import { partitionChanges } from '../../broker/handlers/change-audit.ts'
 import { groupItems, heartbeatItems, heartbeatFailure } from '../groups/group-limits.ts'
 import { jobApis } from './job-apis.ts'
+import { findOutcomeApi } from './find-outcome.ts'
 import type { JobApi } from './job-apis.ts'
 
 export type ShareApi =
@@ -45,8 +46,9 @@ const SESSION_LOST = shareFailureResponse({
   message: 'Cannot reach the broker that has the share session: acknowledgements may or may not take effect',
 })
 
-export const shareApis: ApiDeclarations<ShareApi | JobApi, QueueServices> = {
+export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome', QueueServices> = {
   ...jobApis,
+  FindOutcome: findOutcomeApi,
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,

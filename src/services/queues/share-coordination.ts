@@ -36,10 +36,13 @@ import type { ShareGroup } from '../groups/state/share/share-group.ts'
 
 /** A truncation is noticed if a worker returns within this many leader epochs that have records. */
 const EPOCHS_MAX = 1000
+/** The names of jobs may take a sixteenth of the heap, and this much at most. A new leader reads its names even beyond that. */
+const NAME_BYTES_MAX = 256 * 2 ** 20
+const NAME_HEAP_FRACTION = 1 / 16
 
 export interface ShareCoordinationParts extends Pick<
   NodeParts,
-  'config' | 'image' | 'calls' | 'authorizer' | 'onDefect'
+  'config' | 'image' | 'partitions' | 'calls' | 'authorizer' | 'onDefect'
 > {
   readonly groups: GroupCoordination
 }
@@ -54,6 +57,7 @@ export class ShareCoordination {
   readonly #budgets = {
     batches: { freeBytes: CACHED_BATCH_BYTES_MAX, caches: new Set<BatchCache>() },
     times: { freeBytes: DUE_TIMES_BYTES_MAX },
+    names: { freeBytes: 0 },
   }
   readonly #ports: DeadLetterPorts
   readonly #parts: ShareCoordinationParts
@@ -67,7 +71,9 @@ export class ShareCoordination {
   constructor(
     { clock, logger, random }: { readonly clock: Clock; readonly logger: Logger; readonly random: Random },
     parts: ShareCoordinationParts,
+    heapLimitBytes = Infinity,
   ) {
+    this.#budgets.names.freeBytes = Math.min(NAME_BYTES_MAX, heapLimitBytes * NAME_HEAP_FRACTION)
     const { authorizer, image, onDefect } = parts
     this.#parts = parts
     this.links = new ShareLinks(parts.calls, image)
@@ -146,6 +152,12 @@ export class ShareCoordination {
     return loading
   }
 
+  /** Null unless it is loaded and open. */
+  find(groupId: string, partition: Partition): SharePartition | null {
+    const known = this.#loaded.get(groupId)?.get(partition)
+    return known instanceof SharePartition && known.isOpen ? known : null
+  }
+
   /** The group's share partitions that are loaded or loading. */
   loadedCount(groupId: string): number {
     return this.#loaded.get(groupId)?.size ?? 0
@@ -215,6 +227,9 @@ export class ShareCoordination {
       deadLetterError,
       counts,
       budgets: this.#budgets,
+      honorsNames: () =>
+        isVersionFinalized(this.#parts.image(), VersionLevel.NAMED_JOBS) &&
+        this.#parts.partitions.topicConfig(partition.topic).retentionShareGroups.includes(groupId),
       onClosed: () => {
         if (this.#loaded.get(groupId)?.get(partition) === opened) this.#set(groupId, partition, null)
       },

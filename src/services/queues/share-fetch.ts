@@ -7,13 +7,20 @@
 import { Turns } from '../../base/turns.ts'
 import type { ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 import type { RecordRange } from '../groups/state/delivery/record-ranges.ts'
+import { isVersionFinalized, VersionLevel } from '../../metadata/features.ts'
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
+import {
+  BACKLOG_BITS,
+  SHARE_ACQUIRE_MODES,
+  URGENCY,
+  WORKER_STATES,
+} from '../../protocol/messages/share-fetch.ts'
 import { RecordError } from '../../records/record-error.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { RequestContext } from '../../broker/services.ts'
 import type { AcquireRequest, Acquisition } from './acquisition.ts'
+import { byPriority } from './priorities.ts'
 import type { Loaded } from './share-coordination.ts'
 import { SharePartition } from './share-partition.ts'
 import { CLOSE_EPOCH, OPEN_EPOCH, partitionKey, SESSION_PARTITIONS_MAX } from './share-sessions.ts'
@@ -47,6 +54,8 @@ interface Target {
   readonly wakeCount: number
   failure: ShareFailure
   acquisition: Acquisition | null
+  /** Whether the attempt has tried it, and found no record to deliver. */
+  isEmpty: boolean
   delivered: readonly RecordRange[]
 }
 
@@ -77,17 +86,41 @@ export async function handleShareFetch(
   shares.sessions.keepAlive(session, 0)
   const response = respond(call, targets, acknowledged, request.batchSize)
   if (request.workerState === WORKER_STATES.unknown) return response
-  const { adaptsPrefetch, deliveryCountLimit } = shares.configOf(session.groupId)
+  const { adaptsPrefetch, deliveryCountLimit, priorities } = shares.configOf(session.groupId)
   // With a single attempt, a crash would fail every job that was acquired ahead.
   const mayPrefetch = adaptsPrefetch && deliveryCountLimit > 1
   session.isAwaited = isAwaited(session, targets)
   return {
     ...response,
     backlog:
-      backlogOf(targets) |
+      backlogOf(targets, servedTargets(call, targets)) |
+      (isVersionFinalized(services.image(), VersionLevel.QUEUE_CONTROLS) ? BACKLOG_BITS.delaysRetries : 0) |
       (mayPrefetch ? BACKLOG_BITS.mayPrefetch : 0) |
       (session.isAwaited ? BACKLOG_BITS.awaitsMember : 0),
+    urgency: priorities.length === 1 ? URGENCY.noPriorities : urgencyOf(targetsByPriority(call, targets)),
   }
+}
+
+function targetsByPriority(
+  { services, session }: ShareCall,
+  targets: readonly Target[],
+): (readonly Target[])[] {
+  const { priorities } = services.shares.configOf(session.groupId)
+  return priorities.length === 1 ? [targets] : byPriority(session.groupId, priorities, targets)
+}
+
+/** Those from which a fetch may take records now. */
+function servedTargets(call: ShareCall, targets: readonly Target[]): readonly Target[] {
+  const lists = targetsByPriority(call, targets)
+  return lists.length === 1 ? targets : lists.flat()
+}
+
+/** A partition that only seems to have records does not count, because the worker would starve its other brokers for it. */
+function urgencyOf(lists: readonly (readonly Target[])[]): number {
+  const isReady = ({ source, failure, isEmpty }: Target): boolean =>
+    failure === SUCCESS && (source!.awaitsPermits || (source!.mayHaveRecords && !isEmpty))
+  const index = lists.findIndex((targets) => targets.some(isReady))
+  return index < 0 ? URGENCY.noneReady : index
 }
 
 /** For a fetch that has waited to its deadline. A hint is an error of its partition, so the session and the member's locks stay. */
@@ -193,12 +226,12 @@ async function fetchRecords(
     onAttempt()
     await Promise.all(targets.filter(({ acquisition }) => acquisition !== null).map(commitLocks))
     const isProbe = hasBudget && request.maxRecords === 0 && request.workerState !== WORKER_STATES.unknown
-    const hasNews = targets.some(
-      ({ acquisition, failure, source, wanted }) =>
-        acquisition !== null ||
-        (isProbe && source?.mayHaveRecords === true) ||
-        (failure !== SUCCESS && failure.error !== wanted.lastError),
-    )
+    const hasNews =
+      targets.some(
+        ({ acquisition, failure, wanted }) =>
+          acquisition !== null || (failure !== SUCCESS && failure.error !== wanted.lastError),
+      ) ||
+      (isProbe && servedTargets(call, targets).some(({ source }) => source?.mayHaveRecords === true))
     const canWait = targets.some(({ failure }) => failure === SUCCESS) && isWaiting(call)
     if (hasNews || !canWait) return targets
     // The acknowledgement that frees a key would queue behind this fetch. A worker that has been told so does not wait here.
@@ -248,6 +281,7 @@ async function loadTargets({ services, context, session }: ShareCall): Promise<T
       wakeCount,
       failure: isFailed ? each : SUCCESS,
       acquisition: null,
+      isEmpty: false,
       delivered: [],
     }
   })
@@ -271,24 +305,38 @@ async function hasBytes(
   return false
 }
 
-/** Starts at another partition with each request, so that a busy one does not starve the rest. */
+/** Takes records of one priority only, because another broker may have records that are more urgent than the next priority's. */
 async function acquire(
   call: ShareCall,
   request: Request,
   targets: readonly Target[],
   { bytesMax, minBytes }: { readonly bytesMax: number; readonly minBytes: number },
 ): Promise<void> {
-  const { memberId, epoch } = call.session
   if (request.maxRecords <= 0) return
   if (targets.some(({ source }) => source !== null && source.suspectCount > 0)) {
     if (await isolateSuspect(call, request, targets, bytesMax)) return
   }
   if (minBytes > 1 && !(await hasBytes(call, targets, minBytes))) return
+  for (const [index] of targetsByPriority(call, targets).entries()) {
+    // Grouped anew, because an attempt can make a more urgent priority wait for the rate limit.
+    const some = targetsByPriority(call, targets)[index] ?? []
+    if ((await acquireInTurn(call, request, some, bytesMax)) > 0) return
+  }
+}
+
+/** Starts at another partition with each request, so that a busy one does not starve the rest. @returns How many records it has locked. */
+async function acquireInTurn(
+  call: ShareCall,
+  request: Request,
+  targets: readonly Target[],
+  bytesMax: number,
+): Promise<number> {
+  const { memberId, epoch } = call.session
   const isLimitExact = request.shareAcquireMode === SHARE_ACQUIRE_MODES.recordLimit
   let recordCount = 0
   let bytes = 0
   for (let step = 0; step < targets.length; step++) {
-    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) return
+    if (recordCount >= request.maxRecords || (bytes > 0 && bytes >= bytesMax) || !isWaiting(call)) break
     const target = targets[(epoch - 1 + step) % targets.length]!
     if (target.source?.mayHaveRecords !== true || target.failure !== SUCCESS) continue
     await acquireFrom(call, target, {
@@ -301,7 +349,9 @@ async function acquire(
     })
     recordCount += target.acquisition?.recordCount ?? 0
     bytes += target.acquisition?.bytes ?? 0
+    target.isEmpty = target.acquisition === null
   }
+  return recordCount
 }
 
 /**
@@ -346,11 +396,11 @@ async function acquireFrom({ services }: ShareCall, target: Target, request: Acq
   }
 }
 
-function backlogOf(targets: readonly Target[]): number {
-  let bits = 0
+function backlogOf(targets: readonly Target[], served: readonly Target[]): number {
+  const isReady = served.some(({ source, failure }) => failure === SUCCESS && source?.mayHaveRecords === true)
+  let bits = isReady ? BACKLOG_BITS.ready : 0
   for (const { source, failure, delivered } of targets) {
     if (source === null || failure !== SUCCESS) continue
-    if (source.mayHaveRecords) bits |= BACKLOG_BITS.ready
     if (source.hasSuspect) bits |= BACKLOG_BITS.suspectWaits
     if (delivered[0]?.isSuspect === true) bits |= BACKLOG_BITS.suspectSent
   }

@@ -6,6 +6,7 @@
  * been replaced can neither deliver nor confirm anything, and its successor knows every lock.
  */
 import { Alarm } from '../../base/alarm.ts'
+import { within } from '../../base/wait.ts'
 import type { AcknowledgementBatch, ShareFailure } from '../groups/state/delivery/acknowledgements.ts'
 import type { DelaySpan, SpanPorts } from '../groups/state/delivery/delay-spans.ts'
 import { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
@@ -35,6 +36,12 @@ import type { ReadBatches } from './delay-reader.ts'
 import { DeliveryGate } from './delivery-gate.ts'
 import { IndexedBatch } from './indexed-batch.ts'
 import { JobChanges } from './job-changes.ts'
+import { findJobs } from './job-lookup.ts'
+import type { FoundJob, JobQueries } from './job-lookup.ts'
+import { JobNames } from './job-names.ts'
+import type { NameBudget } from './job-names.ts'
+import { writeOutcomes } from './outcome-writer.ts'
+import type { EndedJob } from './outcome-writer.ts'
 import { readAhead } from './read-ahead.ts'
 import { OffsetRuns } from '../../bytes/offset-runs.ts'
 import { listJobs } from './job-list.ts'
@@ -57,6 +64,8 @@ const READ_MARGIN = 1.25
 /** The size of a read for keys, due times or a listing, and the memory after which its further batches are left unread. */
 const SCAN_BYTES = 65_536
 const SCAN_MEMORY_BYTES = 1_048_576
+/** How long an admin request waits for the names of jobs, or for the outcomes of those that it has cancelled, in ms. */
+const ADMIN_WAIT_MS = 2000
 
 export interface SharePartitionOptions {
   readonly groupId: string
@@ -74,11 +83,18 @@ export interface SharePartitionOptions {
   readonly consumer: Requester | null
   readonly deadLetterError: string | null
   readonly counts: JobCounts
-  readonly budgets: { readonly batches: BatchBudget; readonly times: SpanPorts['budget'] }
+  readonly budgets: {
+    readonly batches: BatchBudget
+    readonly times: SpanPorts['budget']
+    readonly names: NameBudget
+  }
+  /** Whether the names of jobs apply to this queue and topic. */
+  readonly honorsNames: () => boolean
   readonly onClosed: () => void
 }
 
 export class SharePartition {
+  readonly names: JobNames
   readonly #ports: DeadLetterPorts
   readonly #options: SharePartitionOptions
   readonly #window: DeliveryWindow
@@ -94,7 +110,11 @@ export class SharePartition {
   readonly #watchers = new Map<() => void, string>()
   /** Members that returned records unstarted, oldest first. They are woken last, or they could take those back every time. */
   #returners: string[] = []
-  readonly #logChanged = (): void => (this.#isLed() ? this.#wake() : this.close())
+  readonly #logChanged = (): void => {
+    if (!this.#isLed()) this.close()
+    else if (this.names.enforce()) this.#changed()
+    else this.#wake()
+  }
   /** Acquisitions run one at a time; concurrent ones would all read the same batches. */
   #lastAcquisition: Promise<unknown> = Promise.resolve()
   #bytesPerRecord: number | null = null
@@ -110,7 +130,7 @@ export class SharePartition {
     const allowsSpans = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_STATE)
     const allowsPacking = (): boolean => isVersionFinalized(ports.image(), VersionLevel.QUEUE_CONTROLS)
     const window = new DeliveryWindow(
-      { clock, config, allowsSpans, allowsPacking, timesBudget: options.budgets.times },
+      { clock, random, config, allowsSpans, allowsPacking, timesBudget: options.budgets.times },
       options.nextOffset,
       options.ranges,
       options.spans,
@@ -138,7 +158,15 @@ export class SharePartition {
       this.#wake()
     }
     const owner = { groupId, partition, window, config, commit: () => this.commit(), onChange }
-    this.#deadLetters = new DeadLetters(ports, owner, options.deadLetteredCount, options.deadLetterError)
+    this.names = new JobNames(ports, {
+      partition,
+      window,
+      budget: options.budgets.names,
+      isEnabled: options.honorsNames,
+      onChange: () => this.#changed(),
+    })
+    const failures = { ...owner, writeOutcomes: this.#writeOutcomes }
+    this.#deadLetters = new DeadLetters(ports, failures, options.deadLetteredCount, options.deadLetterError)
     this.use(options.consumer)
     this.#delayReader = new DelayReader(ports, {
       ...owner,
@@ -176,14 +204,26 @@ export class SharePartition {
     return this.#wakeCount
   }
 
+  get topic(): string {
+    return this.#options.partition.topic
+  }
+
   get mayHaveRecords(): boolean {
-    const offset = this.#gate.isOpen() ? this.#window.findReadOffset(0) : null
-    return offset !== null && offset < this.#visibleEndOffset()
+    return this.#gate.isOpen() && this.#hasUnlockedRecords()
+  }
+
+  /** Whether only the rate limit holds its records back. */
+  get awaitsPermits(): boolean {
+    return !this.#gate.isOpen() && !this.#options.config().isPaused && this.#hasUnlockedRecords()
+  }
+
+  get hasManyMarks(): boolean {
+    return this.#window.ranges.hasManyMarks
   }
 
   /** Whether a suspect is ready for a member that holds nothing else. */
   get hasSuspect(): boolean {
-    const offset = this.#gate.isOpen() ? this.#window.findSuspect(0) : null
+    const offset = this.#gate.isOpen() && !this.names.blocksDelivery ? this.#window.findSuspect(0) : null
     return offset !== null && offset < this.#visibleEndOffset() && this.#window.freeLockCount > 0
   }
 
@@ -288,14 +328,32 @@ export class SharePartition {
     })
   }
 
+  /** @returns Null if the log or the names cannot be read at the moment. @throws {LogError | FileError | RecordError} */
+  async findJobs(queries: JobQueries): Promise<FoundJob[] | null> {
+    if (queries.some(({ name }) => name.length > 0)) {
+      if (!(await this.#applyNames()) || this.names.load() !== null || !this.isOpen) return null
+    }
+    this.forgetDeleted()
+    const { logEndOffset } = this.#options.partition.log
+    return findJobs(
+      { window: this.#window, names: this.names, read: this.#readBatches, logEndOffset },
+      queries,
+    )
+  }
+
   /**
    * Cancels jobs, or moves them. The outcomes are committed.
    *
    * @param dueMs - Wall clock; null cancels.
+   * @param requester - The outcomes of cancelled jobs are written with its rights.
    * @returns One outcome for each offset.
    * @throws {LogError | FileError | RecordError}
    */
-  async changeJobs(offsets: readonly number[], dueMs: number | null): Promise<ShareFailure[]> {
+  async changeJobs(
+    offsets: readonly number[],
+    dueMs: number | null,
+    requester: Requester,
+  ): Promise<ShareFailure[]> {
     const { partition, config } = this.#options
     const changes = new JobChanges({
       clock: this.#ports.clock,
@@ -305,9 +363,10 @@ export class SharePartition {
       read: this.#readBatches,
       readUnstable: this.#readUnstable,
       stableEndOffset: () => this.#visibleEndOffset(),
+      applyNames: () => this.#applyNames(),
     })
     const outcomes: ShareFailure[] = []
-    this.#forgetDeleted()
+    this.forgetDeleted()
     try {
       for (const offset of offsets)
         outcomes.push(await (dueMs === null ? changes.cancel(offset) : changes.move(offset, dueMs)))
@@ -316,6 +375,16 @@ export class SharePartition {
     }
     // Also without a change: a job is not finished for certain before its acknowledgement is stored.
     const unsure = { error: await this.commit(), message: 'the change may or may not be stored' }
+    if (dueMs === null && unsure.error === 'NONE' && config().storesOutcomes) {
+      const cancelled = offsets.filter((_, index) => outcomes[index]!.error === 'NONE')
+      const jobs = cancelled.map((offset): EndedJob => ({
+        offset,
+        deliveryCount: 0,
+        report: { state: 'cancelled' },
+      }))
+      // The jobs are cancelled either way. Without its outcome, a reader learns only that a job has ended.
+      await within(this.#ports.clock, ADMIN_WAIT_MS, this.#writeOutcomes([requester], jobs))
+    }
     return outcomes.map((outcome, index) => {
       const { error, message } = unsure.error === 'NONE' ? outcome : unsure
       const attempted = `Cannot ${dueMs === null ? 'cancel' : 'move'} the job at offset ${offsets[index]!}`
@@ -347,10 +416,38 @@ export class SharePartition {
     this.#deadLetters.close()
     this.#delayReader.close()
     this.#cache.close()
+    this.names.close()
     this.#window.spans.close()
     this.#options.onClosed()
     this.#wake()
   }
+
+  /** Finishes the records that the log has deleted. */
+  forgetDeleted(): void {
+    const { partition, config } = this.#options
+    const { isolationLevel } = config()
+    this.#window.skipBelow(partition.startOffset)
+    this.#cache.dropBelow(isolationLevel === this.#isolationLevel ? this.#window.startOffset : Infinity)
+    this.#isolationLevel = isolationLevel
+  }
+
+  #hasUnlockedRecords(): boolean {
+    const offset = this.names.blocksDelivery ? null : this.#window.findReadOffset(0)
+    return offset !== null && offset < this.#visibleEndOffset()
+  }
+
+  /** @returns False if the names are still being read. */
+  async #applyNames(): Promise<boolean> {
+    const reading = this.names.load()
+    if (reading !== null) await within(this.#ports.clock, ADMIN_WAIT_MS, reading)
+    return this.names.load() === null
+  }
+
+  readonly #writeOutcomes = (
+    requesters: readonly Requester[],
+    jobs: Iterable<EndedJob>,
+  ): Promise<ErrorName> =>
+    writeOutcomes(this.#ports, { ...this.#options, read: this.#readUnstable }, requesters, jobs)
 
   async #acquireWithinLimit(request: AcquireRequest): Promise<Acquisition> {
     if (this.#gate.isOpen() && this.#options.config().rateLimit === 0) return this.#acquire(request)
@@ -369,7 +466,7 @@ export class SharePartition {
     const readyCount = (): number =>
       window.deliverable?.count(takesSuspects ? SUSPECT : RecordState.AVAILABLE) ?? 0
     if (window.expire()) this.#wake()
-    this.#forgetDeleted()
+    this.forgetDeleted()
     if (window.deliverable === null) await this.#readKeys()
     const source = { window, config: this.#options.config, read: this.#readBatches }
     const isEnough = (): boolean => takesSuspects || readyCount() >= wantedCount
@@ -378,7 +475,13 @@ export class SharePartition {
   }
 
   async #acquire(request: AcquireRequest): Promise<Acquisition> {
-    const acquisition = new Acquisition(this.#window, request, this.#options.config(), this.#cache)
+    const acquisition = new Acquisition(
+      this.#window,
+      request,
+      this.#options.config(),
+      this.#cache,
+      (hasNames) => this.names.allowsLocks(hasNames),
+    )
     // Taken before delays end, so that a new record cannot be due while an older one with the same time still waits.
     const nowMs = this.#ports.clock.wallTimeMs()
     this.#window.fetchRecordsMax = request.recordsMax
@@ -409,7 +512,7 @@ export class SharePartition {
     nowMs: number,
   ): Promise<boolean> {
     if (!this.isOpen) return false
-    this.#forgetDeleted()
+    this.forgetDeleted()
     let offset = acquisition.readOffset
     while (offset !== null && acquisition.takeCached(offset, nowMs)) offset = acquisition.readOffset
     if (offset === null || offset >= this.#visibleEndOffset()) return false
@@ -460,17 +563,9 @@ export class SharePartition {
     }
   }
 
-  #forgetDeleted(): void {
-    const { partition, config } = this.#options
-    const { isolationLevel } = config()
-    this.#window.skipBelow(partition.startOffset)
-    this.#cache.dropBelow(isolationLevel === this.#isolationLevel ? this.#window.startOffset : Infinity)
-    this.#isolationLevel = isolationLevel
-  }
-
   /** Reads the keys that the order lacks. A record that the log no longer has gets none. */
   async #readKeys(): Promise<void> {
-    this.#forgetDeleted()
+    this.forgetDeleted()
     let slice: Awaited<ReturnType<ReadBatches>> = null
     let [readOffset, readCount] = [0, 0]
     while (readCount <= READS_MAX) {
@@ -569,13 +664,17 @@ export class SharePartition {
   }
 
   #tick(): void {
-    this.#forgetDeleted()
+    this.forgetDeleted()
     if (this.#window.expire() || this.#window.hasChanges) this.#changed()
     const nowMs = this.#ports.clock.monotonicMs()
     if (nowMs >= this.#nextCheckMs) {
       this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS
       const { ranges } = this.#window
-      const hasWork = ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount > 0 || this.#writer.isBusy
+      this.names.sweep()
+      // Names count as work, because reading them again may take long.
+      const hasWork =
+        ranges.count(RecordState.ACQUIRED) + ranges.deadLetterCount + this.names.count > 0 ||
+        this.#writer.isBusy
       if (this.#wasUsed || this.#watchers.size > 0 || hasWork) void this.commit()
       else this.close()
       this.#wasUsed = false
@@ -594,7 +693,8 @@ export class SharePartition {
   #followUp(): void {
     if (this.#isClosed) return
     // The next round of due records shares the write of the locks that ended the last.
-    if (this.#window.expire()) {
+    const hasExpired = this.#window.expire()
+    if (this.names.enforce() || hasExpired) {
       void this.commit()
       this.#wake()
     }

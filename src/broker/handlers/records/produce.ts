@@ -207,7 +207,7 @@ function appendWhenReady(
     )
   }
   const prepare = (result: RecordsResult): Promise<void> | undefined =>
-    call.services.appendChecks.prepare(partition, result, finish)
+    call.services.appendChecks.prepare(partition, write.data, result, finish)
   return records instanceof Promise ? records.then(prepare) : (prepare(records) ?? null)
 }
 
@@ -309,7 +309,7 @@ function conclude(
     write.responses[write.index] = rejected(call, partition, failure)
     if (failure.isConflict !== true) call.pending.batchDone(growthBytes)
     else
-      void appendChecks.confirm(partition, call.pending.deadlineMs).then((error) => {
+      void appendChecks.confirm(partition, failure, call.pending.deadlineMs).then((error) => {
         if (error !== null) write.responses[write.index] = failed(partition.index, error)
         call.pending.batchDone(growthBytes)
       })
@@ -348,7 +348,7 @@ function append(
     const message = `Cannot append the batch: ${limit}. Delete records, lower the retention or reuse producers`
     return { endOffset: NONE, response: failed(partition.index, 'POLICY_VIOLATION', message) }
   }
-  const usesAppendTime = job.rules.usesAppendTime || appendChecks.needsAppendTime(records)
+  const usesAppendTime = job.rules.usesAppendTime || appendChecks.needsAppendTime(data, records)
   const { batch, header } = finishBatch(
     job.batch,
     job.header,
@@ -358,7 +358,7 @@ function append(
   const result = partition.appendAsLeader(batch, header)
   if (result.kind === 'rejected') return { endOffset: NONE, response: rejected(call, partition, result) }
   if (result.kind === 'appended')
-    appendChecks.appended(partition, data, job, records, result.baseOffset, header.maxTimestamp)
+    appendChecks.appended(partition, data, job, records, result.baseOffset, header)
   counters.producedBytes += job.batch.length
   limits.chargeAppend(call.context, partition, header.producerId)
   return {

@@ -1,5 +1,9 @@
 /** The acknowledgement batches of ShareFetch and ShareAcknowledge: their validation, and their form as spans of one type. */
-import { ACKNOWLEDGE_TYPES, REASON_LENGTH_MAX } from '../../../../protocol/messages/share-acknowledge.ts'
+import {
+  ACKNOWLEDGE_TYPES,
+  REASON_LENGTH_MAX,
+  RETRY_AFTER_MS_MAX,
+} from '../../../../protocol/messages/share-acknowledge.ts'
 import type { ErrorName } from '../../../../protocol/errors.ts'
 import type { OffsetSpan } from './record-ranges.ts'
 
@@ -9,12 +13,15 @@ export interface AcknowledgementBatch {
   readonly acknowledgeTypes: readonly number[]
   readonly reason?: string
   readonly isUnstarted?: boolean
+  readonly retryAfterMs?: number
 }
 
 export interface Acknowledgement extends OffsetSpan {
   readonly type: number
   readonly reason: string
   readonly isUnstarted: boolean
+  /** Negative for the queue's backoff. */
+  readonly retryAfterMs: number
 }
 
 export interface ShareFailure {
@@ -54,14 +61,15 @@ export function findBatchFailure(
 export function runsOf(batch: AcknowledgementBatch, fromOffset: number): Acknowledgement[] {
   const { firstOffset, lastOffset, acknowledgeTypes: types, isUnstarted = false } = batch
   const reason = batch.reason?.slice(0, REASON_LENGTH_MAX) ?? ''
+  const retryAfterMs = Math.min(batch.retryAfterMs ?? -1, RETRY_AFTER_MS_MAX)
   let startOffset = Math.max(firstOffset, fromOffset)
   if (types.length === 1)
-    return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason, isUnstarted }]
+    return [{ startOffset, endOffset: lastOffset + 1, type: types[0]!, reason, isUnstarted, retryAfterMs }]
   const runs: Acknowledgement[] = []
   for (let offset = startOffset; offset <= lastOffset; offset++) {
     const type = types[offset - firstOffset]!
     if (type === types[offset - firstOffset + 1]) continue
-    runs.push({ startOffset, endOffset: offset + 1, type, reason, isUnstarted })
+    runs.push({ startOffset, endOffset: offset + 1, type, reason, isUnstarted, retryAfterMs })
     startOffset = offset + 1
   }
   return runs

@@ -15,7 +15,7 @@
  * - A record that ends neither accepted nor dead-lettered is counted, in the same change.
  */
 import type { OffsetRuns } from '../../../../bytes/offset-runs.ts'
-import type { Clock } from '../../../../env/index.ts'
+import type { Clock, Random } from '../../../../env/index.ts'
 import type { ShareConfig } from '../../../../metadata/config-share.ts'
 import { ACKNOWLEDGE_TYPES } from '../../../../protocol/messages/share-acknowledge.ts'
 import { cannotAcknowledge, runsOf } from './acknowledgements.ts'
@@ -82,8 +82,10 @@ export interface WindowPorts {
   readonly config: () => ShareConfig
   /** Whether delay spans may be stored. Default false. */
   readonly allowsSpans?: () => boolean
-  /** Whether marks may be stored packed. Default false. */
+  /** Whether marks may be stored packed, and a retry with a time of its own. Default false. */
   readonly allowsPacking?: () => boolean
+  /** For the jitter of backoffs. Without it, they have none. */
+  readonly random?: Pick<Random, 'below'>
   /** Default: no limit. */
   readonly timesBudget?: SpanPorts['budget']
 }
@@ -292,9 +294,15 @@ export class DeliveryWindow {
     if (addsRange && this.#ranges.all.length >= WAITING_RECORDS_MAX) return false
     if (known === null && !this.spans.canSplit) return false
     if (known === null) this.spans.splitAt(offset, countBefore, this.#nextOffset)
-    const range = availableAgain({ ...(known ?? plainRange(spanOf(offset), AVAILABLE)), ...spanOf(offset) })
-    this.#set(isDue ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
+    this.delayJob(offset, isDue ? 0 : dueMs)
     return true
+  }
+
+  /** As `moveJob` without its limits, for a record that is in no span. @param dueMs - Wall clock; 0 is now. */
+  delayJob(offset: number, dueMs: number): void {
+    const known = findSpan(this.#ranges.all, offset) ?? plainRange(spanOf(offset), AVAILABLE)
+    const range = availableAgain({ ...known, ...spanOf(offset) })
+    this.#set(dueMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: range.deliveryCount > 0 })
   }
 
   /** Makes room for `moveJob` if that is needed: a moved record that is finished becomes a mark, and its span one again. */
@@ -548,12 +556,13 @@ export class DeliveryWindow {
     return null
   }
 
-  #apply(range: RecordRange, { type, reason, isUnstarted }: Acknowledgement): void {
+  #apply(range: RecordRange, { type, reason, isUnstarted, retryAfterMs }: Acknowledgement): void {
     // A reason blames the record. That may lead to a dead letter, but a record is never dropped for deliveries that did not start.
     const isUncounted = isUnstarted && (reason === '' || this.#ports.config().deadLetterTopic === '')
     if (type === ACKNOWLEDGE_TYPES.renew) this.#place({ ...range, dueMs: this.#lockExpiryMs() })
     else if (type === ACKNOWLEDGE_TYPES.release && isUncounted) this.#takeBack(range)
-    else if (type === ACKNOWLEDGE_TYPES.release) this.#release(range, this.#backoffMs(range), reason)
+    else if (type === ACKNOWLEDGE_TYPES.release)
+      this.#release(range, this.#backoffMs(range), reason, retryAfterMs)
     else if (type === ACKNOWLEDGE_TYPES.reject) this.#fail(range, REJECTED, reason)
     else this.#finish(range)
   }
@@ -571,20 +580,47 @@ export class DeliveryWindow {
     this.#release({ ...range, isSuspect }, backoffMs, reason)
   }
 
-  #release(range: RecordRange, backoffMs: number, reason: string): void {
-    const { config } = this.#ports
+  /** @param retryAfterMs - Replaces the backoff, unless it is negative. */
+  #release(range: RecordRange, backoffMs: number, reason: string, retryAfterMs = -1): void {
+    const { config, allowsPacking } = this.#ports
     // Different reasons would keep the backoffs of a large outage from merging.
     const lastError =
       this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
     const available = { ...availableAgain(range), reason: lastError }
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
+    else if (retryAfterMs >= 0 && allowsPacking?.() === true) this.#retryAfter(available, retryAfterMs)
     else if (backoffMs === 0) this.#set(available)
-    else this.#backOff(available, backoffMs)
+    else this.#backOffWithJitter(available, backoffMs)
+  }
+
+  /** The time is on the wall clock, because a new leader shortens any other delay to the queue's backoff. */
+  #retryAfter(range: RecordRange, delayMs: number): void {
+    const dueMs = this.#endOfDelay(this.#ports.clock.wallTimeMs(), delayMs)
+    this.#set(delayMs === 0 ? range : { ...range, state: DELAYED, dueMs, isMoved: true })
+  }
+
+  /** Each record gets its own time while there are few ranges. Beyond that, the records of a range share one. */
+  #backOffWithJitter(range: RecordRange, backoffMs: number): void {
+    const { config, random } = this.#ports
+    const jitterMs = random === undefined ? 0 : Math.floor((backoffMs * config().retryJitterPercent) / 100)
+    for (let { startOffset } = range; startOffset < range.endOffset;) {
+      const isApart = jitterMs > 0 && this.#ranges.all.length < EXACT_BACKOFFS_MAX
+      const endOffset = isApart ? startOffset + 1 : range.endOffset
+      this.#backOff(
+        { ...range, startOffset, endOffset },
+        backoffMs - (jitterMs > 0 ? random!.below(jitterMs) : 0),
+      )
+      startOffset = endOffset
+    }
+  }
+
+  #endOfDelay(nowMs: number, delayMs: number): number {
+    const stepMs = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? 1 : Math.ceil(delayMs / BACKOFF_STEPS)
+    return Math.ceil((nowMs + delayMs) / stepMs) * stepMs
   }
 
   #backOff(range: RecordRange, backoffMs: number): void {
-    const stepMs = this.#ranges.all.length < EXACT_BACKOFFS_MAX ? 1 : Math.ceil(backoffMs / BACKOFF_STEPS)
-    const dueMs = Math.ceil((this.#ports.clock.monotonicMs() + backoffMs) / stepMs) * stepMs
+    const dueMs = this.#endOfDelay(this.#ports.clock.monotonicMs(), backoffMs)
     this.#place({ ...range, state: DELAYED, dueMs })
     // All of the merged range: parts that are converted to the wall clock separately would not merge in the stored state.
     this.#changed.push(this.#ranges.at(range.startOffset))
@@ -592,7 +628,9 @@ export class DeliveryWindow {
 
   #fail(range: RecordRange, state: number, reason: string): void {
     const failed = plainRange(range, state, range.deliveryCount)
-    if (this.#ports.config().deadLetterTopic === '') this.drop(range)
+    const { deadLetterTopic, storesOutcomes } = this.#ports.config()
+    // With outcomes, the record is dropped only after its failure has been written.
+    if (deadLetterTopic === '' && !storesOutcomes) this.drop(range)
     else this.#set(this.#ranges.deadLetterCount < REASONS_MAX ? { ...failed, reason } : failed)
   }
 

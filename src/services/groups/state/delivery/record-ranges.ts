@@ -58,7 +58,7 @@ export interface RecordRange extends OffsetSpan {
   readonly isSuspect: boolean
   /** Why the last delivery failed; empty if that is unknown. */
   readonly reason: string
-  /** An operator chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff. */
+  /** An operator or the worker chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff. */
   readonly isMoved: boolean
 }
 
@@ -141,6 +141,12 @@ export class RecordRanges {
     return (
       this.#marks.packedBytes > PACKED_MARKS_MAX.bytes || this.#marks.runCount > PACKED_MARKS_MAX.runCount
     )
+  }
+
+  /** Whether they have nearly reached it. The rest is for the jobs whose replacements are being committed. */
+  get hasManyMarks(): boolean {
+    const { packedBytes, runCount } = this.#marks
+    return Math.max(packedBytes / PACKED_MARKS_MAX.bytes, runCount / PACKED_MARKS_MAX.runCount) > 0.9
   }
 
   /** A live view: copy it before changing ranges in a loop. */

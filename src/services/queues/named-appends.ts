@@ -1,0 +1,125 @@
+/**
+ * Refuses a record whose name belongs to an unfinished job, unless the record is a replacement. Any queue in the topic's
+ * `retention.share.groups` can hold the name, because the new record would replace the job in all of them. Data plane.
+ */
+import { within } from '../../base/wait.ts'
+import { duplicateFailure } from '../../broker/produce/conditional-append.ts'
+import type { ConditionFailure } from '../../broker/produce/conditional-append.ts'
+import type { JobNamesPort } from '../../broker/produce/job-names-port.ts'
+import type { NodeParts } from '../../broker/service.ts'
+import type { Clock } from '../../env/index.ts'
+import type { NamedRecord } from '../../records/job-names.ts'
+import type { Original } from '../../records/record-ids.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { ShareCoordination } from './share-coordination.ts'
+import { SharePartition } from './share-partition.ts'
+
+/** Later batches of a writer's connection wait as long for the names. After that, the writer retries. */
+const LOAD_WAIT_MS = 1000
+
+export class NamedAppends implements JobNamesPort {
+  readonly #clock: Clock
+  readonly #partitions: NodeParts['partitions']
+  readonly #shares: ShareCoordination
+  /** For each batch, the listed queues that do not read the topic. */
+  readonly #absent = new WeakMap<readonly NamedRecord[], Set<string>>()
+
+  constructor(clock: Clock, partitions: NodeParts['partitions'], shares: ShareCoordination) {
+    this.#clock = clock
+    this.#partitions = partitions
+    this.#shares = shares
+  }
+
+  prepare(partition: Partition, records: readonly NamedRecord[]): Promise<void> | null {
+    const absent = new Set<string>()
+    const loading = this.#queuesOf(partition)
+      .filter((groupId) => this.#findReady(groupId, partition) === null)
+      .map(async (groupId) => {
+        const loaded = await this.#shares.load(groupId, partition, null)
+        if (loaded instanceof SharePartition) await loaded.names.load()
+        else if (loaded.cause === 'GROUP_ID_NOT_FOUND') absent.add(groupId)
+      })
+    if (loading.length === 0) return null
+    this.#absent.set(records, absent)
+    return within(this.#clock, LOAD_WAIT_MS, Promise.all(loading)).then(() => undefined)
+  }
+
+  findFailure(partition: Partition, records: readonly NamedRecord[]): ConditionFailure | null {
+    const queues = this.#queuesOf(partition).filter(
+      (groupId) => this.#absent.get(records)?.has(groupId) !== true,
+    )
+    if (queues.length === 0)
+      return refusal('no queue in its retention.share.groups reads the topic. Run millrace queue create')
+    const sources = queues.flatMap((groupId) => this.#findReady(groupId, partition) ?? [])
+    // Every client retries this error.
+    if (sources.length < queues.length)
+      return {
+        ...refusal('the leader is still reading the names of the queue'),
+        error: 'NOT_ENOUGH_REPLICAS',
+      }
+    const duplicates: [number, Original][] = []
+    const repeats: [number, null][] = []
+    const seen = new Set<string>()
+    let [addsName, replacesJob] = [false, false]
+    for (const { index, name, isReplacement } of records) {
+      const holder = sources.reduce<Original | null>(
+        (found, { names }) => found ?? names.findHolder(name),
+        null,
+      )
+      if (holder !== null && !isReplacement) duplicates.push([index, holder])
+      else if (seen.has(name) && !isReplacement) repeats.push([index, null])
+      addsName ||= holder === null
+      replacesJob ||= holder !== null || seen.has(name)
+      seen.add(name)
+    }
+    if (duplicates.length > 0)
+      return { ...duplicateFailure(duplicates), isConflict: true, confirm: () => areCurrent(sources) }
+    if (repeats.length > 0) return duplicateFailure(repeats)
+    if (addsName && !sources.every(({ names }) => names.hasRoom()))
+      return refusal(
+        "the broker's memory for names is full. It frees up as named jobs finish; add brokers, or raise their heap limit",
+      )
+    if (replacesJob && sources.some(({ hasManyMarks }) => hasManyMarks))
+      return refusal(
+        'the partition remembers too many replaced and cancelled jobs that are not yet due or that no worker has reached. Try again when some are',
+      )
+    return null
+  }
+
+  appended(
+    partition: Partition,
+    records: readonly NamedRecord[],
+    baseOffset: number,
+    timestampOf: (record: NamedRecord) => number,
+  ): void {
+    for (const groupId of this.#queuesOf(partition))
+      this.#shares
+        .find(groupId, partition)
+        ?.names.appended(() =>
+          records.map((record) => [
+            record.name,
+            { offset: baseOffset + record.index, timestamp: timestampOf(record), dueMs: record.dueMs },
+          ]),
+        )
+  }
+
+  #queuesOf({ topic }: Partition): readonly string[] {
+    return this.#partitions.topicConfig(topic).retentionShareGroups
+  }
+
+  #findReady(groupId: string, partition: Partition): SharePartition | null {
+    const source = this.#shares.find(groupId, partition)
+    source?.use(null)
+    source?.forgetDeleted()
+    return source?.names.load() === null ? source : null
+  }
+}
+
+/** The queue's offsets may have been reset since its state was loaded. The job that holds a name would then never run. */
+async function areCurrent(sources: readonly SharePartition[]): Promise<boolean> {
+  return (await Promise.all(sources.map((source) => source.commit()))).every((error) => error === 'NONE')
+}
+
+function refusal(cause: string): ConditionFailure {
+  return { error: 'POLICY_VIOLATION', message: `Cannot append a job with a name: ${cause}` }
+}

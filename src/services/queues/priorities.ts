@@ -1,0 +1,24 @@
+/** Which partitions of a share session a fetch may take records from, in a queue with priorities. */
+import { priorityOfTopic } from '../../protocol/queue-topics.ts'
+import type { SharePartition } from './share-partition.ts'
+
+/**
+ * Groups the items by the priority of their partitions, most urgent first. An item without a partition is left out.
+ *
+ * @returns One list for each priority. The lists after a priority whose jobs wait for the rate limit are empty, because their jobs would
+ *   use up that limit.
+ */
+export function byPriority<T extends { readonly source: SharePartition | null }>(
+  groupId: string,
+  priorities: readonly string[],
+  items: readonly T[],
+): T[][] {
+  const priorityOf = ({ source }: T): string | null =>
+    source && priorityOfTopic(groupId, priorities, source.topic)
+  let isBlocked = false
+  return priorities.map((priority) => {
+    const some = isBlocked ? [] : items.filter((item) => priorityOf(item) === priority)
+    isBlocked ||= some.some(({ source }) => source!.awaitsPermits)
+    return some
+  })
+}
