@@ -21,6 +21,8 @@ import { CONSUMER_OPTIONS } from './consumer/consumer-options.ts'
 import type { ConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import type { GroupConsumerOptions } from './group/group-options.ts'
+import { Jobs } from './jobs/jobs.ts'
+import type { JobsSettings } from './jobs/jobs-types.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import { Queue } from './queue/queue.ts'
@@ -122,6 +124,18 @@ export class Client {
    */
   queue<K = ConsumedBytes | null, V = ConsumedBytes | null>(options: QueueOptions<K, V>): Queue<K, V> {
     return this.#opened(new Queue(this.#cluster, options, this.#onClosed))
+  }
+
+  /**
+   * Creates the handle of a queue, which adds, finds and runs its jobs. The first call of the handle creates the queue if it is missing.
+   *
+   * @typeParam V - The value of a job.
+   * @typeParam R - The result of a job.
+   * @throws {ClientError} `CLIENT_BAD_ARGUMENT`.
+   */
+  jobs<V = unknown, R = unknown>(name: string, settings: JobsSettings<V> = {}): Jobs<V, R> {
+    const host = { cluster: this.#cluster, queue: this.queue.bind(this), onClosed: this.#onClosed }
+    return this.#opened(new Jobs<V, R>(host, name, settings))
   }
 
   /**
@@ -316,7 +330,8 @@ export class Client {
   #opened<T extends Part>(one: T): T {
     this.#open.set(one, null)
     // All other kinds of component are active from their creation until they are closed.
-    const maySuspend = one instanceof Producer || one instanceof Consumer || one instanceof Queue
+    const maySuspend =
+      one instanceof Producer || one instanceof Consumer || one instanceof Queue || one instanceof Jobs
     if (!maySuspend) this.#cluster.activeParts.add(one)
     if (this.#isEnding) void one.close()
     return one
@@ -329,5 +344,5 @@ export class Client {
 }
 
 function isReader(one: Part): boolean {
-  return !(one instanceof Producer || one instanceof Table)
+  return !(one instanceof Producer || one instanceof Table || one instanceof Jobs)
 }

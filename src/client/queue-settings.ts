@@ -1,4 +1,5 @@
 /** The settings of a queue, and the group configs that store them. */
+import { arePriorities, PRIORITIES_RULE } from '../protocol/queue-topics.ts'
 import { checkOptions, flag, oneOf, show } from './check-options.ts'
 import { ClientError } from './client-error.ts'
 import { wholeNumber } from './client-options.ts'
@@ -22,6 +23,8 @@ export interface QueueSettings {
   readonly retryBackoffMs: number
   /** The longest delay before a retry, in ms. Default 300,000. */
   readonly retryBackoffMaxMs: number
+  /** Each backoff is shortened by a random part of up to this percentage, so that jobs that failed together do not return together. Default 0. */
+  readonly retryJitterPercent?: number
   /** Whether the broker honours `NOT_BEFORE_HEADER`. Default false. */
   readonly delays: boolean
   /** Whether the jobs of one key run one at a time, in order. Default false. */
@@ -34,6 +37,10 @@ export interface QueueSettings {
   readonly rateLimit?: number
   /** The interval over which the deliveries of `rateLimit` are spread evenly, in ms. Default 1,000. */
   readonly rateLimitIntervalMs?: number
+  /** Up to five names, most urgent first, one of which is `normal`. `createQueue` creates a topic for each of the others. Default `['normal']`. */
+  readonly priorities?: readonly string[]
+  /** Whether the progress and outcomes of jobs are stored in the topic `NAME-outcomes`, which `createQueue` creates. Default false. */
+  readonly outcomes?: boolean
   /** An existing topic for rejected records and those at the delivery limit. Default '': they are dropped. */
   readonly deadLetterTopic: string
 }
@@ -43,9 +50,9 @@ export type QueueSettingsChange = {
   readonly [Name in keyof QueueSettings]?: QueueSettings[Name] | null | undefined
 }
 
-const CONFIGS: Readonly<
-  Record<keyof QueueSettings, readonly [key: string, type: 'number' | 'boolean' | 'string']>
-> = {
+type SettingType = 'number' | 'boolean' | 'string' | 'list'
+
+const CONFIGS: Readonly<Record<keyof QueueSettings, readonly [key: string, type: SettingType]>> = {
   from: ['share.auto.offset.reset', 'string'],
   isolation: ['share.isolation.level', 'string'],
   lockDurationMs: ['share.record.lock.duration.ms', 'number'],
@@ -53,12 +60,15 @@ const CONFIGS: Readonly<
   inFlightMax: ['share.partition.max.record.locks', 'number'],
   retryBackoffMs: ['share.retry.backoff.ms', 'number'],
   retryBackoffMaxMs: ['share.retry.backoff.max.ms', 'number'],
+  retryJitterPercent: ['share.retry.jitter.percent', 'number'],
   delays: ['share.not.before.enable', 'boolean'],
   orderByKey: ['share.key.order.enable', 'boolean'],
   adaptivePrefetch: ['share.adaptive.prefetch.enable', 'boolean'],
   paused: ['share.paused', 'boolean'],
   rateLimit: ['share.rate.limit.records', 'number'],
   rateLimitIntervalMs: ['share.rate.limit.interval.ms', 'number'],
+  priorities: ['share.priorities', 'list'],
+  outcomes: ['share.outcomes.enable', 'boolean'],
   deadLetterTopic: ['errors.deadletterqueue.topic.name', 'string'],
 }
 
@@ -80,7 +90,7 @@ export function groupConfigsOf(change: QueueSettingsChange): Record<string, stri
   return configs
 }
 
-export function typeOfSetting(name: keyof QueueSettings): 'number' | 'boolean' | 'string' {
+export function typeOfSetting(name: keyof QueueSettings): SettingType {
   return CONFIGS[name][1]
 }
 
@@ -94,15 +104,21 @@ export function settingsOf(
     if (text === null) return []
     if (name === 'from')
       return [[name, Object.entries(RESETS).find(([, reset]) => reset === text)?.[0] ?? text]]
+    if (type === 'list') return [[name, text.split(',').flatMap((item) => item.trim() || [])]]
     return [[name, type === 'number' ? Number(text) : type === 'boolean' ? text === 'true' : text]]
   })
   return Object.fromEntries(entries)
 }
 
-function configValue(name: keyof QueueSettings, value: string | number | boolean): string {
+function configValue(name: keyof QueueSettings, value: QueueSettings[keyof QueueSettings]): string {
   const [, type] = CONFIGS[name]
   if (type === 'number') return String(wholeNumber(name, value as number, 0))
   if (type === 'boolean') return String(flag(name, value as boolean))
+  if (type === 'list') {
+    if (Array.isArray(value) && arePriorities(value)) return value.join()
+    const shown = Array.isArray(value) ? `[${value.map(show).join(', ')}]` : show(value)
+    throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${shown}, expected ${PRIORITIES_RULE}`)
+  }
   if (typeof value !== 'string')
     throw new ClientError('CLIENT_BAD_ARGUMENT', `Cannot use ${name}: ${show(value)}, expected a string`)
   if (name !== 'from' || value.startsWith('by_duration:')) return value

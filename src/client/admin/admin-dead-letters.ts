@@ -12,13 +12,13 @@ import {
   DEAD_LETTER_HEADER_PREFIX as HEADER_PREFIX,
   NO_CHECKSUM,
 } from '../../records/dead-letter-marks.ts'
+import { jobNameOf } from '../../records/job-names.ts'
 import { checkList, checkOptions, checkTopics, show } from '../check-options.ts'
 import { ClientError, locationOf } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
 import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch, ConsumerRecord } from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
-import type { ProducerRecord } from '../producer/producer-options.ts'
 import { describeConfigs } from './admin-configs.ts'
 import { alterGroupOffsets } from './admin-group-offsets.ts'
 import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from './admin-queue-types.ts'
@@ -28,6 +28,7 @@ import type { AdminOptions } from './admin-types.ts'
 import { pendingRanges, progressOf, redriveGroupOf } from './dead-letter-ranges.ts'
 import type { PendingRange } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
+import type { RedrivenRecord } from './redrive-sender.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
@@ -86,7 +87,7 @@ export async function redriveDeadLetters(
       : []
   const ownTopics = new Set(own.map((one) => one.topic))
 
-  const recordOf = async (letter: Letter): Promise<ProducerRecord> => {
+  const recordOf = async (letter: Letter): Promise<RedrivenRecord> => {
     const { origin, checksum } = letter
     if (topic === undefined && !ownTopics.has(origin.topic))
       throw cannotRedrive(
@@ -108,7 +109,9 @@ export async function redriveDeadLetters(
       )
     const { key, value, headers } = original ?? letter
     const destination = topic === undefined ? { topic: origin.topic, partition: origin.partition } : { topic }
+    const name = letter.name === undefined ? jobNameOf(headers) : new TextEncoder().encode(letter.name)
     return {
+      name: topic === undefined ? name : null,
       ...destination,
       key,
       value,
@@ -121,7 +124,7 @@ export async function redriveDeadLetters(
   const sender = new RedriveSender(cluster, requests.timeoutMs(options), token)
   try {
     return await consume(requests, groupId, options, async (letters) => {
-      const records: ProducerRecord[] = []
+      const records: RedrivenRecord[] = []
       for (const letter of letters) records.push(await recordOf(letter))
       await sender.send(records, signal)
     })
@@ -271,7 +274,7 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
   const number = (name: string): number => (/^\d{1,15}$/.test(text(name) ?? '') ? Number(text(name)) : -1)
   const [topic, partition, offset] = [text('topic'), number('partition'), number('offset')]
   if (text('group') !== groupId || topic === null || partition < 0 || offset < 0) return null
-  const error = text('detail')
+  const [error, name] = [text('detail'), text('name')]
   return {
     ...record,
     headers: record.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),
@@ -280,6 +283,7 @@ function deadLetterOf(record: ConsumerRecord, groupId: string): Letter | null {
     reason: text('message'),
     checksum: text('checksum'),
     ...(error === null ? {} : { error }),
+    ...(name === null ? {} : { name }),
   }
 }
 

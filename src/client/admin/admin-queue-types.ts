@@ -146,6 +146,8 @@ export interface ListJobsOptions extends AdminOptions {
 /** A record of a dead-letter topic. Its `headers` are the original ones. */
 export interface DeadLetter extends ConsumerRecord {
   readonly origin: QueueOffset
+  /** The name with which the job was added. Absent if it has none. */
+  readonly name?: string
   readonly deliveryCount: number
   /** The broker's reason for dead-lettering it. */
   readonly reason: string | null

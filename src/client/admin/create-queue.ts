@@ -1,4 +1,5 @@
 /** Creates a queue with its topics. Every step can be repeated, so another call completes an interrupted one. Control plane. */
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
 import { checkList, checkOptions, show } from '../check-options.ts'
 import { ClientError, throwFailures } from '../client-error.ts'
 import { wholeNumber } from '../client-options.ts'
@@ -35,13 +36,17 @@ const TOPIC_DEFAULTS = { [WINDOW]: 300_000 }
 /** What `createQueue` sets on a queue's topic. */
 export const QUEUE_TOPIC_CONFIGS: readonly string[] = Object.keys(queueTopicConfigs([]))
 export const DEAD_LETTER_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': -1, 'retention.bytes': -1 }
+/** Short segments let retention delete an outcome soon after its day. */
+const OUTCOME_CONFIGS = { 'cleanup.policy': 'delete', 'retention.ms': 86_400_000, 'segment.ms': 3_600_000 }
 const TIERED = 'remote.storage.enable'
 /** What a dead-letter topic takes from a tiered topic, so that it is in the bucket too. */
 export const TIERING_CONFIGS: readonly string[] = [TIERED, 'local.retention.ms', 'local.retention.bytes']
 /** The codes of IncrementalAlterConfigs. */
 const RESOURCE_TYPES = { topic: 2, group: 32 } as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, setIfAbsent: 100 } as const
-const FEATURE_LEVEL = 5
+/** The feature level and the release that a queue needs, without and with the `LEVEL_8_SETTINGS`. */
+const NEEDED = { basic: [5, '0.4.0'], full: [8, '0.7.0'] } as const
+const LEVEL_8_SETTINGS = ['priorities', 'outcomes', 'retryJitterPercent'] as const
 const UNSUPPORTED: ReadonlySet<string> = new Set([
   'INVALID_CONFIG',
   'UNSUPPORTED_VERSION',
@@ -147,13 +152,27 @@ async function prepare(
   if (deduplicationWindowMs !== undefined)
     givenToTopic[WINDOW] = wholeNumber('deduplicationWindowMs', deduplicationWindowMs, 0)
 
-  const explain = (error: unknown): Promise<never> => explainRefusal(call, error)
+  const needed = LEVEL_8_SETTINGS.some((name) => (settings[name] ?? null) !== null)
+    ? NEEDED.full
+    : NEEDED.basic
+  const explain = (error: unknown): Promise<never> => explainRefusal(call, error, needed)
   const isNew = !(await exists(call).catch(explain))
   const group = { type: 'group', name: groupId } as const
   const own = await ownConfigs(call, group).catch(explain)
   const defaults = groupConfigsOf({ ...DEFAULTS, deadLetterTopic: ownDeadLetterTopic(groupId) })
-  const { deadLetterTopic = '' } = settingsFrom({ ...defaults, ...own, ...given })
-  const misnamed = [topic, deadLetterTopic].find((name) => typeof name !== 'string' || !TOPIC_NAME.test(name))
+  const final = settingsFrom({ ...defaults, ...own, ...given })
+  const { deadLetterTopic = '' } = final
+  const extra = [
+    ...priorityTopicsOf(groupId, final),
+    ...(final.outcomes === true ? [outcomeTopic(groupId)] : []),
+  ]
+  if (extra.includes(topic) || extra.includes(deadLetterTopic))
+    throw invalid(
+      'its topic or dead-letter topic has the name of the topic of a priority, or of its outcomes',
+    )
+  const misnamed = [topic, deadLetterTopic, ...extra].find(
+    (name) => typeof name !== 'string' || !TOPIC_NAME.test(name),
+  )
   if (misnamed !== undefined)
     throw invalid(
       `${show(misnamed)} cannot name a topic. Use up to 249 letters, digits, '.', '_' and '-', or name its topic and dead-letter topic yourself`,
@@ -202,24 +221,114 @@ export async function createQueue(
       await onceKnown(call, () => tierDeadLetters(call, deadLetterTopic, tiering))
     if (isMade.length === 0) await warnIfCompacted(requests.cluster, deadLetterTopic)
   }
+  const wanted = settingsFrom({ ...own, ...given })
+  await createExtraTopics(call, wanted, topicOwn, givenToTopic)
   const hasChanged = await change(call, group, own, defaults, given)
   const { deadLetterTopic: former = '' } = settingsFrom(own)
   if (deadLetterTopic === '' && former !== '') warnOfDropping(requests.cluster, groupId, former)
   // Another call may have given a setting for which this one had only a default.
   const final = settingsFrom({ ...defaults, ...(hasChanged ? await ownConfigs(call, group) : own), ...given })
   await onceKnown(call, () => storePositions(call, final.from))
+  await startPriorities(call, wanted)
   return { groupId, topic, deadLetterTopic: final.deadLetterTopic ?? '', isNew }
 }
 
+/** Gives an existing queue these priorities and outcomes, with their topics. It changes no other setting. */
+export async function extendQueue(
+  requests: AdminRequests,
+  queue: {
+    readonly groupId: string
+    readonly topic: string
+    readonly priorities: readonly string[]
+    readonly hasOutcomes: boolean
+  },
+  options: AdminOptions,
+): Promise<void> {
+  const { groupId, topic, priorities, hasOutcomes: outcomes } = queue
+  const call = {
+    requests,
+    options,
+    groupId,
+    topic,
+    attempted: `Cannot add priorities or outcomes to queue '${groupId}'`,
+  }
+  const group = { type: 'group', name: groupId } as const
+  const given = groupConfigsOf({
+    ...(priorities.length > 1 && { priorities }),
+    ...(outcomes && { outcomes }),
+  })
+  const own = await ownConfigs(call, group)
+  const dryRun = { ...call, options: { ...options, validateOnly: true } }
+  await change(dryRun, group, own, {}, given).catch((error: unknown) =>
+    explainRefusal(call, error, NEEDED.full),
+  )
+  await createExtraTopics(
+    call,
+    { priorities, outcomes },
+    await ownConfigs(call, { type: 'topic', name: topic }),
+    {},
+  )
+  await startPriorities(call, { priorities })
+  // Last, so that a process that finds the settings also finds the topics.
+  await change(call, group, own, {}, given)
+}
+
+function priorityTopicsOf(groupId: string, { priorities = [] }: Partial<QueueSettings>): string[] {
+  return priorities.filter((each) => each !== DEFAULT_PRIORITY).map((each) => priorityTopic(groupId, each))
+}
+
+/** Creates the topics of priorities, like the queue's own topic, and the outcome topic. */
+async function createExtraTopics(
+  call: Call,
+  settings: Partial<QueueSettings>,
+  topicOwn: Configs,
+  givenToTopic: Configs,
+): Promise<void> {
+  const { requests, options, groupId, topic } = call
+  const names = priorityTopicsOf(groupId, settings)
+  if (names.length === 0 && settings.outcomes !== true) return
+  const [described] = await onceKnown(call, () => describeTopics(requests, [topic], options))
+  const replicationFactor = described!.partitions[0]!.replicas.length
+  const inherited = Object.entries({ ...TOPIC_DEFAULTS, ...topicOwn, [RETAINING_GROUPS]: groupId })
+  const configs = Object.fromEntries(
+    inherited.flatMap(([name, value]) => (value === null ? [] : [[name, value]])),
+  )
+  const creation = { ...options, ifNotExists: true }
+  for (const name of names) {
+    const partitions = described!.partitions.length
+    const created = await createTopics(requests, [{ name, partitions, replicationFactor, configs }], creation)
+    if (created.length === 0) await onceKnown(call, () => adoptTopic({ ...call, topic: name }, givenToTopic))
+  }
+  if (settings.outcomes === true) {
+    const outcomes = {
+      name: outcomeTopic(groupId),
+      partitions: 1,
+      replicationFactor,
+      configs: OUTCOME_CONFIGS,
+    }
+    await createTopics(requests, [outcomes], creation)
+  }
+}
+
+/** A priority is read from its beginning, whatever the queue's `from`: jobs may be added before a worker knows of it. */
+async function startPriorities(call: Call, settings: Partial<QueueSettings>): Promise<void> {
+  for (const topic of priorityTopicsOf(call.groupId, settings))
+    await onceKnown(call, () => storePositions({ ...call, topic }, 'beginning', true))
+}
+
 /** Older brokers and Kafka only report a config or a request that they do not know. This names what they lack. */
-async function explainRefusal({ requests, options, attempted }: Call, error: unknown): Promise<never> {
+async function explainRefusal(
+  { requests, options, attempted }: Call,
+  error: unknown,
+  [neededLevel, release]: readonly [number, string],
+): Promise<never> {
   if (!(error instanceof ClientError) || !UNSUPPORTED.has(error.code)) throw error
   const features = await describeFeatures(requests, options)
   const level = features.find(({ name }) => name === 'millrace.version')?.finalizedLevel
-  if (level !== undefined && level >= FEATURE_LEVEL) throw error
+  if (level !== undefined && level >= neededLevel) throw error
   const needsUpgrade = level !== undefined || isMillrace(await (await requests.cluster.anyLink()).connect())
   const cause = needsUpgrade
-    ? `it needs feature level ${FEATURE_LEVEL}. Upgrade every node to Millrace 0.4.0, then run millrace cluster upgrade`
+    ? `it needs feature level ${neededLevel}. Upgrade every node to Millrace ${release}, then run millrace cluster upgrade`
     : "the broker is Apache Kafka or another product, which lacks Millrace's queue settings for delays, retry backoff, deduplication and retention. If it has share groups (Kafka 4.2 or later), create the topic with createTopics and use client.queue() without them"
   throw new ClientError(error.code, `${attempted}: ${cause}`, { cause: error })
 }
@@ -344,10 +453,15 @@ async function tierDeadLetters(call: Call, name: string, tiering: Configs): Prom
   }
 }
 
-/** Gives each partition without a position one, so that the queue is listed with its depth. */
+/**
+ * Gives each partition without a position one, so that the queue is listed with its depth.
+ *
+ * @param asDelivery - Sends whole delivery states, which the coordinator accepts as first positions while workers run.
+ */
 async function storePositions(
   { requests, options, attempted, groupId, topic }: Call,
   from: QueueSettings['from'] = 'end',
+  asDelivery = false,
 ): Promise<void> {
   const [described] = await describeTopics(requests, [topic], options)
   const [stored] = await forEachGroup(requests, attempted, [groupId], options, (coordinator) =>
@@ -370,6 +484,7 @@ async function storePositions(
     partitionIndex: partition,
     // A duration counts from the first fetch.
     startOffset: from.startsWith('by_duration:') ? NO_OFFSET : (offset ?? NO_OFFSET),
+    ...(asDelivery && { delivery: { nextOffset: offset ?? 0, deadLetteredCount: 0, ranges: [], spans: [] } }),
   }))
   try {
     const { responses } = await changeEmptyGroup(

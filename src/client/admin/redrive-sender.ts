@@ -1,12 +1,18 @@
 /** Sends redriven records. One that fitted its topic only because it was compressed is compressed again. Control plane. */
+import { isValidName } from '../../records/job-names.ts'
 import { isTooLarge } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { FencedError } from '../producer/condition-errors.ts'
+import { NAMING } from '../producer/job-options.ts'
+import type { NamedWriteOptions } from '../producer/job-options.ts'
 import { Producer } from '../producer/producer.ts'
-import type { ProducerRecord } from '../producer/producer-options.ts'
+import type { Delivery, ProducerRecord } from '../producer/producer-options.ts'
 
 /** Tried in this order: a consumer does not reveal how a record was compressed. */
 const COMPRESSIONS = ['none', 'gzip', 'zstd', 'lz4', 'snappy'] as const
+
+/** A job keeps its name if the name is free. Otherwise it runs without one, so that it neither replaces a newer job nor is lost. */
+export type RedrivenRecord = ProducerRecord & { readonly name: Uint8Array | null }
 
 export class RedriveSender {
   readonly #cluster: Cluster
@@ -21,7 +27,7 @@ export class RedriveSender {
   }
 
   /** @throws {ClientError} The first failure, after every record is acknowledged or has failed. */
-  async send(records: readonly ProducerRecord[], signal: AbortSignal | undefined): Promise<void> {
+  async send(records: readonly RedrivenRecord[], signal: AbortSignal | undefined): Promise<void> {
     const results = await Promise.allSettled(records.map((record) => this.#sendOne(record, signal)))
     for (const result of results) if (result.status === 'rejected') throw result.reason
   }
@@ -30,11 +36,20 @@ export class RedriveSender {
     await Promise.all(Array.from(this.#producers.values(), (producer) => producer.abort()))
   }
 
-  async #sendOne(record: ProducerRecord, signal: AbortSignal | undefined): Promise<void> {
-    for (const compression of COMPRESSIONS) {
+  async #sendOne({ name, ...record }: RedrivenRecord, signal: AbortSignal | undefined): Promise<void> {
+    const options = { signal, token: this.#token }
+    if (name !== null && isValidName(name)) {
+      const named = { ...options, [NAMING]: { name, isReplacement: false } }
+      if ((await this.#compressAndSend(record, named)).duplicate !== true) return
+    }
+    await this.#compressAndSend(record, options)
+  }
+
+  async #compressAndSend(record: ProducerRecord, options: NamedWriteOptions): Promise<Delivery> {
+    for (let index = 0; ; index++) {
+      const compression = COMPRESSIONS[index]!
       try {
-        await this.#producerFor(compression).send(record, { signal, token: this.#token })
-        return
+        return await this.#producerFor(compression).send(record, options)
       } catch (error) {
         if (error instanceof FencedError && this.#token === undefined)
           error.message += `. To redrive to a fenced topic, hold its lock and pass the token`

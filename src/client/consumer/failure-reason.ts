@@ -9,7 +9,10 @@ const AGGREGATED_MAX = 3
 export function reasonOf(thrown: unknown): string {
   try {
     const name = thrown instanceof Error ? thrown.name : 'Error'
-    const parts = [name === 'Error' || name === 'RejectError' ? '' : name, textOf(thrown, DEPTH_MAX)]
+    const parts = [
+      ['Error', 'RejectError', 'RetryError'].includes(name) ? '' : name,
+      textOf(thrown, DEPTH_MAX),
+    ]
     const text = parts.filter((part) => part !== '').join(': ')
     return text.length <= REASON_LENGTH_MAX ? text : `${text.slice(0, REASON_LENGTH_MAX - 1)}…`
   } catch {

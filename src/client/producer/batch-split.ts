@@ -42,7 +42,7 @@ export function splitBatch(
     half.attemptCount = batch.attemptCount
     half.mayBeInLog = batch.mayBeInLog
     half.token = batch.token
-    half.hasIds = batch.hasIds
+    half.duplicateChecks = batch.duplicateChecks
     half.keys = batch.keys
     half.partitionCount = batch.partitionCount
     if (batch.expectedOffset !== NO_CONDITION) half.expectedOffset = batch.expectedOffset + firstIndex

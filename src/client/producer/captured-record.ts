@@ -18,7 +18,8 @@ type Serializers<K, V> = Pick<ProducerConfig<K, V>, 'serializeKey' | 'serializeV
 
 /** The public fields are those of any record, because the producer warns about others. */
 export class CapturedRecord<K, V> {
-  readonly topic: string
+  /** `Jobs.add` sets it once the queue's topics are known. */
+  topic: string
   readonly partition: number | undefined
   readonly timestamp: number | undefined
   headers: readonly (readonly [string, Payload])[] | undefined

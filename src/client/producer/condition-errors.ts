@@ -96,7 +96,7 @@ export function conditionError(
   }
   // Earlier releases reject any check that they do not know with this message.
   if (
-    (batch.keys !== null || batch.hasIds) &&
+    (batch.keys !== null || batch.duplicateChecks !== 0) &&
     batch.token === NO_CONDITION &&
     message?.includes('with a fencing token') === true
   )

@@ -1,5 +1,7 @@
-/** Checks the `id` and `notBefore` of a send, and turns them into record headers. */
+/** Checks the `id`, the name and the `notBefore` of a send, and turns them into record headers. */
 import type { RecordHeader, RecordInput } from '../../records/batch-builder.ts'
+import { CHECKS_ID, CHECKS_NAME } from '../../records/append-conditions.ts'
+import { isValidName, JOB_NAME_HEADER, JOB_REPLACES_HEADER, NAME_BYTES_MAX } from '../../records/job-names.ts'
 import { DEDUPLICATION_ID_HEADER, ID_BYTES_MAX } from '../../records/record-ids.ts'
 import { isDate, show } from '../check-options.ts'
 import { ClientError } from '../client-error.ts'
@@ -13,29 +15,59 @@ const LONE_SURROGATE = /\p{Cs}/u
 
 const encoder = new TextEncoder()
 
+/** The option of a send that names its job. It is a symbol, because only `Jobs.add` and redrives pass it. */
+export const NAMING = Symbol('naming')
+
+export interface NamedWriteOptions extends WriteOptions {
+  readonly [NAMING]?: { readonly name: Uint8Array; readonly isReplacement: boolean }
+}
+
 export interface JobOptions {
+  /** `CHECKS_ID` and `CHECKS_NAME`: the checks by which the broker may refuse the record as a duplicate. */
+  readonly checks: number
   readonly id: Uint8Array | null
   readonly headers: readonly RecordHeader[]
 }
 
-export function jobOptionsOf(options: WriteOptions, recordCount: number): JobOptions | ClientError | null {
-  const { id: text, notBefore } = options
-  if (text === undefined && notBefore === undefined) return null
-  const headers: RecordHeader[] = []
+export function jobOptionsOf(
+  options: NamedWriteOptions,
+  recordCount: number,
+): JobOptions | ClientError | null {
+  const { id: text, notBefore, [NAMING]: naming } = options
+  if (text === undefined && notBefore === undefined && naming === undefined) return null
+  const checks = naming === undefined ? 0 : CHECKS_NAME
+  const headers: RecordHeader[] = naming === undefined ? [] : [{ key: JOB_NAME_HEADER, value: naming.name }]
+  if (naming?.isReplacement === true) headers.push({ key: JOB_REPLACES_HEADER, value: null })
   if (notBefore !== undefined) {
     const timeMs = dueMsOf(notBefore)
     if (timeMs instanceof ClientError) return timeMs
     headers.push({ key: NOT_BEFORE_HEADER, value: encoder.encode(String(timeMs)) })
   }
-  if (text === undefined) return { id: null, headers }
-  const id = encoder.encode(typeof text === 'string' && !LONE_SURROGATE.test(text) ? text : '')
+  if (text === undefined) return { checks, id: null, headers }
+  const id = encodeWellFormed(text)
   if (id.length === 0 || id.length > ID_BYTES_MAX)
     return invalid(`id: ${show(text)}, expected text of 1 to ${ID_BYTES_MAX} bytes`)
   if (recordCount > 1)
     return invalid('one id for several records: call send for each; they still share batches')
   if ((options.expectedOffset ?? options.keyUnchangedSince) !== undefined)
     return invalid('id with expectedOffset or keyUnchangedSince: choose one')
-  return { id, headers: [...headers, { key: DEDUPLICATION_ID_HEADER, value: id }] }
+  return {
+    checks: checks | CHECKS_ID,
+    id,
+    headers: [...headers, { key: DEDUPLICATION_ID_HEADER, value: id }],
+  }
+}
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT`. */
+export function nameBytesOf(name: string): Uint8Array {
+  const bytes = encodeWellFormed(name)
+  if (!isValidName(bytes)) throw invalid(`name: ${show(name)}, expected text of 1 to ${NAME_BYTES_MAX} bytes`)
+  return bytes
+}
+
+/** @returns No bytes for anything but well-formed text. */
+function encodeWellFormed(text: unknown): Uint8Array {
+  return encoder.encode(typeof text === 'string' && !LONE_SURROGATE.test(text) ? text : '')
 }
 
 /** A `notBefore` in whole ms since the Unix epoch. */

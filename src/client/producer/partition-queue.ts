@@ -156,7 +156,7 @@ export class PartitionQueue {
     const batch = this.#fresh.peek()
     if (batch === undefined) return null
     // A duplicate costs the sequence numbers, and a successor whose response is lost could then not be confirmed.
-    if (this.#inFlight.at(-1)?.hasIds === true) return null
+    if ((this.#inFlight.at(-1)?.duplicateChecks ?? 0) !== 0) return null
     if (isIdempotent) {
       if (this.#isBroken) return null // `needsIdentity`, once nothing is in flight
       if (this.#inFlight.length > 0 && options.nowMs >= this.#knownUntilMs) return null

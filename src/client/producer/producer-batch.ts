@@ -9,13 +9,7 @@
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
-import {
-  CHECKS_ID,
-  CHECKS_KEY,
-  CHECKS_OFFSET,
-  CHECKS_TOKEN,
-  NO_CONDITION,
-} from '../../records/append-conditions.ts'
+import { CHECKS_KEY, CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
 import type { Original } from '../../records/record-ids.ts'
 
 /** The producer ID and epoch under which a batch is numbered. Sequence numbers count per partition. */
@@ -122,8 +116,8 @@ export class ProducerBatch {
   keys: Set<string> | null = null
   /** The smallest partition count by which a table placed one of its keys, or 0. @internal */
   partitionCount = 0
-  /** Each of its records was sent with an `id`. @internal */
-  hasIds = false
+  /** `CHECKS_ID` if each of its records was sent with an `id`, and `CHECKS_NAME` if each has a name. @internal */
+  duplicateChecks = 0
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
@@ -149,7 +143,7 @@ export class ProducerBatch {
   get requiredChecks(): number {
     return (
       (this.expectedOffset === NO_CONDITION ? 0 : CHECKS_OFFSET) |
-      (this.hasIds ? CHECKS_ID : 0) |
+      this.duplicateChecks |
       (this.keys === null ? 0 : CHECKS_KEY) |
       (this.token === NO_CONDITION ? 0 : CHECKS_TOKEN)
     )

@@ -1,7 +1,7 @@
 /**
  * Puts the conditions of a send into batches. The broker rejects a batch as a whole, so records share one only if they
  * have the same token, and either no other condition, consecutive expected offsets, or conditions on different keys. A
- * key conflict names its records, and the other records are sent again. Records with IDs share batches in the same way.
+ * key conflict names its records, and the other records are sent again. Records with IDs or names share batches in the same way.
  */
 import {
   EXPECTED_OFFSET_HEADER,
@@ -112,9 +112,9 @@ export function mayJoin(
 ): boolean {
   if (conditions === null) return batch.requiredChecks === 0
   if (conditions.isAtomic || conditions.token !== batch.token) return false
-  if (batch.hasIds !== hasId(conditions)) return false
+  if (batch.duplicateChecks !== (conditions.job?.checks ?? 0)) return false
   // One response can then name all duplicates.
-  if (batch.hasIds) return batch.recordCount < RECORD_ERRORS_MAX
+  if (batch.duplicateChecks !== 0) return batch.recordCount < RECORD_ERRORS_MAX
   if (conditions.keyUnchangedSince !== NO_CONDITION)
     return !batch.isAtomic && batch.recordCount < KEYED_RECORDS_MAX && batch.keys?.has(key!.join()) === false
   if (batch.keys !== null) return false
@@ -132,7 +132,7 @@ export function enterBatch(
     batch.expectedOffset = conditions.expectedOffset
     batch.token = conditions.token
     batch.isAtomic = conditions.isAtomic
-    batch.hasIds = hasId(conditions)
+    batch.duplicateChecks = conditions.job?.checks ?? 0
   }
   if (conditions.isAtomic) conditions.batch = batch
   if (conditions.keyUnchangedSince !== NO_CONDITION) {

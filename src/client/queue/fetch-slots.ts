@@ -10,6 +10,7 @@
  * - The records that the worker holds, plus those that its fetches may acquire, are at most `concurrency + prefetch`.
  * - While a fetch may return a suspect, the worker holds no other record, and no other fetch may acquire one.
  * - Sessions get slots in the order in which they began to wait, so a busy broker does not starve the others.
+ * - In a queue with priorities, a session gets no slots while another broker has recently reported a more urgent record.
  * - After a suspect, ready ordinary records go before further suspects, for as long as that suspect took. For example,
  *   a suspect that took 10 s gives ordinary records precedence for the next 10 s.
  *
@@ -27,6 +28,7 @@
  */
 import { Alarm } from '../../base/alarm.ts'
 import type { Clock } from '../../env/index.ts'
+import { URGENCY } from '../../protocol/messages/share-fetch.ts'
 
 /** How long a fetch reserves its slots, in ms. After that it is overdue, and other sessions may use the slots. */
 const GRANT_MS = 3_000
@@ -57,6 +59,9 @@ const TURN_RECORDS_MAX = 64
  */
 const SLOW_FACTOR = 3
 const SLOW_MARGIN_MS = 5
+
+/** How long a broker's report of its most urgent record counts, in ms. A broker that hangs must not hold back the others. */
+const URGENCY_MS = 1_000
 
 export interface SlotHost {
   /** How many more records the worker can take, for its handlers and its prefetch. */
@@ -96,6 +101,8 @@ export class FetchSlots {
   #othersUntilMs = 0
   /** The sessions whose brokers may have ordinary (non-suspect) records ready. */
   readonly #withOthers = new Set<Session>()
+  /** What each broker has last reported as `urgency`, and until when that counts. It has no entry for a broker with nothing ready. */
+  readonly #urgencies = new Map<Session, { readonly urgency: number; readonly untilMs: number }>()
   #pauseMs = FIRST_PAUSE_MS
   #pauseEndMs = 0
   #nextPauseMs = 0
@@ -152,6 +159,10 @@ export class FetchSlots {
       this.#turn?.session === session && (!wantsTurn || this.#turn.fetchCount >= TURN_FETCHES)
     if (isTurnOver || (isIsolating && this.#turn !== null)) this.#endTurn()
     if (!takesSuspect && !want.hasRecords) return 'unneeded'
+    if (!takesSuspect && this.#isOutranked(session, nowMs)) {
+      this.withdraw(session)
+      return null
+    }
     this.#waiting.add(session)
     let freeCount = demand
     for (const { recordsMax, isAlone, endsAtMs } of this.#grants.values()) {
@@ -209,8 +220,26 @@ export class FetchSlots {
     this.#nextPauseMs = 0
   }
 
+  /** Records the most urgent priority that a session's broker has ready. A lower number is more urgent. */
+  noteUrgency(session: Session, urgency: number = URGENCY.noneReady): void {
+    const before = this.#urgencies.get(session)?.urgency ?? URGENCY.noneReady
+    if (urgency === URGENCY.noneReady) this.#urgencies.delete(session)
+    else this.#urgencies.set(session, { urgency, untilMs: this.#clock.monotonicMs() + URGENCY_MS })
+    if (urgency !== before) this.#host.wake()
+  }
+
   close(): void {
     this.#alarm.clear()
+  }
+
+  #isOutranked(session: Session, nowMs: number): boolean {
+    const own = this.#urgencies.get(session)?.urgency ?? URGENCY.noneReady
+    for (const { urgency, untilMs } of this.#urgencies.values()) {
+      if (urgency >= own || untilMs <= nowMs) continue
+      this.#alarm.set(untilMs)
+      return true
+    }
+    return false
   }
 
   #endTurn(): void {

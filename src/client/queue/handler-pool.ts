@@ -30,6 +30,7 @@ import type { QueueConfig, QueueRecord, RunConfig } from './queue-options.ts'
 import { RejectError } from '../consumer/reject-error.ts'
 import { DeserializerPending } from '../deserializer-pending.ts'
 import { AdaptivePrefetch } from './adaptive-prefetch.ts'
+import { RetryError } from './retry-error.ts'
 
 /**
  * How long a redelivered record waits in this worker for its timed-out handler to end, in ms. It is then released, so
@@ -316,7 +317,8 @@ export class HandlerPool<K, V> {
       // Report the error only while the record's lock is held. After a timeout or a lost lock, the handler has most
       // likely just thrown its signal's abort reason, and that reason was already reported.
       if (lease.isHeld) this.#report(thrown, record)
-      lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown))
+      const retryAfterMs = thrown instanceof RetryError ? thrown.afterMs : null
+      lease.finish(thrown instanceof RejectError ? 'reject' : 'release', reasonOf(thrown), retryAfterMs)
     }
   }
 

@@ -38,6 +38,7 @@ export interface AcknowledgementBatch {
   readonly acknowledgeTypes: readonly number[]
   readonly reason?: string
   readonly isUnstarted?: boolean
+  readonly retryAfterMs?: number
 }
 
 const OUTCOMES: Readonly<Record<Verdict, QueueOutcome>> = {
@@ -200,15 +201,18 @@ export class LeaseTable {
 }
 
 /**
- * Converts leases into the acknowledgement batches of a request. Adjacent offsets with the same type and reason share a
+ * Converts leases into the acknowledgement batches of a request. Adjacent offsets with the same type, reason and delay share a
  * batch.
  */
 export function acknowledgementBatches(due: Acknowledgements | undefined): AcknowledgementBatch[] {
   const batches: AcknowledgementBatch[] = []
   for (const { lease, type } of due?.entries ?? []) {
-    const { firstOffset, lastOffset, reason, isUnstarted } = lease
+    const { firstOffset, lastOffset, reason, isUnstarted, retryAfterMs } = lease
     const last = batches.at(-1)
-    const isSame = last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] && (last.reason ?? '') === reason
+    const isSame =
+      last?.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type] &&
+      (last.reason ?? '') === reason &&
+      (last.retryAfterMs ?? null) === retryAfterMs
     if (isSame && (last.isUnstarted ?? false) === isUnstarted && last.lastOffset === firstOffset - 1)
       last.lastOffset = lastOffset
     else
@@ -218,6 +222,7 @@ export function acknowledgementBatches(due: Acknowledgements | undefined): Ackno
         acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]],
         ...(reason === '' ? {} : { reason }),
         ...(isUnstarted ? { isUnstarted } : {}),
+        ...(retryAfterMs === null ? {} : { retryAfterMs }),
       })
   }
   return batches

@@ -44,6 +44,8 @@ export class Lease {
    * record's delivery limit only if it has a `reason` and the queue has a dead-letter topic.
    */
   isUnstarted = false
+  /** The delay before the next attempt of a released record, in ms. Null for the queue's backoff. */
+  retryAfterMs: number | null = null
   isSettled = false
   /**
    * Whether the lease must be acknowledged or renewed without the other leases of its partition. One expired lock makes
@@ -85,10 +87,11 @@ export class Lease {
   }
 
   /** Sets the verdict, which is then sent as an acknowledgement. It has no effect unless the lease is held. */
-  finish(verdict: Verdict, reason = ''): void {
+  finish(verdict: Verdict, reason = '', retryAfterMs: number | null = null): void {
     if (!this.isHeld) return
     this.verdict = verdict
     this.reason = reason
+    this.retryAfterMs = retryAfterMs
     this.onFinished?.()
   }
 

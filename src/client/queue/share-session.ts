@@ -15,7 +15,12 @@
 import { Alarm } from '../../base/alarm.ts'
 import { backoffMs } from '../../base/backoff.ts'
 import type { ResponseOf } from '../../protocol/apis.ts'
-import { BACKLOG_BITS, SHARE_ACQUIRE_MODES, WORKER_STATES } from '../../protocol/messages/share-fetch.ts'
+import {
+  BACKLOG_BITS,
+  SHARE_ACQUIRE_MODES,
+  URGENCY,
+  WORKER_STATES,
+} from '../../protocol/messages/share-fetch.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
 import { groupBy } from '../../base/group-by.ts'
 import { brokerError, ClientError, toError } from '../client-error.ts'
@@ -66,7 +71,7 @@ interface FetchPlan {
   readonly isAlone?: boolean
 }
 
-/** A fetch that only adds partitions to the share session. It acquires no records and returns at once. */
+/** A fetch that acquires no records and returns at once. It adds partitions to the share session, and learns of the backlog. */
 const REGISTRATION: FetchPlan = { recordsMax: 0, waitMs: 0 }
 const OPENING = 0
 const CLOSING = -1
@@ -99,6 +104,11 @@ const SHARED_WAIT_MS = 10
  * acquiring records).
  */
 const POLL_MS = 100
+/**
+ * In a queue with priorities on several brokers, a session without a grant asks its broker this often which priority is
+ * ready, in ms. The interval is random, so that the sessions do not always queue for slots in the same order.
+ */
+const URGENCY_POLL_MS = { min: 150, spread: 100 }
 const FETCH_BYTES_MAX = 8 * 1024 * 1024
 /** A lock is renewed after this fraction of its duration, which leaves time for retries. */
 const RENEWAL_SHARE = 1 / 3
@@ -171,6 +181,12 @@ export class ShareSession {
    * earlier one with the same key. Otherwise null.
    */
   #keyPollAtMs: number | null = null
+  /** When to ask which priority is ready, on the monotonic clock; Infinity in a queue without priorities. */
+  #urgencyPollAtMs = Infinity
+  /** Whether the broker honours the delay of a `RetryError`. */
+  #honorsRetryDelays = true
+  /** Whether a retry delay that the broker ignores has been logged. */
+  #hasWarnedOfDelay = false
   #isClosing = false
   #resume: (() => void) | null = null
   #unwatchLink: (() => void) | null = null
@@ -233,6 +249,7 @@ export class ShareSession {
         this.#connection = null
         this.#isProductive = false
         this.#host.slots.noteSuspects(this)
+        this.#host.slots.noteUrgency(this)
         if (isFatal(error)) this.#leases.loseAll(error, this.#ledKeys)
         this.#leases.renewNow(this.#ledKeys)
         this.#acknowledgeNotBeforeMs = this.#backOff(error)
@@ -261,6 +278,7 @@ export class ShareSession {
     const plan = connection !== null && mayFetch && this.#fitsFetch(due) ? this.#plan(due, nowMs) : null
     if (plan !== 'queued' || due.size > 0) slots.withdraw(this)
     if (!mayFetch) slots.noteSuspects(this)
+    if (!mayFetch) slots.noteUrgency(this)
     if (connection === null) {
       if (mayFetch || due.size > 0) return this.#open()
     } else if (plan !== null && plan !== 'queued')
@@ -307,6 +325,10 @@ export class ShareSession {
       this.#registered !== this.#assigned &&
       [...this.#assigned.keys()].some((key) => !this.#registered.has(key))
     if (this.#hasProbes && isUnregistered) return REGISTRATION
+    if (!isOnlySession && (grant === null || host.demand() <= 0)) {
+      if (nowMs >= this.#urgencyPollAtMs) return REGISTRATION
+      this.#wakeAlarm.set(this.#urgencyPollAtMs)
+    }
     if (grant === null) return 'queued'
     if (this.#hasProbes) return host.demand() > 0 ? { recordsMax: 0, waitMs } : null
     this.#wakeAlarm.set(this.#expectedAtMs)
@@ -408,6 +430,13 @@ export class ShareSession {
       wasAcquired: has(BACKLOG_BITS.suspectSent),
       hasOthers: has(BACKLOG_BITS.ready),
     })
+    const { clock, random } = cluster.ports
+    const hasPriorities = response.urgency !== URGENCY.noPriorities
+    slots.noteUrgency(this, hasPriorities ? response.urgency : undefined)
+    this.#urgencyPollAtMs = hasPriorities
+      ? clock.monotonicMs() + URGENCY_POLL_MS.min + random.below(URGENCY_POLL_MS.spread)
+      : Infinity
+    this.#honorsRetryDelays = has(BACKLOG_BITS.delaysRetries)
     if (this.#hasProbes) this.#expectedAtMs = has(BACKLOG_BITS.ready) ? 0 : Infinity
     else this.#expectedAtMs = this.#isProductive ? 0 : sentMs + POLL_MS
     if (failure === null) {
@@ -481,6 +510,7 @@ export class ShareSession {
     for (const [key, acknowledgements] of due) {
       const result = resultOf(key)
       if (result?.errorCode === 0) {
+        if (!this.#honorsRetryDelays) this.#warnOfIgnoredDelay(acknowledgements)
         this.#leases.confirm(acknowledgements, times, cluster.ports.clock.monotonicMs())
         continue
       }
@@ -500,6 +530,15 @@ export class ShareSession {
     }
     if (due.size > 0) this.#host.onAcknowledged()
     return failure
+  }
+
+  #warnOfIgnoredDelay({ entries }: Acknowledgements): void {
+    if (this.#hasWarnedOfDelay || entries.every(({ lease }) => lease.retryAfterMs === null)) return
+    this.#hasWarnedOfDelay = true
+    this.#host.cluster.ports.logger.warn(
+      "Cannot delay a retry as its RetryError asks: the broker does not support it, and uses the queue's backoff. It needs Millrace 0.7.0 or later",
+      { event: 'client.retry_delay_ignored', group: this.#host.group },
+    )
   }
 
   async #closeSession(connection: ReadyLink): Promise<void> {

@@ -1,0 +1,70 @@
+/** The requests that find single jobs, at the leaders of their partitions and of the outcome topic. Control plane. */
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { outcomeTopic } from '../../protocol/queue-topics.ts'
+import { OUTCOME_PARTITION, parseOutcome } from '../../records/job-outcomes.ts'
+import type { StoredOutcome } from '../../records/job-outcomes.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { callLeader } from '../admin/leader-call.ts'
+import { brokerError } from '../client-error.ts'
+import type { TopicPartition } from '../cluster/topic-info.ts'
+
+export type FoundJob = ResponseOf<'FindJobs'>['found'][number]
+
+export interface Lookup {
+  readonly requests: AdminRequests
+  readonly attempted: string
+  readonly options: AdminOptions
+}
+
+export interface FoundOutcome {
+  /** The newest that matches the query. Null if there is none, or its record is malformed. */
+  readonly outcome: StoredOutcome | null
+  /** Of that record in the outcome topic; -1 if there is none. */
+  readonly outcomeOffset: number
+  readonly progress: Extract<StoredOutcome, { state: 'running' }> | null
+}
+
+/** @returns For each query, its unfinished job or the offset `NO_JOB`. */
+export function findJobs(
+  { requests, attempted, options }: Lookup,
+  groupId: string,
+  { topic, partition }: TopicPartition,
+  queries: RequestOf<'FindJobs'>['queries'],
+): Promise<FoundJob[]> {
+  return callLeader(requests, { topic, partition }, attempted, options, async (link, timeoutMs) => {
+    const request = { groupId, topicName: topic, partition, queries }
+    const response = await link.request('FindJobs', request, { signal: options.signal, timeoutMs })
+    if (response.errorCode !== 0)
+      throw brokerError(attempted, response.errorCode, response.errorMessage, { topic, partition })
+    return response.found
+  })
+}
+
+/** The jobs of one name share a key, so the caller must compare the offset and the timestamp of what is found. */
+export function findOutcome(
+  { requests, attempted, options }: Lookup,
+  groupId: string,
+  query: Pick<RequestOf<'FindOutcome'>, 'key'> & Partial<RequestOf<'FindOutcome'>>,
+): Promise<FoundOutcome> {
+  const location = { topic: outcomeTopic(groupId), partition: OUTCOME_PARTITION }
+  return callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
+    const request = { groupId, sinceMs: 0, endOffset: -1, includesProgress: true, ...query }
+    const response = await link.request('FindOutcome', request, { signal: options.signal, timeoutMs })
+    if (response.errorCode !== 0)
+      throw brokerError(attempted, response.errorCode, response.errorMessage, location)
+    const progress = parseOutcome(response.progress)
+    return {
+      outcome: parseOutcome(response.outcome),
+      outcomeOffset: response.outcomeOffset,
+      progress: progress?.state === 'running' ? progress : null,
+    }
+  })
+}
+
+export function isSameJob(
+  a: Pick<StoredOutcome, 'offset' | 'timestamp'>,
+  b: Pick<StoredOutcome, 'offset' | 'timestamp'>,
+): boolean {
+  return a.offset === b.offset && a.timestamp === b.timestamp
+}

@@ -1,0 +1,115 @@
+/** Runs the handler of `Jobs.run` in a worker of all priorities, and stores what it reports. */
+import { backoffMs } from '../../base/backoff.ts'
+import { onAbort } from '../../base/on-abort.ts'
+import { sleep } from '../../base/wait.ts'
+import { decodeUtf8Anew } from '../../bytes/utf8.ts'
+import { priorityOfTopic } from '../../protocol/queue-topics.ts'
+import { jobNameOf } from '../../records/job-names.ts'
+import { abortable } from '../backoff.ts'
+import { ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { runConfig } from '../queue/queue-options.ts'
+import type { QueueHandler, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
+import { text } from '../serde.ts'
+import type { Deserializer } from '../serde.ts'
+import type { JobsHost } from './jobs.ts'
+import type { JobHandler, JobsRunOptions, RunningJob } from './jobs-types.ts'
+import { OutcomeSender } from './outcome-sender.ts'
+import { topicOfPriority } from './queue-layout.ts'
+import type { QueueLayout } from './queue-layout.ts'
+
+export interface WorkerHost<V> extends Pick<JobsHost, 'cluster' | 'queue'> {
+  readonly deserialize: Deserializer<V | null>
+  /** Aborts when the handle is closed. */
+  readonly stopping: AbortSignal
+  readonly prepare: () => Promise<QueueLayout>
+}
+
+type JobRecord<V> = QueueRecord<string | null, V>
+
+export async function runJobs<V, R>(
+  host: WorkerHost<V>,
+  handler: JobHandler<V, R>,
+  options: JobsRunOptions<V>,
+): Promise<void> {
+  // Reports a mistake before the queue is created.
+  runConfig(handler as never, options as QueueRunOptions)
+  const stop = new AbortController()
+  const signals = [options.signal, host.stopping]
+  if (signals.some((signal) => signal?.aborted)) return
+  const listeners = signals.map((signal) => onAbort(signal, () => stop.abort()))
+  try {
+    const layout = await prepareDespiteOutage(host.cluster, host.prepare, stop.signal)
+    if (layout !== null) await work(host, layout, handler, { ...options, signal: stop.signal })
+  } finally {
+    for (const forget of listeners) forget()
+  }
+}
+
+/** As `Queue.run`, it outlasts an outage once the client has reached a broker. @returns Null if the signal has aborted. */
+async function prepareDespiteOutage(
+  cluster: Cluster,
+  prepare: () => Promise<QueueLayout>,
+  signal: AbortSignal,
+): Promise<QueueLayout | null> {
+  const { clock, random } = cluster.ports
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await abortable(prepare(), 'Cannot run the jobs', signal)
+    } catch (error) {
+      if (signal.aborted) return null
+      if (!(error instanceof ClientError) || !error.retriable || cluster.nodes.size === 0) throw error
+      cluster.outageLog.warn('Cannot set up a queue; retrying', { event: 'client.queue_setup_retry', error })
+    }
+    await sleep(clock, backoffMs(cluster.config.backoff, attempt, random), signal)
+  }
+}
+
+async function work<V, R>(
+  host: WorkerHost<V>,
+  layout: QueueLayout,
+  handler: JobHandler<V, R>,
+  { onError, onSettled, ...options }: JobsRunOptions<V>,
+): Promise<void> {
+  const { groupId, priorities } = layout
+  const jobOf = (record: JobRecord<V>): RunningJob<V> => {
+    const bytes = jobNameOf(record.headers)
+    const name = bytes && decodeUtf8Anew(bytes, 0, bytes.length)
+    const priority = priorityOfTopic(groupId, priorities, record.topic)
+    return { ...record, key: name === null ? record.key : null, name, priority }
+  }
+  const outcomes = new OutcomeSender(host.cluster, layout)
+  const handle: QueueHandler<string | null, V> = async (record, context) => {
+    const job = jobOf(record)
+    const report = outcomes.open(job, () => context.signal.aborted)
+    try {
+      const result = await handler(job, {
+        get signal() {
+          return context.signal
+        },
+        progress: report.progress,
+      })
+      await report.complete(result)
+    } finally {
+      report.close()
+    }
+  }
+  const queue = host.queue({
+    group: groupId,
+    topics: priorities.map((priority) => topicOfPriority(layout, priority)),
+    key: text,
+    value: { deserialize: host.deserialize as Deserializer<V> },
+  })
+  try {
+    // The client is being closed.
+    if (queue.isClosed) return
+    await queue.run(handle, {
+      ...options,
+      onError: onError && ((error, record) => onError(error, jobOf(record))),
+      onSettled: onSettled && ((outcome, record) => onSettled(outcome, jobOf(record))),
+    })
+  } finally {
+    await queue.close()
+    await outcomes.close()
+  }
+}

@@ -1,0 +1,126 @@
+/** The arguments and results of `client.jobs()`. */
+import type { NewQueue } from '../admin/admin-queue-types.ts'
+import type { Delivery, HeadersInput } from '../producer/producer-options.ts'
+import type { QueueOutcome, QueueRecord, QueueRunOptions } from '../queue/queue-options.ts'
+import type { Deserializer, Serializer } from '../serde.ts'
+
+/**
+ * The settings of `client.jobs()`. A missing queue is created with them, as by `createQueue`. An existing queue only gets the
+ * `priorities` and `outcomes` that it lacks.
+ */
+export interface JobsSettings<V = unknown> extends NewQueue {
+  /** The format of the jobs' values, such as `json(schema)`. Default `json()`. Results and progress are always JSON. */
+  readonly value?:
+    { readonly serialize: Serializer<V>; readonly deserialize: Deserializer<V | null> } | undefined
+}
+
+/** Options of `Jobs.add`. */
+export interface AddJobOptions {
+  /** Belongs to the job until the job ends or is cancelled. It is unique within a priority, and has at most 256 bytes. */
+  readonly name?: string | undefined
+  /**
+   * What happens if an unfinished job has the name. With `keep` (default), `add` returns that job. With `replace`, the new job takes its
+   * place; if the old job is running, the new one is delivered when that delivery ends.
+   */
+  readonly ifExists?: 'keep' | 'replace' | undefined
+  /** One of the queue's `priorities`. Default `normal`. */
+  readonly priority?: string | undefined
+  /** Chooses the partition and, with `orderByKey`, the jobs that this one waits for. A job has a name or a key, not both. */
+  readonly key?: string | undefined
+  /** As in `Producer.send`: adds nothing if a job with this ID was added within the deduplication window. */
+  readonly id?: string | undefined
+  /** The job is delivered no earlier than this: a `Date`, or ms since the Unix epoch. */
+  readonly notBefore?: number | Date | undefined
+  readonly headers?: HeadersInput | undefined
+  /** Stops waiting. The job may still be added. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A job that is stored. With `duplicate`, it is the earlier job that has the name or the ID. */
+export interface AddedJob<R = unknown> extends Delivery {
+  readonly name: string | null
+  readonly priority: string
+  /** Where a web page follows the job, in a queue with `outcomes`. */
+  readonly outcomeStream: OutcomeStream
+  /**
+   * Waits until the job has ended, and returns what its handler returned. If the job is replaced, it waits for the replacement. The
+   * queue needs `outcomes`.
+   *
+   * @throws {JobError} If the job has ended without a result.
+   * @throws {ClientError} `CLIENT_ABORTED`, `CLIENT_CLOSED`, and errors that a retry cannot fix.
+   */
+  readonly result: (options?: { readonly signal?: AbortSignal | undefined }) => Promise<R>
+}
+
+/** The progress and the outcome of one job, as an event stream of the HTTP gateway. The jobs of one name share a stream. */
+export interface OutcomeStream {
+  /** With `keys`, the scope of a token from `createToken` that allows this stream alone. */
+  readonly topics: readonly string[]
+  readonly keys: readonly string[]
+  /** The path and query at the gateway. The stream begins when the job was added. */
+  readonly path: string
+}
+
+/** Options of `Jobs.get` and `Jobs.cancel`. */
+export interface NamedJobOptions {
+  /** Default `normal`. */
+  readonly priority?: string | undefined
+  readonly signal?: AbortSignal | undefined
+  /** Default: the client's `requestTimeoutMs`, for each request. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** The newest job of a name, from `Jobs.get`. */
+export interface JobStatus<R = unknown> {
+  /** `delayed`: before its due time, or waiting for a retry. `unknown`: it has reported progress, and has ended without an outcome. */
+  readonly state: 'waiting' | 'delayed' | 'running' | 'completed' | 'failed' | 'cancelled' | 'unknown'
+  readonly name: string
+  readonly priority: string
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  /** When it was added, in ms since the Unix epoch. */
+  readonly timestamp: number
+  /** Its attempts so far, including a running one. 0 for a cancelled job. */
+  readonly deliveryCount: number
+  /** When a delayed job is due, in ms since the Unix epoch. */
+  readonly dueMs?: number
+  /** What its handler last passed to `progress`. */
+  readonly progress?: unknown
+  /** What the handler of a completed job returned. */
+  readonly result?: R
+  /** Why its last attempt failed, or why the result of a completed job could not be stored. */
+  readonly error?: string
+  readonly outcomeStream: OutcomeStream
+}
+
+/** A job that a worker has acquired. Its `key` is null if it has a name. */
+export interface RunningJob<V = unknown> extends QueueRecord<string | null, V> {
+  readonly name: string | null
+  readonly priority: string
+}
+
+/** The second argument of a `JobHandler`. */
+export interface JobContext {
+  /** Aborts when the worker no longer holds the job's lock. */
+  readonly signal: AbortSignal
+  /**
+   * Stores a JSON value as the job's progress, in a queue with `outcomes`. Of rapid calls, only the last may be stored. The promise
+   * need not be awaited, and never rejects.
+   */
+  readonly progress: (value: unknown) => Promise<void>
+}
+
+/** Runs one job. Returning completes the job, and throwing retries it; see also `RetryError` and `RejectError`. */
+export type JobHandler<V = unknown, R = unknown> = (
+  job: RunningJob<V>,
+  context: JobContext,
+) => R | PromiseLike<R>
+
+/** Options of `Jobs.run`. They are those of `Queue.run`, and all priorities share them. */
+export interface JobsRunOptions<V = unknown> extends Omit<QueueRunOptions, 'onError' | 'onSettled'> {
+  /** Called when a handler throws or times out. Default: log a warning. */
+  readonly onError?: ((error: Error, job: RunningJob<V>) => void) | undefined
+  /** Called once for each call of the handler, when the broker has responded to its acknowledgement. */
+  readonly onSettled?: ((outcome: QueueOutcome, job: RunningJob<V>) => void) | undefined
+}

@@ -1,0 +1,159 @@
+/**
+ * Writes the progress and the results of a worker's jobs to the queue's outcome topic.
+ *
+ * Invariants:
+ * - A result is committed before its job is acknowledged, unless no retry could store it.
+ * - Nothing is sent for a delivery after its lock was lost, or after its result.
+ */
+import type { Cancel } from '../../env/index.ts'
+import { outcomeTopic } from '../../protocol/queue-topics.ts'
+import { OUTCOME_PARTITION, outcomeRecord } from '../../records/job-outcomes.ts'
+import type { OutcomeReport } from '../../records/job-outcomes.ts'
+import { ClientError, isTooLarge, toError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { reasonOf } from '../consumer/failure-reason.ts'
+import { Producer } from '../producer/producer.ts'
+import { json } from '../serde.ts'
+import type { RunningJob } from './jobs-types.ts'
+import type { QueueLayout } from './queue-layout.ts'
+
+/** A delivery may report progress this many times at once, and then once in each interval. The last value of an interval is sent at its end. */
+const PROGRESS = { burst: 20, intervalMs: 250 }
+/** After these errors the result may be missing, and another attempt of the job can store it. */
+const OUTAGES: ReadonlySet<string> = new Set([
+  'CLIENT_TIMED_OUT',
+  'CLIENT_DELIVERY_TIMED_OUT',
+  'CLIENT_DELIVERY_UNKNOWN',
+  'CLIENT_CANNOT_CONNECT',
+  'CLIENT_CLOSED',
+])
+const DONE = Promise.resolve()
+const { serialize } = json<unknown>()
+
+/** The reports of one delivery of a job. */
+export interface DeliveryReport {
+  readonly progress: (value: unknown) => Promise<void>
+  /** @throws {ClientError} If the job must run again for its result to be stored. */
+  complete(result: unknown): Promise<void>
+  /** Sends the last progress, if it is waiting. */
+  close(): void
+}
+
+export class OutcomeSender {
+  readonly #cluster: Cluster
+  readonly #layout: QueueLayout
+  readonly #producer: Producer
+  /** The kinds of problem that have been logged. */
+  readonly #warned = new Set<string>()
+
+  constructor(cluster: Cluster, layout: QueueLayout) {
+    this.#cluster = cluster
+    this.#layout = layout
+    this.#producer = new Producer(cluster, { mayCreateTopics: false }, () => undefined)
+  }
+
+  open(running: RunningJob, hasLostLock: () => boolean): DeliveryReport {
+    if (!this.#layout.hasOutcomes) return this.#withoutOutcomes
+    const { clock } = this.#cluster.ports
+    // The handler may change its argument.
+    const job = { ...running }
+    let allowedFromMs = -Infinity
+    let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
+    let isClosed = false
+    const send = async (report: OutcomeReport): Promise<void> => {
+      if (!hasLostLock()) await this.#send(job, report)
+    }
+    const sendProgress = (progress: unknown): Promise<void> => {
+      waiting?.cancel()
+      waiting = null
+      const burstStartMs = clock.monotonicMs() - (PROGRESS.burst - 1) * PROGRESS.intervalMs
+      allowedFromMs = Math.max(allowedFromMs, burstStartMs) + PROGRESS.intervalMs
+      return send({ state: 'running', progress }).catch((error: unknown) => this.#warn('progress', error))
+    }
+    const close = (): void => {
+      isClosed = true
+      if (waiting !== null) void sendProgress(waiting.progress)
+    }
+    return {
+      progress: async (value) => {
+        if (isClosed) return
+        try {
+          const progress = asJson(value)
+          const waitMs = allowedFromMs - clock.monotonicMs()
+          if (waitMs <= 0) await sendProgress(progress)
+          else if (waiting !== null) waiting.progress = progress
+          else waiting = { progress, cancel: clock.after(waitMs, () => void sendProgress(waiting!.progress)) }
+        } catch (error) {
+          this.#warn('progress', error)
+        }
+      },
+      complete: (result) => {
+        close()
+        return this.#complete(result, send)
+      },
+      close,
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#producer.close()
+  }
+
+  /** The job has done its work, so only an outage makes it run again. */
+  async #complete(result: unknown, send: (report: OutcomeReport) => Promise<void>): Promise<void> {
+    const tolerate = (error: unknown): void => {
+      if (error instanceof ClientError && OUTAGES.has(error.code)) throw error
+      this.#warn('result', error)
+    }
+    try {
+      await send({ state: 'completed', result: asJson(result) })
+    } catch (error) {
+      tolerate(error)
+      const isResultAtFault =
+        !(error instanceof ClientError) || error.code === 'CLIENT_BAD_FORMAT' || isTooLarge(error)
+      const report = {
+        state: 'completed',
+        error: `it has completed, but its result cannot be stored: ${reasonOf(error)}`,
+      } as const
+      if (isResultAtFault) await send(report).catch(tolerate)
+    }
+  }
+
+  #send(job: RunningJob, report: OutcomeReport): Promise<unknown> {
+    const record = outcomeRecord(job, job.deliveryCount, report, this.#cluster.ports.clock.wallTimeMs())
+    const headers = record.headers.map(({ key, value }) => [key, value] as const)
+    const topic = outcomeTopic(this.#layout.groupId)
+    return this.#producer.send({ ...record, topic, partition: OUTCOME_PARTITION, headers })
+  }
+
+  readonly #withoutOutcomes: DeliveryReport = {
+    progress: () => {
+      this.#warn('progress', new Error('The queue stores no outcomes. Pass outcomes: true to client.jobs'))
+      return DONE
+    },
+    complete: () => DONE,
+    close: () => undefined,
+  }
+
+  #warn(part: 'progress' | 'result', thrown: unknown): void {
+    const error = toError(thrown)
+    const kind = `${part} ${error instanceof ClientError ? error.code : ''}`
+    if (this.#warned.size === this.#warned.add(kind).size) return
+    this.#cluster.ports.logger.warn(
+      'Cannot store the progress or the result of a job; continuing without it',
+      {
+        event: 'client.outcome_unstored',
+        group: this.#layout.groupId,
+        part,
+        error,
+      },
+    )
+  }
+}
+
+/** A copy with the checks of `json()`, which refuses a `Map`, for example. */
+function asJson(value: unknown): unknown {
+  if (value === undefined || value === null) return value
+  const text = serialize(value) as string | undefined
+  return text === undefined ? undefined : JSON.parse(text)
+}

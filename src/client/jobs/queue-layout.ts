@@ -1,0 +1,28 @@
+/** Where the jobs of a queue are, and how a name or a priority leads to them. */
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
+import { outcomeKey } from '../../records/job-outcomes.ts'
+import type { JobIdentity } from '../../records/job-outcomes.ts'
+import { oneOf } from '../check-options.ts'
+import type { OutcomeStream } from './jobs-types.ts'
+
+export interface QueueLayout {
+  readonly groupId: string
+  /** The topic of the default priority. */
+  readonly topic: string
+  /** Most urgent first. */
+  readonly priorities: readonly string[]
+  readonly hasOutcomes: boolean
+}
+
+/** @throws {ClientError} `CLIENT_BAD_ARGUMENT` if the queue lacks the priority. */
+export function topicOfPriority({ groupId, topic, priorities }: QueueLayout, priority: string): string {
+  return oneOf('priority', priority, priorities) === DEFAULT_PRIORITY
+    ? topic
+    : priorityTopic(groupId, priority)
+}
+
+export function outcomeStreamOf(groupId: string, job: JobIdentity): OutcomeStream {
+  const [topic, key] = [outcomeTopic(groupId), outcomeKey(job)]
+  const path = `/topics/${topic}/events?key=${encodeURIComponent(key)}&from=${job.timestamp}`
+  return { topics: [topic], keys: [key], path }
+}

@@ -1,0 +1,181 @@
+/** The first use of `client.jobs()`: creates a missing queue, or adds what an existing one lacks. Control plane. */
+import { DEFAULT_PRIORITY, outcomeTopic, priorityTopic } from '../../protocol/queue-topics.ts'
+import { describeConfigs } from '../admin/admin-configs.ts'
+import { describeShareGroup, forEachGroup } from '../admin/admin-groups.ts'
+import type { NewQueue, QueuePartition } from '../admin/admin-queue-types.ts'
+import { describePartitions, describeSettings } from '../admin/admin-queues.ts'
+import type { AdminRequests } from '../admin/admin-requests.ts'
+import { describeTopics } from '../admin/admin-topics.ts'
+import type { AdminOptions } from '../admin/admin-types.ts'
+import { createQueue, extendQueue } from '../admin/create-queue.ts'
+import { ClientError } from '../client-error.ts'
+import type { Cluster } from '../cluster/cluster.ts'
+import { SETTING_NAMES } from '../queue-settings.ts'
+import type { QueueSettings } from '../queue-settings.ts'
+import type { QueueLayout } from './queue-layout.ts'
+
+/** The queues of each client whose differences have been logged. */
+const warnedQueues = new WeakMap<Cluster, Set<string>>()
+
+interface Call {
+  readonly requests: AdminRequests
+  readonly groupId: string
+  readonly given: NewQueue
+  readonly options: AdminOptions
+}
+
+export async function setUpQueue(
+  requests: AdminRequests,
+  groupId: string,
+  given: NewQueue,
+  options: AdminOptions,
+): Promise<QueueLayout> {
+  const call = { requests, groupId, given, options }
+  const assumed = {
+    groupId,
+    topic: given.topic ?? groupId,
+    priorities: given.priorities ?? [DEFAULT_PRIORITY],
+    hasOutcomes: given.outcomes === true,
+  }
+  const partitions = await unlessDenied(findPartitions(call))
+  const stored =
+    partitions === undefined ? undefined : await unlessDenied(describeSettings(requests, groupId, options))
+  if (partitions === undefined) return assumed
+  const priorities = mergePriorities(stored?.priorities ?? [DEFAULT_PRIORITY], assumed.priorities)
+  const hasOutcomes = assumed.hasOutcomes || stored?.outcomes === true
+  if (partitions === null || (partitions.length === 0 && stored !== undefined)) {
+    await createQueue(requests, groupId, given, options)
+    // Settings outlast a deleted queue.
+    return {
+      ...assumed,
+      priorities: given.priorities ?? priorities,
+      hasOutcomes: given.outcomes ?? hasOutcomes,
+    }
+  }
+  const layout = { groupId, topic: chooseTopic(call, partitions), priorities, hasOutcomes }
+  if (stored === undefined) return layout
+  const isComplete =
+    priorities.length === (stored.priorities?.length ?? 1) &&
+    hasOutcomes === (stored.outcomes ?? false) &&
+    !(await lacksTopic(call, layout))
+  if (!isComplete) await extendQueue(requests, layout, options)
+  await warnOfDifferences(call, layout, { ...stored, priorities, outcomes: hasOutcomes }, partitions)
+  return layout
+}
+
+/** Puts each priority that is not stored before the next given one that is, or last. The stored order stays. */
+export function mergePriorities(stored: readonly string[], given: readonly string[]): string[] {
+  const merged = [...stored]
+  for (const [index, priority] of given.entries()) {
+    if (merged.includes(priority)) continue
+    const next = given.slice(index + 1).find((other) => stored.includes(other))
+    merged.splice(next === undefined ? merged.length : merged.indexOf(next), 0, priority)
+  }
+  return merged
+}
+
+/** @returns Null if the queue does not exist. */
+async function findPartitions({ requests, groupId, options }: Call): Promise<QueuePartition[] | null> {
+  const attempted = `Cannot use queue '${groupId}'`
+  try {
+    const [partitions] = await forEachGroup(requests, attempted, [groupId], options, async (coordinator) => {
+      await describeShareGroup(requests, coordinator, options)
+      return describePartitions(requests, coordinator, options)
+    })
+    return partitions!
+  } catch (error) {
+    // `createQueue` explains a group of another type, and a broker without share groups.
+    const isMissing = ['GROUP_ID_NOT_FOUND', 'UNSUPPORTED_VERSION', 'CLIENT_UNSUPPORTED_BY_BROKER']
+    if (error instanceof ClientError && isMissing.includes(error.code)) return null
+    throw error
+  }
+}
+
+/** `createQueue` can give a queue a topic of another name. */
+function chooseTopic({ groupId, given }: Call, partitions: readonly QueuePartition[]): string {
+  const all = new Set(partitions.map(({ topic }) => topic))
+  const topics = [...all].filter((topic) => !topic.startsWith(priorityTopic(groupId, '')))
+  const preferred = given.topic ?? groupId
+  if (topics.length === 0 || topics.includes(preferred)) return preferred
+  if (topics.length === 1) return topics[0]!
+  throw new ClientError(
+    'CLIENT_BAD_ARGUMENT',
+    `Cannot use queue '${groupId}': it reads the topics ${topics.join(', ')}. Choose one with the setting topic`,
+  )
+}
+
+/** `configureQueue` changes the settings, and creates no topic. */
+async function lacksTopic({ requests, options }: Call, layout: QueueLayout): Promise<boolean> {
+  const { groupId, priorities, hasOutcomes } = layout
+  const names = priorities
+    .filter((each) => each !== DEFAULT_PRIORITY)
+    .map((each) => priorityTopic(groupId, each))
+  try {
+    await unlessDenied(
+      describeTopics(requests, hasOutcomes ? [...names, outcomeTopic(groupId)] : names, options),
+    )
+    return false
+  } catch (error) {
+    if (error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION') return true
+    throw error
+  }
+}
+
+async function warnOfDifferences(
+  { requests, groupId, given, options }: Call,
+  { topic }: QueueLayout,
+  stored: Partial<QueueSettings>,
+  partitions: readonly QueuePartition[],
+): Promise<void> {
+  const { cluster } = requests
+  const warned = warnedQueues.get(cluster) ?? new Set<string>()
+  warnedQueues.set(cluster, warned)
+  if (warned.has(groupId)) return
+  const pairs: [setting: string, given: unknown, stored: unknown][] = [
+    ...SETTING_NAMES.map((name): [string, unknown, unknown] => [name, given[name], stored[name]]),
+    ['topic', given.topic, topic],
+    ['partitions', given.partitions, partitions.filter((each) => each.topic === topic).length],
+  ]
+  // A handle need not list the priorities that it does not use.
+  pairs.find(([name]) => name === 'priorities')![2] = stored.priorities?.filter((each) =>
+    given.priorities?.includes(each),
+  )
+  if (given.deadLetterTopic === null) pairs.push(['deadLetterTopic', '', stored.deadLetterTopic])
+  if (given.replicationFactor !== undefined) {
+    const [described] = (await unlessDenied(describeTopics(requests, [topic], options))) ?? []
+    pairs.push(['replicationFactor', given.replicationFactor, described?.partitions[0]?.replicas.length])
+  }
+  const topicConfigs = { ...given.topicConfigs, 'deduplication.window.ms': given.deduplicationWindowMs }
+  if (Object.values(topicConfigs).some((value) => value !== undefined)) {
+    const [described] =
+      (await unlessDenied(describeConfigs(requests, [{ type: 'topic', name: topic }], options))) ?? []
+    for (const [name, value] of Object.entries(topicConfigs))
+      pairs.push([name, value, described?.configs.find((config) => config.name === name)?.value])
+  }
+  const differences = pairs
+    .map(
+      ([name, ...values]) =>
+        [
+          name,
+          ...values.map((value) => (value === undefined || value === null ? null : [value].join())),
+        ] as const,
+    )
+    .filter(([, own, theirs]) => own !== null && theirs !== null && own !== theirs)
+  if (differences.length === 0 || warned.size === warned.add(groupId).size) return
+  cluster.ports.logger.warn(
+    'Cannot apply the settings of client.jobs to a queue that exists; using the stored ones. Change them with createQueue',
+    {
+      event: 'client.queue_settings_differ',
+      group: groupId,
+      differences: differences.map(([name, own, theirs]) => `${name} is ${theirs}, not ${own}`).join('; '),
+    },
+  )
+}
+
+/** @returns Undefined without the right. */
+function unlessDenied<T>(work: Promise<T>): Promise<T | undefined> {
+  return work.catch((error: unknown) => {
+    if (error instanceof ClientError && error.code.endsWith('_AUTHORIZATION_FAILED')) return undefined
+    throw error
+  })
+}
