@@ -74,13 +74,23 @@ export class SendGroup {
 /**
  * A caller that awaits a single record. A linked list of these takes less memory than parallel arrays, because most
  * batches have only one.
+ *
+ * It is a class because V8 may decide to allocate the objects of a literal in the old generation. There, they would keep
+ * the promises of finished sends alive until the next full collection.
  */
-interface Waiter {
+class Waiter {
   readonly index: number
   readonly timestamp: number
   readonly resolve: (delivery: Delivery) => void
   readonly reject: (error: Error) => void
-  next: Waiter | null
+  next: Waiter | null = null
+
+  constructor(index: number, timestamp: number, resolve: Waiter['resolve'], reject: Waiter['reject']) {
+    this.index = index
+    this.timestamp = timestamp
+    this.resolve = resolve
+    this.reject = reject
+  }
 }
 
 interface GroupShare {
@@ -162,7 +172,7 @@ export class ProducerBatch {
     resolve: (delivery: Delivery) => void,
     reject: (error: Error) => void,
   ): void {
-    const waiter: Waiter = { index, timestamp, resolve, reject, next: null }
+    const waiter = new Waiter(index, timestamp, resolve, reject)
     if (this.#lastWaiter === null) this.#firstWaiter = waiter
     else this.#lastWaiter.next = waiter
     this.#lastWaiter = waiter
@@ -258,6 +268,8 @@ export class ProducerBatch {
 
   #notify(): void {
     this.hasOutcome = true
+    // Garbage in the old generation may refer to this batch, and every minor collection would then copy its waiters.
+    this.#firstWaiter = this.#lastWaiter = null
     if (this.#watchers === null) return
     for (const watcher of this.#watchers) watcher()
     this.#watchers = null
