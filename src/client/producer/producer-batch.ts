@@ -9,13 +9,7 @@
 import { ClientError, errorAt } from '../client-error.ts'
 import type { BatchBuilder } from '../../records/batch-builder.ts'
 import type { DeliveredRange, Delivery } from './producer-options.ts'
-import {
-  CHECKS_ID,
-  CHECKS_KEY,
-  CHECKS_OFFSET,
-  CHECKS_TOKEN,
-  NO_CONDITION,
-} from '../../records/append-conditions.ts'
+import { CHECKS_KEY, CHECKS_OFFSET, CHECKS_TOKEN, NO_CONDITION } from '../../records/append-conditions.ts'
 import type { Original } from '../../records/record-ids.ts'
 
 /** The producer ID and epoch under which a batch is numbered. Sequence numbers count per partition. */
@@ -74,13 +68,23 @@ export class SendGroup {
 /**
  * A caller that awaits a single record. A linked list of these takes less memory than parallel arrays, because most
  * batches have only one.
+ *
+ * It is a class because V8 may decide to allocate the objects of a literal in the old generation. There, they would keep
+ * the promises of finished sends alive until the next full collection.
  */
-interface Waiter {
+class Waiter {
   readonly index: number
   readonly timestamp: number
   readonly resolve: (delivery: Delivery) => void
   readonly reject: (error: Error) => void
-  next: Waiter | null
+  next: Waiter | null = null
+
+  constructor(index: number, timestamp: number, resolve: Waiter['resolve'], reject: Waiter['reject']) {
+    this.index = index
+    this.timestamp = timestamp
+    this.resolve = resolve
+    this.reject = reject
+  }
 }
 
 interface GroupShare {
@@ -122,8 +126,8 @@ export class ProducerBatch {
   keys: Set<string> | null = null
   /** The smallest partition count by which a table placed one of its keys, or 0. @internal */
   partitionCount = 0
-  /** Each of its records was sent with an `id`. @internal */
-  hasIds = false
+  /** `CHECKS_ID` if each of its records was sent with an `id`, and `CHECKS_NAME` if each has a name. @internal */
+  duplicateChecks = 0
   /** It holds a conditional `sendAll`, and must not be split. */
   isAtomic = false
   /** The failure of the batch at whose end this one expects to be appended. It must not land behind another writer's records. */
@@ -149,7 +153,7 @@ export class ProducerBatch {
   get requiredChecks(): number {
     return (
       (this.expectedOffset === NO_CONDITION ? 0 : CHECKS_OFFSET) |
-      (this.hasIds ? CHECKS_ID : 0) |
+      this.duplicateChecks |
       (this.keys === null ? 0 : CHECKS_KEY) |
       (this.token === NO_CONDITION ? 0 : CHECKS_TOKEN)
     )
@@ -162,7 +166,7 @@ export class ProducerBatch {
     resolve: (delivery: Delivery) => void,
     reject: (error: Error) => void,
   ): void {
-    const waiter: Waiter = { index, timestamp, resolve, reject, next: null }
+    const waiter = new Waiter(index, timestamp, resolve, reject)
     if (this.#lastWaiter === null) this.#firstWaiter = waiter
     else this.#lastWaiter.next = waiter
     this.#lastWaiter = waiter
@@ -258,6 +262,8 @@ export class ProducerBatch {
 
   #notify(): void {
     this.hasOutcome = true
+    // Garbage in the old generation may refer to this batch, and every minor collection would then copy its waiters.
+    this.#firstWaiter = this.#lastWaiter = null
     if (this.#watchers === null) return
     for (const watcher of this.#watchers) watcher()
     this.#watchers = null
