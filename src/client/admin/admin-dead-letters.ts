@@ -3,8 +3,10 @@
  *
  * Invariants:
  * - Progress passes a dead letter only after all in-sync replicas have acknowledged its copy.
+ * - A call whose progress cannot be stored fails before it handles a dead letter.
  * - A call stops at the end offsets that it found first, so it ends even if redriven records fail again at once.
  */
+import { maxOf } from '../../base/arrays.ts'
 import { decodeUtf8 } from '../../bytes/utf8.ts'
 import { isOffsetCondition } from '../../records/append-conditions.ts'
 import {
@@ -25,14 +27,16 @@ import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from 
 import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
-import { pendingRanges, progressOf, redriveGroupOf } from './dead-letter-ranges.ts'
-import type { PendingRange } from './dead-letter-ranges.ts'
+import { pendingRanges, redriveGroupOf, reserveProgress, uncheckedProgressOf } from './dead-letter-ranges.ts'
+import type { PendingRange, Progress } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
 import type { RedrivenRecord } from './redrive-sender.ts'
 
 const COPY_CONFIG = 'errors.deadletterqueue.copy.record.enable'
 const LISTED_BY_DEFAULT = 100
-const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true } as const
+const OPTIONS = { ...ADMIN_OPTIONS, limit: true, only: true, upTo: true } as const
+
+type Place = Pick<QueueOffset, 'partition' | 'offset'>
 
 /** `checksum` is null if the header is missing. */
 type Letter = DeadLetter & { readonly checksum: string | null }
@@ -40,7 +44,15 @@ type Letter = DeadLetter & { readonly checksum: string | null }
 interface Page {
   readonly letters: readonly Letter[]
   /** The progress after these letters and the records of other queues among them. */
-  readonly progress: () => ReturnType<typeof progressOf>
+  readonly progress: () => Progress
+}
+
+/** What a call covers. */
+interface Scope {
+  readonly ranges: readonly PendingRange[]
+  /** The offsets of `only`, by partition. Null for all. */
+  readonly chosen: ReadonlyMap<number, readonly number[]> | null
+  readonly limit: number
 }
 
 export async function listDeadLetters(
@@ -48,12 +60,13 @@ export async function listDeadLetters(
   groupId: string,
   options: DeadLetterOptions,
 ): Promise<DeadLetter[]> {
-  checkOptions('the options of listDeadLetters', options, OPTIONS)
+  checkOptions('the options of listDeadLetters', options, { ...OPTIONS, after: true })
   const found: DeadLetter[] = []
-  for await (const { letters } of pages(requests, groupId, {
+  const scope = await scopeOf(requests, groupId, {
     ...options,
     limit: options.limit ?? (options.only === undefined ? LISTED_BY_DEFAULT : undefined),
-  }))
+  })
+  for await (const { letters } of pages(requests, groupId, scope, options))
     for (const letter of letters) found.push(withoutChecksum(letter))
   return found
 }
@@ -139,36 +152,75 @@ async function consume(
   options: DeadLetterOptions,
   handle: (letters: readonly Letter[]) => Promise<void>,
 ): Promise<number> {
+  const scope = await scopeOf(requests, groupId, options)
+  const lengthsMax = new Map<number, number>()
+  for (const range of scope.ranges) {
+    const offsets = scope.chosen?.get(range.partition)
+    if (offsets !== undefined)
+      lengthsMax.set(range.partition, await reserveProgress(requests, groupId, range, offsets, options))
+  }
   let count = 0
-  for await (const { letters, progress } of pages(requests, groupId, options)) {
+  for await (const { letters, progress } of pages(requests, groupId, scope, options)) {
     const next = progress()
     if (letters.length > 0) await handle(letters)
-    await alterGroupOffsets(requests, redriveGroupOf(groupId), [next], options)
+    // Letters that fill gaps join runs, so the last progress of a partition can be shorter than one before it.
+    if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity))
+      await alterGroupOffsets(requests, redriveGroupOf(groupId), [next], options)
     count += letters.length
   }
   return count
 }
 
-async function* pages(
-  requests: AdminRequests,
-  groupId: string,
-  options: DeadLetterOptions,
-): AsyncGenerator<Page> {
+async function scopeOf(requests: AdminRequests, groupId: string, options: DeadLetterOptions): Promise<Scope> {
   checkList('Cannot read dead letters', [groupId], 'billing')
-  let remaining = options.limit === undefined ? Infinity : wholeNumber('limit', options.limit, 1)
+  const limit = options.limit === undefined ? Infinity : wholeNumber('limit', options.limit, 1)
+  const only = options.only === undefined ? null : checkPlaces('only', options.only)
+  const upTo = options.upTo === undefined ? null : checkPlaces('upTo', options.upTo)
+  const after = options.after === undefined ? null : checkPlace('after', options.after, '')
   const { deadLetterTopic = '' } = await describeSettings(requests, groupId, options)
   if (deadLetterTopic === '') {
     const message = `Cannot read dead letters of queue '${groupId}': it has no dead-letter topic; configure one`
     throw new ClientError('INVALID_CONFIG', message)
   }
-  const ranges = await pendingRanges(requests, groupId, deadLetterTopic, options)
-  const chosen = options.only === undefined ? null : chosenOffsets(options.only, ranges)
+  const pending = await pendingRanges(requests, groupId, deadLetterTopic, options)
+  const ranges = pending.flatMap((range) => {
+    let { startOffset, endOffset } = range
+    if (after !== null && range.partition <= after.partition)
+      startOffset = range.partition < after.partition ? endOffset : Math.max(startOffset, after.offset + 1)
+    if (upTo !== null) {
+      const ends = upTo.flatMap(({ partition, offset }) => (partition === range.partition ? offset + 1 : []))
+      endOffset = Math.min(endOffset, maxOf([0, ...ends]))
+    }
+    return startOffset < endOffset ? [{ ...range, startOffset, endOffset }] : []
+  })
+  if (only === null) return { ranges, chosen: null, limit }
+  const all = chosenOffsets(only, pending)
+  const chosen = new Map<number, number[]>()
+  let leftCount = limit
+  for (const { partition, startOffset, endOffset } of ranges) {
+    const offsets = [...(all.get(partition) ?? [])]
+      .filter((offset) => offset >= startOffset && offset < endOffset)
+      .sort((a, b) => a - b)
+      .slice(0, leftCount)
+    leftCount -= offsets.length
+    if (offsets.length > 0) chosen.set(partition, offsets)
+  }
+  return { ranges, chosen, limit }
+}
+
+async function* pages(
+  requests: AdminRequests,
+  groupId: string,
+  { ranges, chosen, limit }: Scope,
+  options: AdminOptions,
+): AsyncGenerator<Page> {
+  let remaining = limit
   for (const range of ranges) {
     const { topic, partition } = range
     const handled = new Set(range.handled)
-    const wanted = chosen === null ? null : (chosen.get(partition) ?? new Set<number>())
+    const wanted = chosen === null ? null : new Set(chosen.get(partition))
     if (wanted?.size === 0) continue
-    const sorted = [...(wanted ?? [range.startOffset, range.endOffset - 1])].sort((a, b) => a - b)
+    const sorted = chosen?.get(partition) ?? [range.startOffset, range.endOffset - 1]
     const endOffset = sorted.at(-1)! + 1
     const isSelected = ({ offset }: ConsumerRecord): boolean =>
       offset < endOffset && !handled.has(offset) && wanted?.has(offset) !== false
@@ -182,7 +234,7 @@ async function* pages(
       if (wanted === null || letters.length > 0)
         yield {
           letters,
-          progress: () => progressOf(range, wanted === null ? offset : range.startOffset, handled),
+          progress: () => uncheckedProgressOf(range, wanted === null ? offset : range.startOffset, handled),
         }
       if (remaining === 0) return
       if (offset === endOffset) break
@@ -191,21 +243,26 @@ async function* pages(
   }
 }
 
-/** By partition. @throws {ClientError} If one is malformed, or lies outside the pending ranges. */
-function chosenOffsets(
-  only: NonNullable<DeadLetterOptions['only']>,
-  ranges: readonly PendingRange[],
-): Map<number, Set<number>> {
+function checkPlaces(name: string, places: unknown): Place[] {
+  if (!Array.isArray(places)) throw invalidPlace(name, places, 'an array of ')
+  return Array.from(places, (one) => checkPlace(name, one, 'an array of '))
+}
+
+function checkPlace(name: string, place: unknown, container: string): Place {
+  const { partition, offset } = Object(place) as Place
+  if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset)) throw invalidPlace(name, place, container)
+  return { partition, offset }
+}
+
+function invalidPlace(name: string, value: unknown, container: string): ClientError {
+  const message = `Cannot use ${name}: ${show(value)}, expected ${container}{ partition, offset }`
+  return new ClientError('CLIENT_BAD_ARGUMENT', message)
+}
+
+/** By partition. @throws {ClientError} If one lies outside the pending ranges. */
+function chosenOffsets(only: readonly Place[], ranges: readonly PendingRange[]): Map<number, Set<number>> {
   const chosen = new Map<number, Set<number>>()
-  const invalid = (value: unknown): ClientError =>
-    new ClientError(
-      'CLIENT_BAD_ARGUMENT',
-      `Cannot use only: ${show(value)}, expected an array of { partition, offset }`,
-    )
-  if (!Array.isArray(only)) throw invalid(only)
-  for (const one of only as readonly unknown[]) {
-    const { partition, offset } = Object(one) as QueueOffset
-    if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset)) throw invalid(one)
+  for (const { partition, offset } of only) {
     const range = ranges.find((each) => each.partition === partition)
     if (
       range === undefined ||

@@ -91,8 +91,8 @@ export async function readJobsFrom(
 ): Promise<(Job & { readonly acquiredMs: number | null })[]> {
   const call = { requests, groupId, attempted: `Cannot read a job of queue '${groupId}'`, options }
   const states = STATES.reduce((bits, name) => bits | JOB_STATES[name], 0)
-  const { jobs } = await readPage(call, { topic, partition }, { fromOffset, states, limit })
-  return jobs.map((job) => ({ ...job, acquiredMs: null }))
+  const { jobs, acquiredTimes } = await readPage(call, { topic, partition }, { fromOffset, states, limit })
+  return jobs.map((job, index) => ({ ...job, acquiredMs: acquiredTimes[index]! || null }))
 }
 
 export function cancelJob(
@@ -255,7 +255,7 @@ async function readPage(
   { requests, groupId, attempted, options }: Call,
   location: TopicPartition,
   query: { readonly fromOffset: number; readonly states: number; readonly limit: number },
-): Promise<{ jobs: Job[]; nextOffset: number }> {
+): Promise<{ jobs: Job[]; acquiredTimes: number[]; nextOffset: number }> {
   const request = { groupId, topicName: location.topic, partition: location.partition, ...query }
   const page = await callLeader(requests, location, attempted, options, async (link, timeoutMs) => {
     const response = await link.request('ListJobs', request, { signal: options.signal, timeoutMs })
@@ -263,7 +263,10 @@ async function readPage(
       throw brokerError(attempted, response.errorCode, response.errorMessage, location)
     return response
   })
-  const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, ...job }): Job => ({
+  const acquiredTimes: number[] = []
+  const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, acquiredMs, ...job }): Job => {
+    acquiredTimes.push(acquiredMs)
+    return {
     ...location,
     ...job,
     state: STATES.find((name) => JOB_STATES[name] === state)!,
@@ -271,8 +274,8 @@ async function readPage(
     memberId: memberId === '' ? null : memberId,
     ...(id.length > 0 && { id: decodeUtf8(id, 0, id.length) }),
     ...(error !== '' && { error }),
-  }))
-  return { jobs, nextOffset: page.nextOffset }
+  }})
+  return { jobs, acquiredTimes, nextOffset: page.nextOffset }
 }
 
 function checkJob(attempted: string, job: QueueOffset): void {

@@ -161,6 +161,10 @@ export interface DeadLetterOptions extends AdminOptions {
   readonly limit?: number | undefined
   /** Only these, by their place in the dead-letter topic. Results of `listDeadLetters` can be passed as they are. */
   readonly only?: readonly { readonly partition: number; readonly offset: number }[] | undefined
+  /** For `listDeadLetters` only: continues after this dead letter, such as the last one of the previous call. */
+  readonly after?: { readonly partition: number; readonly offset: number } | undefined
+  /** Only those up to and including these, and none of other partitions. The last listed ones exclude any that arrive later. */
+  readonly upTo?: readonly { readonly partition: number; readonly offset: number }[] | undefined
 }
 
 /** Options of `redriveDeadLetters`. */

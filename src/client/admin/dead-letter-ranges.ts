@@ -9,7 +9,7 @@
 import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { ClientError } from '../client-error.ts'
 import type { TopicPartition } from '../cluster/topic-info.ts'
-import { listGroupOffsets } from './admin-group-offsets.ts'
+import { alterGroupOffsets, listGroupOffsets } from './admin-group-offsets.ts'
 import { listOffsetRanges } from './admin-records.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import { describeTopics } from './admin-topics.ts'
@@ -22,9 +22,13 @@ export interface PendingRange extends TopicPartition {
   readonly handled: ReadonlySet<number>
 }
 
+export type Progress = TopicPartition & { readonly offset: number; readonly metadata: string }
+
 const HANDLED_PREFIX = 'handled:'
 /** The default of `offset.metadata.max.bytes`. */
-const METADATA_LENGTH_MAX = 4096
+const USUAL_LENGTH_MAX = 4096
+/** The longest string that a commit can hold. Brokers after 0.6.0 allow it for the progress of redrives. */
+const METADATA_LENGTH_MAX = 32_767
 /** Offsets that one partition may list. */
 const HANDLED_MAX = 100_000
 
@@ -65,11 +69,44 @@ export async function pendingRanges(
  *
  * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
  */
-export function progressOf(
+export function progressOf(place: TopicPartition, startOffset: number, handled: ReadonlySet<number>): Progress {
+  const progress = uncheckedProgressOf(place, startOffset, handled)
+  const aheadCount = [...handled].filter((each) => each > progress.offset).length
+  if (progress.metadata.length > METADATA_LENGTH_MAX || aheadCount > HANDLED_MAX) throw tooScattered(place)
+  return progress
+}
+
+/**
+ * Makes sure that the progress after the chosen offsets can be stored. The broker's limit is not known, so a long one is tried: the
+ * present progress is committed again, padded with spaces, which readers ignore.
+ *
+ * @returns The length of metadata that the broker accepts.
+ * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
+ */
+export async function reserveProgress(
+  requests: AdminRequests,
+  groupId: string,
+  range: PendingRange,
+  chosen: readonly number[],
+  options: AdminOptions,
+): Promise<number> {
+  const { startOffset, handled } = range
+  const { length } = progressOf(range, startOffset, new Set([...handled, ...chosen])).metadata
+  if (length <= USUAL_LENGTH_MAX) return USUAL_LENGTH_MAX
+  const present = progressOf(range, startOffset, handled)
+  const padded = { ...present, metadata: present.metadata.padEnd(length) }
+  await alterGroupOffsets(requests, redriveGroupOf(groupId), [padded], options).catch((error: unknown) => {
+    throw error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE' ? tooScattered(range) : error
+  })
+  return length
+}
+
+/** As `progressOf`, at any length. */
+export function uncheckedProgressOf(
   { topic, partition }: TopicPartition,
   startOffset: number,
   handled: ReadonlySet<number>,
-): TopicPartition & { readonly offset: number; readonly metadata: string } {
+): Progress {
   let offset = startOffset
   while (handled.has(offset)) offset++
   const ahead = [...handled].filter((each) => each > offset).sort((a, b) => a - b)
@@ -81,11 +118,12 @@ export function progressOf(
     endOffset = each + 1
   }
   const text = runs.map(([gap, length]) => `${gap.toString(36)}+${length.toString(36)}`).join(',')
-  const metadata = text === '' ? '' : HANDLED_PREFIX + text
-  if (metadata.length <= METADATA_LENGTH_MAX && ahead.length <= HANDLED_MAX)
-    return { topic, partition, offset, metadata }
-  const message = `Cannot record the chosen dead letters of ${topic}-${partition}: too many were handled out of turn. Redrive or discard the oldest first`
-  throw new ClientError('OFFSET_METADATA_TOO_LARGE', message, { topic, partition })
+  return { topic, partition, offset, metadata: text === '' ? '' : HANDLED_PREFIX + text }
+}
+
+function tooScattered({ topic, partition }: TopicPartition): ClientError {
+  const message = `Cannot record the chosen dead letters of ${topic}-${partition}: too many were handled out of turn. Redrive or discard the oldest first, or choose fewer. Nothing was changed`
+  return new ClientError('OFFSET_METADATA_TOO_LARGE', message, { topic, partition })
 }
 
 /** Ascending. Metadata that another tool wrote lists nothing. */

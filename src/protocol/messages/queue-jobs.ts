@@ -46,6 +46,7 @@ export const ListJobsResponse = message('ListJobsResponse', VERSION_0, {
       valueBytes: int32(), // before truncation
       id: bytes({ tag: OWN_TAG_FIRST }), // the ID for deduplication; empty if it has none
       error: string({ tag: OWN_TAG_FIRST + 1 }), // why the last attempt failed; empty if that is unknown
+      acquiredMs: int64({ tag: OWN_TAG_FIRST + 2 }), // wall clock; 0 unless it is running, and after a change of leader
     }),
   ),
 })

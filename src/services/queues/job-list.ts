@@ -71,6 +71,7 @@ export async function listJobs(
           memberId,
           id,
           error,
+          acquiredMs: Math.floor(window.findAcquiredMs(offset) ?? 0),
           ...contents,
         })
         pageBytes += (key?.length ?? 0) + (value?.length ?? 0) + id.length + error.length

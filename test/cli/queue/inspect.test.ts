@@ -77,7 +77,7 @@ it('shows a job in full, with its worker or what it waits for', async () => {
   expect(await json('queue job stuck stuck:0:2')).toMatchObject({ state: 'ended', value: 'later' })
   for (const missing of ['stuck:0:3', 'stuck:0:99', 'stuck:1:0', 'other:0:0'])
     expect(await millrace(`queue job stuck ${missing}`)).toMatchObject({
-      code: 4,
+      code: 5,
       err: expect.stringContaining(`Cannot find job ${missing}`),
     })
 })

@@ -286,7 +286,9 @@ export class OffsetStore {
   ): ErrorName | null {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
-    if (metadata !== null && isTooLarge(metadata, metadataBytesMax)) return 'OFFSET_METADATA_TOO_LARGE'
+    // The progress of redrives lists the dead letters that were handled out of turn, which can be thousands.
+    const lengthMax = groupId.endsWith(REDRIVE_GROUP_SUFFIX) ? Infinity : metadataBytesMax
+    if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
       return 'INVALID_COMMIT_OFFSET_SIZE'
     const isFull = this.bytes + recordCount * OFFSET_BYTES > this.#bytesMax

@@ -44,6 +44,9 @@ import { KeyOrder } from './key-order.ts'
 
 const { AVAILABLE, ACQUIRED, DELAYED, REJECTED, EXHAUSTED, FINISHED, CANCELLED } = RecordState
 
+/** Acquisitions that are remembered before the ended ones are dropped. */
+const ACQUISITIONS_MIN = 16
+
 /**
  * No new record is admitted while this many are delayed outside spans or await dead-lettering; a range in backoff counts as one.
  * It bounds a snapshot.
@@ -109,6 +112,9 @@ export class DeliveryWindow {
   #hasOverdue = false
   /** When the locks of disconnected members end, on the monotonic clock. */
   readonly #disconnected = new Map<string, number>()
+  /** When locks were taken, by the wall clock. It is not stored. Ended ones are dropped whenever the list has doubled. */
+  #acquisitions: { readonly lock: RecordRange; readonly timeMs: number }[] = []
+  #acquisitionsMax = ACQUISITIONS_MIN
   /** How many records the last fetch asked for. */
   fetchRecordsMax = 0
 
@@ -397,10 +403,18 @@ export class DeliveryWindow {
         isMoved: false,
       }
       this.#set(locked)
+      this.#noteAcquisition(locked)
       acquired.push(locked)
       leftCount -= sizeOf(locked)
     }
     return acquired
+  }
+
+  /** When the present holder acquired the record, by the wall clock. Null unless it is locked, and if another leader locked it. */
+  findAcquiredMs(offset: number): number | null {
+    if (findSpan(this.#ranges.all, offset)?.state !== ACQUIRED) return null
+    const found = this.#acquisitions.findLast(({ lock }) => lock.startOffset <= offset && offset < lock.endOffset)
+    return found?.timeMs ?? null
   }
 
   /** Restarts the locks of an acquisition as it is sent. @returns Its parts that are still locked. */
@@ -692,6 +706,14 @@ export class DeliveryWindow {
 
   #finish(span: OffsetSpan): void {
     this.#set(plainRange(span, FINISHED))
+  }
+
+  #noteAcquisition(lock: RecordRange): void {
+    if (this.#acquisitions.length >= this.#acquisitionsMax) {
+      this.#acquisitions = this.#acquisitions.filter((one) => this.#stillHeld([one.lock]).length > 0)
+      this.#acquisitionsMax = Math.max(ACQUISITIONS_MIN, 2 * this.#acquisitions.length)
+    }
+    this.#acquisitions.push({ lock, timeMs: this.#ports.clock.wallTimeMs() })
   }
 
   #stillHeld(acquired: readonly RecordRange[]): RecordRange[] {
