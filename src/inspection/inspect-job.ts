@@ -57,13 +57,17 @@ export async function inspectJob(
   if (!partitions.some((one) => one.topic === topic && one.partition === partition))
     throw notFound(`queue '${groupId}' does not read that partition`)
   const requests = Admin.requestsOf(client.admin())
+  // Read first: a record that becomes stable after the listing would otherwise seem to have ended.
+  const [range] = await client.admin().listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
   const [first] = await readJobsFrom(requests, groupId, place, 1, options)
-  const job = first?.offset === offset ? first : null
+  const listed = first?.offset === offset ? first : null
   let record = known
   if (record === null) for await (const found of readRecords(client, [place], options)) record = found
+  const isUnstable = listed === null && offset >= (range?.endOffset ?? Infinity)
+  const job = listed ?? (isUnstable && record !== null ? unlistedJob(record) : null)
   if (job === null && record === null) throw notFound('it does not exist, or was deleted from its topic')
   const line =
-    job?.state === 'waiting'
+    listed?.state === 'waiting'
       ? await readJobsFrom(requests, groupId, { ...place, offset: 0 }, LISTED_JOBS_MAX, options)
       : []
   const name = record && findHeader(record, JOB_NAME_HEADER)
@@ -77,11 +81,17 @@ export async function inspectJob(
     id: job?.id ?? (record && findHeader(record, DEDUPLICATION_ID_HEADER)),
     priority: priorityOf(queue, topic),
     worker: members.find(({ memberId }) => memberId === job?.memberId) ?? null,
-    acquiredMs: job?.acquiredMs ?? null,
+    acquiredMs: listed?.acquiredMs ?? null,
     progress: reports.progress,
     outcome: job === null ? reports.outcome : null,
-    waitsFor: job === null ? [] : findObstacles(queue, job, line, name !== null),
+    waitsFor: isUnstable ? ['the end of an open transaction in its partition'] : job === null ? [] : findObstacles(queue, job, line, name !== null),
   }
+}
+
+/** A queue that reads only committed records does not list those in or after an open transaction. */
+function unlistedJob({ topic, partition, offset, timestamp, key, value }: ConsumerRecord): Job {
+  const contents = { timestamp, key, value, valueBytes: value?.length ?? 0 }
+  return { topic, partition, offset, state: 'waiting', deliveryCount: 0, dueMs: null, memberId: null, ...contents }
 }
 
 async function findReports(

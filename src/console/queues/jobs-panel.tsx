@@ -25,20 +25,24 @@ const POLL_MS = 5000
 
 export const STATE_LABELS = { waiting: 'Waiting', delayed: 'Delayed', running: 'Running', failed: 'Failed' }
 
-const COLUMNS: readonly Column<Job>[] = [
+const COLUMNS: readonly (Column<Job> & { readonly field?: keyof Job; readonly emptyWidth?: string })[] = [
   { title: 'State', width: '80px', cell: ({ state }) => STATE_LABELS[state] },
   { ...numberColumn<Job>('Deliveries', ({ deliveryCount }) => deliveryCount), width: '84px' },
   {
     title: 'Due',
     width: '170px',
+    field: 'dueMs',
+    emptyWidth: '60px',
     cell: ({ dueMs }) =>
       dueMs !== null && <span className="dimmed mono">{formatTime(dueMs).slice(0, 19)}</span>,
   },
   { title: 'Name or key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
   { title: 'Value', width: 'minmax(140px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
-  { title: 'ID', width: 'minmax(70px, 0.8fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
+  { title: 'ID', field: 'id', emptyWidth: '36px', width: 'minmax(70px, 0.8fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
   {
     title: 'Last error',
+    field: 'error',
+    emptyWidth: '80px',
     width: 'minmax(100px, 1.5fr)',
     cell: nameColumn<Job>('Last error', ({ error }) => error ?? '').cell,
   },
@@ -57,14 +61,17 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
     () => text === '' && POLL_MS,
   )
   const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
+  const hasPriorities = (queue.settings.priorities?.length ?? 0) > 1
+  const priority: Column<Job> = { title: 'Priority', width: '80px', cell: (job) => <Name text={priorityOf(queue, job.topic)!} /> }
   const columns: Column<Job>[] = [
     {
       title: 'Job',
-      width: 'minmax(150px, 1.3fr)',
+      width: hasPriorities ? 'minmax(220px, 1.3fr)' : 'minmax(150px, 1.3fr)',
       cell: (job) => <Name text={placeText(job)} to={['queues', groupId, placeText(job)]} />,
     },
-    ...((queue.settings.priorities?.length ?? 0) > 1 ? [{ title: 'Priority', width: '80px', cell: (job: Job) => <Name text={priorityOf(queue, job.topic)!} /> }] : []),
-    ...COLUMNS,
+    ...(hasPriorities ? [priority] : []),
+    // A column that is empty on this page leaves its room to the value and the error.
+    ...COLUMNS.map((column) => (column.emptyWidth !== undefined && rows.every((job) => (job[column.field!] ?? null) === null) ? { ...column, width: column.emptyWidth } : column)),
     {
       title: 'Actions',
       width: '108px',

@@ -1,11 +1,8 @@
 /** Finding a stuck job, and repairing dead letters, with the command. */
-import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { RejectError } from '../../../src/index.ts'
 import { tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
 import { until } from '../../support/cluster-processes.ts'
-import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { useBroker } from '../embedded.ts'
 
 const broker = useBroker()
@@ -80,6 +77,17 @@ it('shows a job in full, with its worker or what it waits for', async () => {
       code: 5,
       err: expect.stringContaining(`Cannot find job ${missing}`),
     })
+})
+
+it('does not call a job in an open transaction ended', async () => {
+  await millrace('queue create pending -p 1')
+  await broker.client.producer({ transactionalId: 'pending' }).transaction(async (transaction) => {
+    await transaction.send({ topic: 'pending', value: 'uncommitted' })
+    expect(await json('queue job pending pending:0:0')).toMatchObject({
+      state: 'waiting',
+      waitsFor: ['the end of an open transaction in its partition'],
+    })
+  })
 })
 
 it('finds jobs by key, ID, whole value and decoded value, beyond the first step', async () => {
@@ -190,10 +198,9 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   )
   expect((await millrace('queue configure ranked --priorities urgent')).err).toContain('one of which is normal')
 
-  const file = join(temporaryDirectory('ranked'), 'queues.yaml')
-  writeFileSync(file, 'queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n')
-  expect((await millrace(`apply ${file}`)).out).toContain('ranked-priority-low')
+  const file = ('queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n')
+  expect((await millrace('apply -f -', file)).out).toContain('ranked-priority-low')
   expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
-  expect((await millrace(`apply ${file}`)).out).not.toContain('ranked')
+  expect((await millrace('apply -f -', file)).out).not.toContain('ranked')
   expect((await millrace('queue delete ranked')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
 })

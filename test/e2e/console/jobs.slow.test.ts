@@ -1,7 +1,7 @@
 /** Finding and repairing jobs in the console, among 2,000 of them. */
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { Client, RejectError } from '../../../src/index.ts'
-import { ClusterProcesses } from '../../support/cluster-processes.ts'
+import { ClusterProcesses, until } from '../../support/cluster-processes.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
 import { button, eventually, go, openAction, program, rows, screenshot, STEADY_SETTINGS, submit, useBrowser } from './support.ts'
@@ -29,7 +29,7 @@ skipUnless(program)('jobs in the console', () => {
       concurrency: 50,
       onError: () => undefined,
     })
-    await eventually(async () => (await describe(group)).deadLetters).toBe(deadLetters + count)
+    await until('all have failed', async () => (await describe(group)).deadLetters === deadLetters + count)
     await worker.close()
     await running
   }
@@ -101,6 +101,8 @@ skipUnless(program)('jobs in the console', () => {
       { signal: stop.signal, onError: () => undefined },
     )
     const page = await open('queues/reports')
+    await eventually(async () => (await rows(page, 'Jobs'))[0]?.slice(1, 4)).toEqual(['urgent', 'Running', '2'])
+    await screenshot(page, 'jobs-priorities')
     await page.getByRole('table', { name: 'Jobs' }).getByText('Running').click()
     await eventually(() => facts(page)).toMatchObject({
       Name: `report ${MARKUP}`,
