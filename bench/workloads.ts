@@ -12,6 +12,7 @@ import { compression } from './workloads/compression.ts'
 import { gateway } from './workloads/gateway.ts'
 import { groups } from './workloads/groups.ts'
 import { handlers } from './workloads/handlers.ts'
+import { namedJobs } from './workloads/named-jobs.ts'
 import { jobs } from './workloads/jobs.ts'
 import { keys } from './workloads/keys.ts'
 import { mirror } from './workloads/mirror.ts'
@@ -33,6 +34,7 @@ export const workloads: readonly Workload[] = [
   groups,
   clients,
   handlers,
+  namedJobs,
   mirror,
   gateway,
   resumingPages,

@@ -64,6 +64,14 @@ export const ADVICE: Readonly<Record<string, string>> = {
     'The job runs now instead of at its due time. Correct the sender or the [queue](../applications/queues.md) as the message says.',
   'client.drain_timeout':
     'Handlers were still running when the member or the worker stopped, so their records are processed again. Make the handlers honour their signal, or [raise `drainTimeoutMs`](../applications/services.md#stop-in-time).',
+  'client.outcome_unstored':
+    'The job is not affected, but it lacks its [progress or result](../applications/queues/flows.md#results). Correct what the error names, such as a missing outcome topic or the right to write to it.',
+  'client.queue_settings_differ':
+    'The queue keeps its stored [settings](../applications/queues/settings.md). Change them with `createQueue` or `millrace queue configure`, or correct the call of `client.jobs`.',
+  'client.queue_setup_retry':
+    'The worker starts once the cluster is available. If this continues, run `millrace cluster health`.',
+  'client.retry_delay_ignored':
+    'The job is retried after the backoff of its queue. [Upgrade](../operations/upgrade.md) the cluster.',
   'client.event_listener_failed':
     'A listener that was passed to `client.on` threw. The client continues. Correct the listener.',
   'client.fetch_retry': RETRY,

@@ -111,11 +111,12 @@ it('lists and cancels jobs only with READ on group and topic, and audits the can
     ...errorsOf(await alice('ListJobs', job)),
     ...errorsOf(await alice('CancelJob', job)),
     ...errorsOf(await alice('ChangeJobs', { ...job, action: 0, dueMs: 0, offsets: [] })),
+    ...errorsOf(await alice('FindJobs', { ...job, queries: [] })),
   ]
   await grant('alice', 'DESCRIBE GROUP workers', 'DESCRIBE TOPIC jobs')
-  expect(await errors()).toEqual(Array(3).fill('GROUP_AUTHORIZATION_FAILED'))
+  expect(await errors()).toEqual(Array(4).fill('GROUP_AUTHORIZATION_FAILED'))
   await grant('alice', 'READ GROUP workers')
-  expect(await errors()).toEqual(Array(3).fill('TOPIC_AUTHORIZATION_FAILED'))
+  expect(await errors()).toEqual(Array(4).fill('TOPIC_AUTHORIZATION_FAILED'))
   await grant('alice', 'READ TOPIC jobs')
   await alice('FindCoordinator', { coordinatorKeys: [groupId] })
   await cluster.pass(500)
