@@ -156,8 +156,14 @@ export function addSettingOptions(command: Command): void {
     .option('--in-flight-max <count>', 'locked records per partition', parseCount)
     .option('--retry-backoff <time>', 'delay before the first retry; it doubles each time', parseDuration)
     .option('--retry-backoff-max <time>', 'longest delay before a retry', parseDuration)
-    .option('--retry-jitter <percent>', 'shorten each delay at random by up to this much', (text) => parseWhole(text, 0, 100))
-    .option('--priorities <list>', 'most urgent first, such as urgent,normal; only `queue create` creates their topics', (text) => text.split(',').map((name) => name.trim()))
+    .option('--retry-jitter <percent>', 'shorten each delay at random by up to this much', (text) =>
+      parseWhole(text, 0, 100),
+    )
+    .option(
+      '--priorities <list>',
+      'most urgent first, such as urgent,normal; only `queue create` creates their topics',
+      (text) => text.split(',').map((name) => name.trim()),
+    )
     .option('--outcomes', 'store the progress and results of jobs in the topic NAME-outcomes')
     .option('--no-outcomes', 'do not store them')
     .option('--delays', 'honour the header millrace-not-before')

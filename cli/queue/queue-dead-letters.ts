@@ -68,8 +68,16 @@ const ERROR_COLUMNS: readonly Column<ErrorCount>[] = [
 function addFilterOptions(command: Command): void {
   command
     .option('--only <ids>', ONLY_HELP, parseIds)
-    .option('--search <text>', 'only those whose name, key, ID, value or error contains this, ignoring case', parseSearch)
-    .option('--error <text>', 'only those with exactly this error, as `queue dead-letters --by-error` shows it', parseSearch)
+    .option(
+      '--search <text>',
+      'only those whose name, key, ID, value or error contains this, ignoring case',
+      parseSearch,
+    )
+    .option(
+      '--error <text>',
+      'only those with exactly this error, as `queue dead-letters --by-error` shows it',
+      parseSearch,
+    )
 }
 
 function parseId(text: string): Place {
@@ -118,7 +126,9 @@ export function deadLettersCommand(context: Context): Command {
       else if (format === 'ndjson') for (const letter of letters) await out.line(jsonLine(toJson(letter)))
       else await printRows(out, format, format === 'table' ? TABLE_COLUMNS : COLUMNS, letters, whenEmpty)
       if (next !== null)
-        await err.note(`There are more; continue with --after ${letterId(next)}, or count them with --by-error`)
+        await err.note(
+          `There are more; continue with --after ${letterId(next)}, or count them with --by-error`,
+        )
     }),
   )
 }

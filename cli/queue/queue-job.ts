@@ -26,17 +26,35 @@ const FIELDS: readonly Column<Row>[] = [
   { name: 'name', title: 'NAME', value: ({ name }) => name },
   { name: 'id', title: 'ID', value: ({ id }) => id },
   { name: 'priority', title: 'PRIORITY', value: ({ priority }) => priority },
-  { name: 'timestampMs', title: 'ADDED', value: ({ job, record }) => (job ?? record)!.timestamp, unit: 'time' },
+  {
+    name: 'timestampMs',
+    title: 'ADDED',
+    value: ({ job, record }) => (job ?? record)!.timestamp,
+    unit: 'time',
+  },
   { name: 'dueMs', title: 'DUE', value: ({ job }) => job?.dueMs ?? null, unit: 'time' },
   { name: 'deliveryCount', title: 'DELIVERIES', value: ({ job }) => job?.deliveryCount ?? null },
-  { name: 'deliveryLimit', title: 'DELIVERY LIMIT', value: ({ queue }) => queue.settings.deliveryLimit ?? null },
-  { name: 'worker', title: 'WORKER', value: ({ worker }) => worker && `${worker.clientId} at ${memberHost(worker)}` },
+  {
+    name: 'deliveryLimit',
+    title: 'DELIVERY LIMIT',
+    value: ({ queue }) => queue.settings.deliveryLimit ?? null,
+  },
+  {
+    name: 'worker',
+    title: 'WORKER',
+    value: ({ worker }) => worker && `${worker.clientId} at ${memberHost(worker)}`,
+  },
   { name: 'memberId', title: 'WORKER ID', value: ({ job }) => job?.memberId ?? null },
   { name: 'acquiredMs', title: 'RUNNING SINCE', value: ({ acquiredMs }) => acquiredMs, unit: 'time' },
   { name: 'progress', title: 'PROGRESS', value: ({ progress }) => jsonOf(progress) },
   { name: 'outcome', title: 'OUTCOME', value: ({ outcome }) => outcome?.state ?? null },
   { name: 'result', title: 'RESULT', value: (row) => jsonOf(resultOf(row)) },
-  { name: 'error', title: 'LAST ERROR', value: ({ job, outcome }) => (outcome !== null && 'error' in outcome ? outcome.error : job?.error) ?? null },
+  {
+    name: 'error',
+    title: 'LAST ERROR',
+    value: ({ job, outcome }) =>
+      (outcome !== null && 'error' in outcome ? outcome.error : job?.error) ?? null,
+  },
 ]
 
 export function jobCommand(context: Context): Command {
@@ -63,7 +81,14 @@ export function jobCommand(context: Context): Command {
       if (format === 'json' || format === 'ndjson') {
         const fields = Object.fromEntries(FIELDS.map(({ name, value }) => [name, value(row)]))
         const { waitsFor, progress = null } = details
-        const json = { ...fields, ...place, ...toRecordObject(record), waitsFor, progress, result: resultOf(row) ?? null }
+        const json = {
+          ...fields,
+          ...place,
+          ...toRecordObject(record),
+          waitsFor,
+          progress,
+          result: resultOf(row) ?? null,
+        }
         await out.line(format === 'json' ? formatJson(json) : jsonLine(json))
       } else {
         const [key, value] = [await textOf(client, record.key), await textOf(client, record.value)]
@@ -94,6 +119,9 @@ function jsonOf(value: unknown): string | null {
 async function textOf(client: Client, bytes: Uint8Array | null): Promise<string | null> {
   if (bytes?.[0] !== 0) return bytes && payloadText(bytes)
   // What cannot be decoded is shown as it is.
-  const decoded = await client.schemas().toJson(bytes).catch(() => null)
+  const decoded = await client
+    .schemas()
+    .toJson(bytes)
+    .catch(() => null)
   return payloadText(decoded === null ? bytes : Buffer.from(decoded.json))
 }

@@ -71,7 +71,11 @@ export function jobsCommand(context: Context): Command {
         'failed',
       ]),
     )
-    .option('--search <text>', 'only jobs whose name, key, ID, whole value or last error contains this, ignoring case', parseSearch)
+    .option(
+      '--search <text>',
+      'only jobs whose name, key, ID, whole value or last error contains this, ignoring case',
+      parseSearch,
+    )
     .option('-n, --limit <count>', 'at most this many', (text) => parseWhole(text, 1, LIMIT_MAX), 100)
     .option('--after <job>', 'continue after this job', parseJob)
   addOutputOption(command)
@@ -85,8 +89,16 @@ export function jobsCommand(context: Context): Command {
         context,
         searchJobs(client, groupId, { states: state && [state], text, limit, after }),
       )
-      const priority = { name: 'priority', title: 'PRIORITY', value: (job: Job) => priorityOf(queue, job.topic) }
-      const tableColumns = TABLE_COLUMNS.toSpliced(2, 0, ...((settings.priorities?.length ?? 0) > 1 ? [priority] : []))
+      const priority = {
+        name: 'priority',
+        title: 'PRIORITY',
+        value: (job: Job) => priorityOf(queue, job.topic),
+      }
+      const tableColumns = TABLE_COLUMNS.toSpliced(
+        2,
+        0,
+        ...((settings.priorities?.length ?? 0) > 1 ? [priority] : []),
+      )
       const objects = jobs.map((job) => ({ ...toJson(job), priority: priority.value(job) }))
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(objects))

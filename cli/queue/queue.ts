@@ -96,6 +96,8 @@ async function deleteQueues(
     await context.out.line(`Deleted queue ${printable(groupId)}`)
     const topics = extraTopicsOf(groupId, settings)
     if (topics.length > 0)
-      await context.err.note(`Its topics remain, including ${topics.join(', ')}; delete them with \`millrace topic delete\``)
+      await context.err.note(
+        `Its topics remain, including ${topics.join(', ')}; delete them with \`millrace topic delete\``,
+      )
   }
 }

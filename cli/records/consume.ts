@@ -114,7 +114,8 @@ async function print(
     const printed = matching.slice(0, remaining)
     await printer.print(printed)
     if (!(await reading.context.out.flush())) return
-    const offset = (matching[printed.length] ?? records.find((record) => record.offset >= stop))?.offset ?? nextOffset
+    const offset =
+      (matching[printed.length] ?? records.find((record) => record.offset >= stop))?.offset ?? nextOffset
     if ('group' in consumer) await commit(reading, consumer, { topic, partition, offset })
     remaining -= printed.length
     if (remaining === 0) return

@@ -22,7 +22,10 @@ export function parseFilter(text: string, previous?: RecordFilter): RecordFilter
   const isMatch = (bytes: Uint8Array | null): boolean =>
     bytes !== null && (operator === '~' ? viewOf(bytes).includes(wanted) : wanted.equals(bytes))
   return {
-    parts: [...(previous?.parts ?? []), ...(['key', 'value'] as const).filter((part) => field.startsWith(part))],
+    parts: [
+      ...(previous?.parts ?? []),
+      ...(['key', 'value'] as const).filter((part) => field.startsWith(part)),
+    ],
     matches: (record) =>
       previous?.matches(record) !== false && valuesOf(record).some(isMatch) === (operator !== '!='),
   }

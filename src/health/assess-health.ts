@@ -17,7 +17,12 @@ import type {
   TopicDescription,
   TopicPartition,
 } from '../client.ts'
-import { findCompactedDeadLetters, findDeadLetterFailures, findQueueNotes, findUnattendedJobs } from './queue-findings.ts'
+import {
+  findCompactedDeadLetters,
+  findDeadLetterFailures,
+  findQueueNotes,
+  findUnattendedJobs,
+} from './queue-findings.ts'
 import { findAppendNotes, findRefusedIds } from './append-findings.ts'
 import { findBucketNotes, findBucketProblems } from './bucket-findings.ts'
 import { findDiskProblems, findKeptData } from './disk-findings.ts'

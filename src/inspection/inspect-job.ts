@@ -58,7 +58,9 @@ export async function inspectJob(
     throw notFound(`queue '${groupId}' does not read that partition`)
   const requests = Admin.requestsOf(client.admin())
   // Read first: a record that becomes stable after the listing would otherwise seem to have ended.
-  const [range] = await client.admin().listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
+  const [range] = await client
+    .admin()
+    .listOffsetRanges([{ topic, partition }], { ...options, isolation: queue.settings.isolation })
   const [first] = await readJobsFrom(requests, groupId, place, 1, options)
   const listed = first?.offset === offset ? first : null
   let record = known
@@ -72,7 +74,8 @@ export async function inspectJob(
       : []
   const name = record && findHeader(record, JOB_NAME_HEADER)
   const identity = { ...place, timestamp: (job ?? record)!.timestamp, name }
-  const reports = queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
+  const reports =
+    queue.settings.outcomes === true ? await findReports(requests, groupId, identity, options) : NO_REPORTS
   return {
     queue,
     job,
@@ -84,14 +87,27 @@ export async function inspectJob(
     acquiredMs: listed?.acquiredMs ?? null,
     progress: reports.progress,
     outcome: job === null ? reports.outcome : null,
-    waitsFor: isUnstable ? ['the end of an open transaction in its partition'] : job === null ? [] : findObstacles(queue, job, line, name !== null),
+    waitsFor: isUnstable
+      ? ['the end of an open transaction in its partition']
+      : job === null
+        ? []
+        : findObstacles(queue, job, line, name !== null),
   }
 }
 
 /** A queue that reads only committed records does not list those in or after an open transaction. */
 function unlistedJob({ topic, partition, offset, timestamp, key, value }: ConsumerRecord): Job {
   const contents = { timestamp, key, value, valueBytes: value?.length ?? 0 }
-  return { topic, partition, offset, state: 'waiting', deliveryCount: 0, dueMs: null, memberId: null, ...contents }
+  return {
+    topic,
+    partition,
+    offset,
+    state: 'waiting',
+    deliveryCount: 0,
+    dueMs: null,
+    memberId: null,
+    ...contents,
+  }
 }
 
 async function findReports(
@@ -102,7 +118,10 @@ async function findReports(
 ): Promise<Pick<JobDetails, 'progress' | 'outcome'>> {
   const lookup = { requests, attempted: `Cannot read the progress of job ${placeText(job)}`, options }
   try {
-    const { outcome, progress } = await findOutcome(lookup, groupId, { key: outcomeKey(job), sinceMs: job.timestamp })
+    const { outcome, progress } = await findOutcome(lookup, groupId, {
+      key: outcomeKey(job),
+      sinceMs: job.timestamp,
+    })
     return {
       progress: progress !== null && isSameJob(progress, job) ? progress.progress : undefined,
       outcome: outcome !== null && outcome.state !== 'running' && isSameJob(outcome, job) ? outcome : null,
@@ -122,15 +141,19 @@ function findObstacles(queue: QueueDescription, job: Job, line: readonly Job[], 
   if (job.state === 'failed')
     return [`its copy to the dead-letter topic${own?.deadLetterError ? `: ${own.deadLetterError}` : ''}`]
   const obstacles: string[] = []
-  if (job.state === 'delayed') obstacles.push(job.deliveryCount > 0 ? 'the time of its retry' : 'its due time')
+  if (job.state === 'delayed')
+    obstacles.push(job.deliveryCount > 0 ? 'the time of its retry' : 'its due time')
   if (settings.paused === true) obstacles.push('the queue to be resumed')
   if (members.length === 0) obstacles.push('a worker: the queue has none')
   else if (isUnread(queue, job.topic)) obstacles.push(`a worker: none reads topic ${job.topic}`)
   const earlier = line.filter(({ offset }) => offset < job.offset)
   // A name is also the key, and a replacement waits until the delivery of its predecessor ends.
-  const blocker = settings.orderByKey === true || isNamed ? earlier.find((one) => hasSameKey(one, job)) : undefined
+  const blocker =
+    settings.orderByKey === true || isNamed ? earlier.find((one) => hasSameKey(one, job)) : undefined
   if (blocker !== undefined)
-    obstacles.push(`job ${placeText(blocker)}, which has the same ${isNamed ? 'name' : 'key'} and is ${blocker.state}`)
+    obstacles.push(
+      `job ${placeText(blocker)}, which has the same ${isNamed ? 'name' : 'key'} and is ${blocker.state}`,
+    )
   if (obstacles.length > 0) return obstacles
 
   const aheadCount = earlier.filter(({ state }) => state === 'waiting').length

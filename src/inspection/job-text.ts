@@ -10,7 +10,8 @@ export interface ReadOptions {
 }
 
 /** Bytes that only look as if they had a schema, or whose schema the user may not read, are searched as they are. */
-const UNDECODABLE = /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
+const UNDECODABLE =
+  /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
 
 const decoder = new TextDecoder()
 
@@ -25,7 +26,10 @@ export function parsePlace(text: string): QueueOffset | null {
 }
 
 /** Null if the queue has only one. */
-export function priorityOf({ groupId, settings: { priorities = [] } }: QueueDescription, topic: string): string | null {
+export function priorityOf(
+  { groupId, settings: { priorities = [] } }: QueueDescription,
+  topic: string,
+): string | null {
   return priorities.length > 1 ? priorityOfTopic(groupId, priorities, topic) : null
 }
 

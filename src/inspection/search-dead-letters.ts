@@ -120,7 +120,7 @@ async function* steps(
   const { only, signal, timeoutMs } = search
   let { after, limit: room } = search
   let searchedCount = 0
-  for (let limit = STEP_LETTERS.first; ; ) {
+  for (let limit = STEP_LETTERS.first; ;) {
     const letters = await client.admin().listDeadLetters(groupId, { only, after, limit, signal, timeoutMs })
     const rows: DeadLetter[] = []
     let isFull = false
@@ -145,7 +145,12 @@ async function matches(client: Client, letter: DeadLetter, search: LetterSearch)
   const { text, error } = search
   if (error !== undefined && errorOf(letter) !== error) return false
   if (text === '' || text === letterId(letter) || text === placeText(letter.origin)) return true
-  return containsText(client, text, [letter.name, letter.key, sentIdOf(letter), letter.value, letter.error ?? letter.reason], search)
+  return containsText(
+    client,
+    text,
+    [letter.name, letter.key, sentIdOf(letter), letter.value, letter.error ?? letter.reason],
+    search,
+  )
 }
 
 /** A fetched record's bytes are views that would keep the whole response in memory. */

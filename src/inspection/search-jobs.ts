@@ -33,10 +33,12 @@ export async function* searchJobs(
   const { states, text, limit, signal, timeoutMs } = search
   const rows: Job[] = []
   let searchedCount = 0
-  for (let { after } = search; ; ) {
+  for (let { after } = search; ;) {
     // One more than the page holds tells whether there is a next page.
     const stepCount = text === '' ? limit + 1 : STEP_JOBS
-    const jobs = await client.admin().listJobs(groupId, { states, after, limit: stepCount, signal, timeoutMs })
+    const jobs = await client
+      .admin()
+      .listJobs(groupId, { states, after, limit: stepCount, signal, timeoutMs })
     const matches = text === '' ? jobs : await selectJobs(client, jobs, search)
     const room = limit - rows.length
     for (const job of matches.slice(0, room)) rows.push(job)

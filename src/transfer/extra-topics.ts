@@ -4,7 +4,9 @@ import type { QueueSettingsChange } from '../client/queue-settings.ts'
 
 export function extraTopicsOf(groupId: string, { priorities, outcomes }: QueueSettingsChange): string[] {
   return [
-    ...(priorities ?? []).filter((name) => name !== DEFAULT_PRIORITY).map((name) => priorityTopic(groupId, name)),
+    ...(priorities ?? [])
+      .filter((name) => name !== DEFAULT_PRIORITY)
+      .map((name) => priorityTopic(groupId, name)),
     ...(outcomes === true ? [outcomeTopic(groupId)] : []),
   ]
 }

@@ -250,7 +250,8 @@ function checkPlaces(name: string, places: unknown): Place[] {
 
 function checkPlace(name: string, place: unknown, container: string): Place {
   const { partition, offset } = Object(place) as Place
-  if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset)) throw invalidPlace(name, place, container)
+  if (!Number.isSafeInteger(partition) || !Number.isSafeInteger(offset))
+    throw invalidPlace(name, place, container)
   return { partition, offset }
 }
 

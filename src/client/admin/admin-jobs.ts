@@ -267,14 +267,15 @@ async function readPage(
   const jobs = page.jobs.map(({ state, dueMs, memberId, id, error, acquiredMs, ...job }): Job => {
     acquiredTimes.push(acquiredMs)
     return {
-    ...location,
-    ...job,
-    state: STATES.find((name) => JOB_STATES[name] === state)!,
-    dueMs: dueMs === 0 ? null : dueMs,
-    memberId: memberId === '' ? null : memberId,
-    ...(id.length > 0 && { id: decodeUtf8(id, 0, id.length) }),
-    ...(error !== '' && { error }),
-  }})
+      ...location,
+      ...job,
+      state: STATES.find((name) => JOB_STATES[name] === state)!,
+      dueMs: dueMs === 0 ? null : dueMs,
+      memberId: memberId === '' ? null : memberId,
+      ...(id.length > 0 && { id: decodeUtf8(id, 0, id.length) }),
+      ...(error !== '' && { error }),
+    }
+  })
   return { jobs, acquiredTimes, nextOffset: page.nextOffset }
 }
 

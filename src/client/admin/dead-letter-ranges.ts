@@ -69,7 +69,11 @@ export async function pendingRanges(
  *
  * @throws {ClientError} `OFFSET_METADATA_TOO_LARGE`.
  */
-export function progressOf(place: TopicPartition, startOffset: number, handled: ReadonlySet<number>): Progress {
+export function progressOf(
+  place: TopicPartition,
+  startOffset: number,
+  handled: ReadonlySet<number>,
+): Progress {
   const progress = uncheckedProgressOf(place, startOffset, handled)
   const aheadCount = [...handled].filter((each) => each > progress.offset).length
   if (progress.metadata.length > METADATA_LENGTH_MAX || aheadCount > HANDLED_MAX) throw tooScattered(place)
@@ -96,7 +100,9 @@ export async function reserveProgress(
   const present = progressOf(range, startOffset, handled)
   const padded = { ...present, metadata: present.metadata.padEnd(length) }
   await alterGroupOffsets(requests, redriveGroupOf(groupId), [padded], options).catch((error: unknown) => {
-    throw error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE' ? tooScattered(range) : error
+    throw error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE'
+      ? tooScattered(range)
+      : error
   })
   return length
 }

@@ -16,7 +16,13 @@ import { useFindings } from './use-findings.ts'
 import { statusOf } from '../../health/finding.ts'
 import { FindingsAlert, NotesAlert } from './findings-alert.tsx'
 
-const TONES = { Healthy: 'good', Degraded: 'warn', Unavailable: 'bad', Unknown: 'neutral', Checking: 'neutral' } as const
+const TONES = {
+  Healthy: 'good',
+  Degraded: 'warn',
+  Unavailable: 'bad',
+  Unknown: 'neutral',
+  Checking: 'neutral',
+} as const
 
 const STATUS_LABELS = { healthy: 'Healthy', degraded: 'Degraded', unavailable: 'Unavailable' } as const
 
@@ -55,7 +61,11 @@ function Overview({ cluster, topics }: Props): ReactNode {
   const partitions = partitionRows(topics, usage)
   const { findings, notes, coverage } = useFindings(cluster, topics)
   const disks = [...(useDisks()?.values() ?? [])]
-  const status = useCluster().isError ? 'Unknown' : coverage === 'loading' && findings.length === 0 ? 'Checking' : STATUS_LABELS[statusOf(findings)]
+  const status = useCluster().isError
+    ? 'Unknown'
+    : coverage === 'loading' && findings.length === 0
+      ? 'Checking'
+      : STATUS_LABELS[statusOf(findings)]
   const liveCount = cluster.brokers.filter(({ isFenced }) => !isFenced).length
   const problemCount = partitions.filter(hasProblem).length
   const internalCount = topics.filter(({ isInternal }) => isInternal).length

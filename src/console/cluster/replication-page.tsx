@@ -36,7 +36,9 @@ export function ReplicationPage(): ReactNode {
       <Loaded query={topics}>
         {() => (
           <>
-            <Loaded query={cluster}>{({ brokers }) => <ReplicaMap brokers={brokers} partitions={rows} />}</Loaded>
+            <Loaded query={cluster}>
+              {({ brokers }) => <ReplicaMap brokers={brokers} partitions={rows} />}
+            </Loaded>
             <Panel
               title="Partitions"
               aside={<span className="dimmed">{counted(rows.length, 'partition')}</span>}

@@ -26,10 +26,7 @@ interface Findings extends Pick<Health, 'findings' | 'notes'> {
   readonly coverage: 'loading' | 'failed' | 'complete'
 }
 
-export function useFindings(
-  cluster: ClusterDescription,
-  topics: readonly TopicDescription[],
-): Findings {
+export function useFindings(cluster: ClusterDescription, topics: readonly TopicDescription[]): Findings {
   const { admin, client } = useSession()
   const quorum = useQuorum()
   const names = topics.filter(({ partitions }) => partitions.some(isUnderReplicated)).map(({ name }) => name)
@@ -99,16 +96,28 @@ export function useFindings(
     stuckTransactions: stuckTransactions.data,
   }
   const { findings, notes } = assessHealth(facts)
-  const checks = [quorum, replication, logDirs, allMinimums, queues, deadLetterConfigs, stuckTransactions, mirrors]
+  const checks = [
+    quorum,
+    replication,
+    logDirs,
+    allMinimums,
+    queues,
+    deadLetterConfigs,
+    stuckTransactions,
+    mirrors,
+  ]
   // A query without data forgets its error during each new attempt.
   const failures = useRef<boolean[]>([])
-  failures.current = checks.map(({ isEnabled, data, error }, index) =>
-    isEnabled && (error === null ? data === undefined && failures.current[index] === true : !isDenied(error)),
+  failures.current = checks.map(
+    ({ isEnabled, data, error }, index) =>
+      isEnabled &&
+      (error === null ? data === undefined && failures.current[index] === true : !isDenied(error)),
   )
   const isLoading = checks.some(({ isEnabled, isFetched }) => isEnabled && !isFetched)
   return {
     findings: findings.filter(
-      ({ name }) => replication.data !== undefined || (name !== 'under-replicated' && name !== 'below-min-isr'),
+      ({ name }) =>
+        replication.data !== undefined || (name !== 'under-replicated' && name !== 'below-min-isr'),
     ),
     notes,
     coverage: isLoading ? 'loading' : failures.current.includes(true) ? 'failed' : 'complete',

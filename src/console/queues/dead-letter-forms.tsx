@@ -49,12 +49,27 @@ export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: P
   const letters = (
     <>
       <b>{counted(tally?.count ?? 0, only === undefined ? 'dead letter' : 'chosen dead letter')}</b>
-      {filter.error !== undefined && <> with the error “<bdi>{visible(filter.error)}</bdi>”</>}
-      {filter.text !== '' && <> containing “<bdi>{visible(filter.text)}</bdi>”</>}
+      {filter.error !== undefined && (
+        <>
+          {' '}
+          with the error “<bdi>{visible(filter.error)}</bdi>”
+        </>
+      )}
+      {filter.text !== '' && (
+        <>
+          {' '}
+          containing “<bdi>{visible(filter.text)}</bdi>”
+        </>
+      )}
     </>
   )
   return (
-    <ActionForm submit={verb} run={run} isDestructive={verb === 'Discard'} isDisabled={!isCounted || tally.count === 0}>
+    <ActionForm
+      submit={verb}
+      run={run}
+      isDestructive={verb === 'Discard'}
+      isDisabled={!isCounted || tally.count === 0}
+    >
       {query.error !== null ? (
         <ErrorAlert error={query.error} />
       ) : (
@@ -80,7 +95,12 @@ export function DeadLetterForm({ verb, groupId, filter = { text: '' }, only }: P
         />
       )}
       {verb === 'Redrive' && (
-        <TextInput label="Destination topic" placeholder="The original topic" value={topic} onChange={setTopic} />
+        <TextInput
+          label="Destination topic"
+          placeholder="The original topic"
+          value={topic}
+          onChange={setTopic}
+        />
       )}
     </ActionForm>
   )

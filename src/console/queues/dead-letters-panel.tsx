@@ -94,7 +94,9 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
   if (absence !== null) return <Panel title="Dead letters">{absence}</Panel>
   const chosen = rows.filter((letter) => chosenIds.includes(letterId(letter)))
   const toggle = (id: string): void =>
-    setChosenIds(chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(letterId), id])
+    setChosenIds(
+      chosenIds.includes(id) ? chosenIds.filter((each) => each !== id) : [...chosen.map(letterId), id],
+    )
   const choice: Column<DeadLetter> = {
     title: 'Choose',
     width: '80px',
@@ -108,7 +110,8 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
       />
     ),
   }
-  const [scope, selection] = chosen.length > 0 ? [`${chosen.length} chosen`, { only: chosen }] : ['all that match', { filter }]
+  const [scope, selection] =
+    chosen.length > 0 ? [`${chosen.length} chosen`, { only: chosen }] : ['all that match', { filter }]
   const aside = (
     <Group gap="xs">
       {chosen.length > 0 || (isFiltered && rows.length > 0) ? (
@@ -150,7 +153,9 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
           {!scan.isRunning && next !== null && '; Next continues the search'}
         </ScanStatus>
       )}
-      {!isFiltered && deadLetters !== 0 && (rows.length > 0 || after !== undefined) && <ErrorCounts queue={queue} />}
+      {!isFiltered && deadLetters !== 0 && (rows.length > 0 || after !== undefined) && (
+        <ErrorCounts queue={queue} />
+      )}
       <Loaded query={scan.query}>
         {({ state }) => (
           <DataTable

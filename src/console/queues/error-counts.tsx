@@ -28,7 +28,9 @@ export function ErrorCounts({ queue }: { readonly queue: QueueDescription }): Re
         yield { ...tally, deadLetters }
     },
     (found) =>
-      (found?.searchedCount ?? 0) <= UNASKED_MAX && (!found?.isDone || found.deadLetters !== deadLetters) && RECOUNT_MS,
+      (found?.searchedCount ?? 0) <= UNASKED_MAX &&
+      (!found?.isDone || found.deadLetters !== deadLetters) &&
+      RECOUNT_MS,
   )
   const tally = scan.query.data?.found ?? null
   const { count = 0, errors = [], otherCount = 0, hasMore = false } = tally ?? {}

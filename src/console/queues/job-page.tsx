@@ -17,7 +17,13 @@ import { JobControls, STATE_LABELS } from './jobs-panel.tsx'
 
 const COLORS = { waiting: 'gray', delayed: 'gray', running: 'blue', failed: 'red' }
 
-export function JobPage({ groupId, place }: { readonly groupId: string; readonly place: QueueOffset }): ReactNode {
+export function JobPage({
+  groupId,
+  place,
+}: {
+  readonly groupId: string
+  readonly place: QueueOffset
+}): ReactNode {
   const { admin, client, queries } = useSession()
   const queryKey = ['job', groupId, placeText(place)]
   const query = useQuery({
@@ -36,7 +42,11 @@ export function JobPage({ groupId, place }: { readonly groupId: string; readonly
     <Page
       title={placeText(place)}
       parent={{ path: ['queues', groupId], label: groupId }}
-      badge={job !== undefined && <Badge color={job ? COLORS[job.state] : 'gray'}>{job ? STATE_LABELS[job.state] : 'Ended'}</Badge>}
+      badge={
+        job !== undefined && (
+          <Badge color={job ? COLORS[job.state] : 'gray'}>{job ? STATE_LABELS[job.state] : 'Ended'}</Badge>
+        )
+      }
       actions={job && <JobControls groupId={groupId} job={job} look="default" />}
     >
       <Loaded query={query}>
@@ -58,7 +68,9 @@ function factsOf(details: JobDetails, place: QueueOffset): Record<string, ReactN
   const { deliveryLimit } = queue.settings
   const isRunning = job?.state === 'running'
   return {
-    State: job ? null : outcome !== null && outcome.state !== 'failed' ? `It was ${outcome.state}.` : (
+    State: job ? null : outcome !== null && outcome.state !== 'failed' ? (
+      `It was ${outcome.state}.`
+    ) : (
       <>
         {outcome === null ? 'It was completed, cancelled, replaced or dead-lettered.' : 'It failed.'}{' '}
         <a href={hrefOf(['queues', queue.groupId], { q: placeText(place) })}>Look for its dead letter</a>

@@ -38,7 +38,13 @@ const COLUMNS: readonly (Column<Job> & { readonly field?: keyof Job; readonly em
   },
   { title: 'Name or key', width: 'minmax(100px, 1fr)', cell: ({ key }) => <Preview bytes={key} /> },
   { title: 'Value', width: 'minmax(140px, 2fr)', cell: ({ value }) => <Preview bytes={value} /> },
-  { title: 'ID', field: 'id', emptyWidth: '36px', width: 'minmax(70px, 0.8fr)', cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell },
+  {
+    title: 'ID',
+    field: 'id',
+    emptyWidth: '36px',
+    width: 'minmax(70px, 0.8fr)',
+    cell: nameColumn<Job>('ID', ({ id }) => id ?? '').cell,
+  },
   {
     title: 'Last error',
     field: 'error',
@@ -49,7 +55,13 @@ const COLUMNS: readonly (Column<Job> & { readonly field?: keyof Job; readonly em
 ]
 
 /** @param text - What to search for; empty for all jobs. */
-export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; readonly text: string }): ReactNode {
+export function JobsPanel({
+  queue,
+  text,
+}: {
+  readonly queue: QueueDescription
+  readonly text: string
+}): ReactNode {
   const { groupId, deadLetters } = queue
   const { client } = useSession()
   const [parameter, setState] = useParameter('state')
@@ -57,12 +69,24 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
   const { after, buttons } = usePages<QueueOffset>(`${parameter} ${text}`)
   const scan = useScan(
     ['jobs', groupId, state, text, after && placeText(after)],
-    (signal) => searchJobs(client, groupId, { ...READ, states: state && [state], text, after, limit: PAGE_JOBS, signal }),
+    (signal) =>
+      searchJobs(client, groupId, {
+        ...READ,
+        states: state && [state],
+        text,
+        after,
+        limit: PAGE_JOBS,
+        signal,
+      }),
     () => text === '' && POLL_MS,
   )
   const { rows = [], next = null, searchedCount = 0 } = scan.query.data?.found ?? {}
   const hasPriorities = (queue.settings.priorities?.length ?? 0) > 1
-  const priority: Column<Job> = { title: 'Priority', width: '80px', cell: (job) => <Name text={priorityOf(queue, job.topic)!} /> }
+  const priority: Column<Job> = {
+    title: 'Priority',
+    width: '80px',
+    cell: (job) => <Name text={priorityOf(queue, job.topic)!} />,
+  }
   const columns: Column<Job>[] = [
     {
       title: 'Job',
@@ -71,7 +95,11 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
     },
     ...(hasPriorities ? [priority] : []),
     // A column that is empty on this page leaves its room to the value and the error.
-    ...COLUMNS.map((column) => (column.emptyWidth !== undefined && rows.every((job) => (job[column.field!] ?? null) === null) ? { ...column, width: column.emptyWidth } : column)),
+    ...COLUMNS.map((column) =>
+      column.emptyWidth !== undefined && rows.every((job) => (job[column.field!] ?? null) === null)
+        ? { ...column, width: column.emptyWidth }
+        : column,
+    ),
     {
       title: 'Actions',
       width: '108px',
@@ -86,7 +114,11 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
   const aside = (
     <Group gap="xs">
       {state !== 'running' && state !== 'failed' && text === '' && rows.length > 0 && (
-        <Action needs={[onGroup('READ', groupId)]} label={state ? `Cancel all ${state}` : 'Cancel all'} icon={X}>
+        <Action
+          needs={[onGroup('READ', groupId)]}
+          label={state ? `Cancel all ${state}` : 'Cancel all'}
+          icon={X}
+        >
           <CancelManyForm groupId={groupId} states={state ? [state] : ['waiting', 'delayed']} />
         </Action>
       )}
@@ -102,11 +134,15 @@ export function JobsPanel({ queue, text }: { readonly queue: QueueDescription; r
   )
   const empty =
     state === 'failed' && deadLetters !== 0 ? (
-      <Empty title={`Failed jobs are listed under Dead letters${deadLetters === null ? '' : `: ${formatCount(deadLetters)}`}`}>
+      <Empty
+        title={`Failed jobs are listed under Dead letters${deadLetters === null ? '' : `: ${formatCount(deadLetters)}`}`}
+      >
         A job appears here only until it is copied to the dead-letter topic.
       </Empty>
     ) : (
-      <Empty title={`No ${state ?? 'unfinished'} jobs${text === '' ? '' : ' match'}${after ? ' on this page' : ''}`} />
+      <Empty
+        title={`No ${state ?? 'unfinished'} jobs${text === '' ? '' : ' match'}${after ? ' on this page' : ''}`}
+      />
     )
   return (
     <Panel title="Jobs" aside={aside}>

@@ -20,7 +20,12 @@ import { Empty, ErrorAlert, Loaded, Page, Panel } from '../ui/states.tsx'
 import { QueueBadge, Stat } from '../ui/text.tsx'
 import { TimeChart } from '../ui/time-chart.tsx'
 import { DeadLetterForm } from './dead-letter-forms.tsx'
-import { countLostJobs, findDeadLetterFailures, findQueueNotes, findUnattendedJobs } from '../../health/queue-findings.ts'
+import {
+  countLostJobs,
+  findDeadLetterFailures,
+  findQueueNotes,
+  findUnattendedJobs,
+} from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
 import { JobsPanel } from './jobs-panel.tsx'

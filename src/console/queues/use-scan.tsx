@@ -62,7 +62,13 @@ export function useScan<T>(
 }
 
 /** @param children - How far the scan has come. */
-export function ScanStatus<T>({ scan, children }: { readonly scan: Scan<T>; readonly children: ReactNode }): ReactNode {
+export function ScanStatus<T>({
+  scan,
+  children,
+}: {
+  readonly scan: Scan<T>
+  readonly children: ReactNode
+}): ReactNode {
   return (
     <Group gap="xs" px={16} pb={10} role="status" className="dimmed">
       {scan.isRunning && <Loader size={14} />}

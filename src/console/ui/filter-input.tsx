@@ -4,7 +4,13 @@ import { Search } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { useParameter } from '../route.ts'
 
-export function FilterInput({ label, width = 250 }: { readonly label: string; readonly width?: number | string }): ReactNode {
+export function FilterInput({
+  label,
+  width = 250,
+}: {
+  readonly label: string
+  readonly width?: number | string
+}): ReactNode {
   const [text, setText] = useParameter('q')
   return (
     <TextInput

@@ -29,7 +29,11 @@ export function Page({ title, parent, badge, actions, children }: PageProps): Re
     <>
       <header className="page-header" data-has-parent={parent !== undefined}>
         <div className="page-title">
-          {parent !== undefined && <a href={hrefOf([parent.path].flat())}><Name text={parent.label} /></a>}
+          {parent !== undefined && (
+            <a href={hrefOf([parent.path].flat())}>
+              <Name text={parent.label} />
+            </a>
+          )}
           <Title order={1}>
             <Name text={title} />
           </Title>

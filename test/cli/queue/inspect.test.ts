@@ -8,17 +8,20 @@ import { useBroker } from '../embedded.ts'
 const broker = useBroker()
 const { millrace } = broker
 const json = async (line) => JSON.parse((await millrace(`${line} -o json`)).out)
-const send = (topic, records, options) => broker.client.producer().sendAll(records.map((one) => ({ topic, ...one })), options)
+const send = (topic, records, options) =>
+  broker.client.producer().sendAll(
+    records.map((one) => ({ topic, ...one })),
+    options,
+  )
 const numbered = (count, make) => Array.from({ length: count }, (_, index) => make(index))
 const countLetters = async (group) => (await broker.client.admin().describeQueues([group]))[0].deadLetters
 
 /** Writes dead letters as a broker would, which is quicker than failing thousands of jobs. */
 function addLetters(group, errors, { topic = `${group}-dead-letters`, partition = 0 } = {}) {
   const headersOf = (detail, offset) =>
-    Object.entries({ group, topic: group, partition: '0', offset: String(offset), detail }).map(([name, value]) => [
-      `__dlq.errors.${name}`,
-      value,
-    ])
+    Object.entries({ group, topic: group, partition: '0', offset: String(offset), detail }).map(
+      ([name, value]) => [`__dlq.errors.${name}`, value],
+    )
   return send(
     topic,
     errors.map((error, index) => ({ partition, value: `order ${index}.`, headers: headersOf(error, index) })),
@@ -69,7 +72,10 @@ it('shows a job in full, with its worker or what it waits for', async () => {
     'job stuck:0:0, which has the same key and is running',
   ])
   await millrace('queue pause stuck')
-  expect((await json('queue job stuck stuck:0:2')).waitsFor).toEqual(['its due time', 'the queue to be resumed'])
+  expect((await json('queue job stuck stuck:0:2')).waitsFor).toEqual([
+    'its due time',
+    'the queue to be resumed',
+  ])
   await millrace('queue cancel stuck stuck:0:2')
   expect(await json('queue job stuck stuck:0:2')).toMatchObject({ state: 'ended', value: 'later' })
   for (const missing of ['stuck:0:3', 'stuck:0:99', 'stuck:1:0', 'other:0:0'])
@@ -92,7 +98,10 @@ it('does not call a job in an open transaction ended', async () => {
 
 it('finds jobs by key, ID, whole value and decoded value, beyond the first step', async () => {
   await millrace('queue create many -p 2')
-  await send('many', numbered(2500, (index) => ({ partition: index % 2, value: `job-${index}.` })))
+  await send(
+    'many',
+    numbered(2500, (index) => ({ partition: index % 2, value: `job-${index}.` })),
+  )
   await send('many', [{ partition: 1, key: 'Report:7', value: '' }])
   await send('many', [{ partition: 1, value: '' }], { id: 'mail-9' })
   await send('many', [{ partition: 1, value: `${'x'.repeat(5000)}needle` }])
@@ -112,9 +121,18 @@ it('finds jobs by key, ID, whole value and decoded value, beyond the first step'
 it('pages through dead letters, says that there are more, and counts them by error', async () => {
   await broker.client.admin().createTopics([{ name: 'paged-dead-letters', partitions: 2 }])
   await millrace('queue create paged')
-  await addLetters('paged', numbered(150, (index) => (index % 3 === 0 ? 'bounced\n at line 1' : 'timeout')))
-  await addLetters('paged', numbered(50, () => 'timeout'), { partition: 1 })
-  expect((await millrace('queue dead-letters paged')).err).toContain('There are more; continue with --after 0:99')
+  await addLetters(
+    'paged',
+    numbered(150, (index) => (index % 3 === 0 ? 'bounced\n at line 1' : 'timeout')),
+  )
+  await addLetters(
+    'paged',
+    numbered(50, () => 'timeout'),
+    { partition: 1 },
+  )
+  expect((await millrace('queue dead-letters paged')).err).toContain(
+    'There are more; continue with --after 0:99',
+  )
   const rest = await millrace('queue dead-letters paged --after 0:99 -o json')
   expect([JSON.parse(rest.out).length, JSON.parse(rest.out).at(-1).id, rest.err]).toEqual([100, '1:49', ''])
   expect(await json('queue dead-letters paged --by-error')).toEqual([
@@ -132,7 +150,10 @@ it('pages through dead letters, says that there are more, and counts them by err
 
 it('redrives thousands of dead letters that are not adjacent, and changes nothing beyond the limit', async () => {
   await millrace('queue create mixed -p 1')
-  await addLetters('mixed', numbered(20_000, (index) => (index % 2 === 0 ? 'even' : index < 10_000 ? 'early' : 'late')))
+  await addLetters(
+    'mixed',
+    numbered(20_000, (index) => (index % 2 === 0 ? 'even' : index < 10_000 ? 'early' : 'late')),
+  )
   const refused = await millrace('queue redrive mixed --error even')
   expect(refused.err).toContain('Redrive or discard the oldest first')
   expect(await json('queue describe mixed')).toMatchObject([{ depth: 0, deadLetters: 20_000 }])
@@ -143,17 +164,22 @@ it('redrives thousands of dead letters that are not adjacent, and changes nothin
   expect(await json('queue dead-letters mixed --by-error')).toEqual([{ count: 5000, error: 'early' }])
 }, 60_000)
 
-it.each([{ text: '' }, { text: 'order' }])('leaves dead letters that arrive after the count of %o', async (filter) => {
-  const group = `late-${filter.text}`
-  await broker.client.admin().createTopics([{ name: `${group}-dead-letters`, partitions: 2 }])
-  await millrace(`queue create ${group}`)
-  await addLetters(group, ['a', 'b'], { partition: 1 })
-  let tally
-  for await (tally of tallyDeadLetters(broker.client, group, { ...filter, limit: Infinity }));
-  for (const partition of [0, 1]) await addLetters(group, ['new'], { partition })
-  expect([tally.count, await broker.client.admin().redriveDeadLetters(group, tally.selection)]).toEqual([2, 2])
-  expect(await json(`queue dead-letters ${group} --by-error`)).toEqual([{ count: 2, error: 'new' }])
-})
+it.each([{ text: '' }, { text: 'order' }])(
+  'leaves dead letters that arrive after the count of %o',
+  async (filter) => {
+    const group = `late-${filter.text}`
+    await broker.client.admin().createTopics([{ name: `${group}-dead-letters`, partitions: 2 }])
+    await millrace(`queue create ${group}`)
+    await addLetters(group, ['a', 'b'], { partition: 1 })
+    let tally
+    for await (tally of tallyDeadLetters(broker.client, group, { ...filter, limit: Infinity }));
+    for (const partition of [0, 1]) await addLetters(group, ['new'], { partition })
+    expect([tally.count, await broker.client.admin().redriveDeadLetters(group, tally.selection)]).toEqual([
+      2, 2,
+    ])
+    expect(await json(`queue dead-letters ${group} --by-error`)).toEqual([{ count: 2, error: 'new' }])
+  },
+)
 
 it('notes dead letters, jobs without a worker and an unread topic in health, and stays healthy', async () => {
   await millrace('queue create noted')
@@ -196,9 +222,12 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   expect((await millrace('queue configure ranked --priorities urgent,normal,low')).err).toContain(
     'ranked-priority-low does not exist',
   )
-  expect((await millrace('queue configure ranked --priorities urgent')).err).toContain('one of which is normal')
+  expect((await millrace('queue configure ranked --priorities urgent')).err).toContain(
+    'one of which is normal',
+  )
 
-  const file = ('queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n')
+  const file =
+    'queues:\n  - name: ranked\n    priorities: [urgent, normal, low]\n    outcomes: true\n    retryJitterPercent: 20\n'
   expect((await millrace('apply -f -', file)).out).toContain('ranked-priority-low')
   expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
   expect((await millrace('apply -f -', file)).out).not.toContain('ranked')

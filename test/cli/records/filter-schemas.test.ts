@@ -19,26 +19,35 @@ async function createPayments(type) {
     key: await schemas.serde({ subject: `${topic}-key`, type: 'AVRO', schema: '"string"' }),
     value: await schemas.serde({ subject: `${topic}-value`, type, schema: SCHEMAS[type] }),
   })
-  await producer.sendAll([122, 123, 124].map((orderId) => ({ topic, key: `k${orderId}`, value: { orderId } })))
+  await producer.sendAll(
+    [122, 123, 124].map((orderId) => ({ topic, key: `k${orderId}`, value: { orderId } })),
+  )
   await producer.close()
   return topic
 }
 
-it.each(Object.keys(SCHEMAS))('compares the decoded form of %s, however it prints the records', async (type) => {
-  const topic = await createPayments(type)
-  for (const command of [`consume ${topic} --decode`, `consume ${topic}`, `tail ${topic} --decode`]) {
-    expect(await offsets(`${command} --filter value.orderId=123`)).toBe('1')
-    expect(await offsets(`${command} --filter value.orderId!=123`)).toBe('02')
-    expect(await offsets(`${command} --filter value~:124`)).toBe('2')
-    expect(await offsets(`${command} --filter key=k122`)).toBe('0')
-  }
-  expect(await offsets(`tail ${topic} --from earliest --filter value.orderId=123`)).toBe('1')
-  expect((await millrace(`consume ${topic} -e --filter value.orderId=123`)).out[0]).toBe('\0')
-})
+it.each(Object.keys(SCHEMAS))(
+  'compares the decoded form of %s, however it prints the records',
+  async (type) => {
+    const topic = await createPayments(type)
+    for (const command of [`consume ${topic} --decode`, `consume ${topic}`, `tail ${topic} --decode`]) {
+      expect(await offsets(`${command} --filter value.orderId=123`)).toBe('1')
+      expect(await offsets(`${command} --filter value.orderId!=123`)).toBe('02')
+      expect(await offsets(`${command} --filter value~:124`)).toBe('2')
+      expect(await offsets(`${command} --filter key=k122`)).toBe('0')
+    }
+    expect(await offsets(`tail ${topic} --from earliest --filter value.orderId=123`)).toBe('1')
+    expect((await millrace(`consume ${topic} -e --filter value.orderId=123`)).out[0]).toBe('\0')
+  },
+)
 
 it('says so when it has to compare bytes', async () => {
-  const refused = await millrace(`consume ${await createPayments('AVRO')} -e --no-decode --filter value.orderId=123`)
+  const refused = await millrace(
+    `consume ${await createPayments('AVRO')} -e --no-decode --filter value.orderId=123`,
+  )
   expect([refused.out, refused.err.match(/seems to have a schema/g).length]).toEqual(['', 1])
   const unknown = await broker.createTopic([{ value: new Uint8Array([0, 0, 0, 99, 99, 1]) }])
-  expect((await millrace(`consume ${unknown} -e --filter value.orderId=123`)).err).toContain('filtering offset 0')
+  expect((await millrace(`consume ${unknown} -e --filter value.orderId=123`)).err).toContain(
+    'filtering offset 0',
+  )
 })

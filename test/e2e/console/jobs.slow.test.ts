@@ -4,7 +4,18 @@ import { Client, RejectError } from '../../../src/index.ts'
 import { ClusterProcesses, until } from '../../support/cluster-processes.ts'
 import { skipUnless } from '../../support/programs.ts'
 import { temporaryDirectory } from '../../support/temp-directory.ts'
-import { button, eventually, go, openAction, program, rows, screenshot, STEADY_SETTINGS, submit, useBrowser } from './support.ts'
+import {
+  button,
+  eventually,
+  go,
+  openAction,
+  program,
+  rows,
+  screenshot,
+  STEADY_SETTINGS,
+  submit,
+  useBrowser,
+} from './support.ts'
 
 const MARKUP = '<img src=x onerror=alert(1)>'
 const ERRORS = ['SMTP 550: the mailbox does not exist', `Cannot render ${MARKUP}`, 'Timeout after 30 s']
@@ -15,11 +26,16 @@ skipUnless(program)('jobs in the console', () => {
   let cluster, client, admin, producer
   const open = (path, options) => openPage(`http://${cluster.bootstrap[0]}/#/${path}`, options)
   const describe = async (group) => (await admin.describeQueues([group]))[0]
-  const order = (topic, orderId) => ({ topic, value: JSON.stringify({ orderId, to: `user${orderId}@example.com` }) })
+  const order = (topic, orderId) => ({
+    topic,
+    value: JSON.stringify({ orderId, to: `user${orderId}@example.com` }),
+  })
   const facts = (page) =>
     page
       .locator('.facts > div')
-      .evaluateAll((all) => Object.fromEntries(all.map((one) => [...one.children].map((cell) => cell.textContent))))
+      .evaluateAll((all) =>
+        Object.fromEntries(all.map((one) => [...one.children].map((cell) => cell.textContent))),
+      )
 
   async function fail(group, count) {
     const { deadLetters } = await describe(group)
@@ -82,15 +98,25 @@ skipUnless(program)('jobs in the console', () => {
     await page.getByText('No dead letters match').waitFor()
     await screenshot(page, `jobs-search-${name}`)
     await page.getByRole('link', { name: 'emails:0:2365' }).click()
-    await eventually(() => facts(page)).toMatchObject({ 'Waits for': 'A worker: the queue has none', Attempts: '0 of 10' })
+    await eventually(() => facts(page)).toMatchObject({
+      'Waits for': 'A worker: the queue has none',
+      Attempts: '0 of 10',
+    })
     await page.getByText('user2999@example.com').waitFor()
     await screenshot(page, `jobs-waiting-${name}`)
     expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true)
   })
 
   it('shows the worker, progress and last error of a running job, as text', async () => {
-    const reports = client.jobs('reports', { priorities: ['urgent', 'normal'], outcomes: true, retryBackoffMs: 1 })
-    await reports.add({ text: `${'long '.repeat(400)}${MARKUP}` }, { name: `report ${MARKUP}`, priority: 'urgent' })
+    const reports = client.jobs('reports', {
+      priorities: ['urgent', 'normal'],
+      outcomes: true,
+      retryBackoffMs: 1,
+    })
+    await reports.add(
+      { text: `${'long '.repeat(400)}${MARKUP}` },
+      { name: `report ${MARKUP}`, priority: 'urgent' },
+    )
     const stop = new AbortController()
     const running = reports.run(
       async ({ deliveryCount }, { progress }) => {
@@ -101,7 +127,11 @@ skipUnless(program)('jobs in the console', () => {
       { signal: stop.signal, onError: () => undefined },
     )
     const page = await open('queues/reports')
-    await eventually(async () => (await rows(page, 'Jobs'))[0]?.slice(1, 4)).toEqual(['urgent', 'Running', '2'])
+    await eventually(async () => (await rows(page, 'Jobs'))[0]?.slice(1, 4)).toEqual([
+      'urgent',
+      'Running',
+      '2',
+    ])
     await screenshot(page, 'jobs-priorities')
     await page.getByRole('table', { name: 'Jobs' }).getByText('Running').click()
     await eventually(() => facts(page)).toMatchObject({

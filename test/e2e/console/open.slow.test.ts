@@ -52,7 +52,9 @@ skipUnless(program)('the console on an open cluster', () => {
     await admin.createTopics([{ name: 'single', partitions: 1, replicationFactor: 1 }])
     const page = await open('')
     await page.getByRole('note').getByRole('link', { name: 'single-0' }).waitFor()
-    expect(await page.getByRole('group', { name: 'Health' }).textContent()).toMatch(/Healthy.*\d notes?$/)
+    await eventually(() => page.getByRole('group', { name: 'Health' }).textContent()).toMatch(
+      /Healthy.*\d notes?$/,
+    )
     await screenshot(page, 'notes')
     await admin.deleteTopics(['single'])
     await page.getByRole('link', { name: 'single-0' }).waitFor({ state: 'detached' })

@@ -413,7 +413,9 @@ export class DeliveryWindow {
   /** When the present holder acquired the record, by the wall clock. Null unless it is locked, and if another leader locked it. */
   findAcquiredMs(offset: number): number | null {
     if (findSpan(this.#ranges.all, offset)?.state !== ACQUIRED) return null
-    const found = this.#acquisitions.findLast(({ lock }) => lock.startOffset <= offset && offset < lock.endOffset)
+    const found = this.#acquisitions.findLast(
+      ({ lock }) => lock.startOffset <= offset && offset < lock.endOffset,
+    )
     return found?.timeMs ?? null
   }
 
