@@ -94,11 +94,8 @@ export function jobsCommand(context: Context): Command {
         title: 'PRIORITY',
         value: (job: Job) => priorityOf(queue, job.topic),
       }
-      const tableColumns = TABLE_COLUMNS.toSpliced(
-        2,
-        0,
-        ...((settings.priorities?.length ?? 0) > 1 ? [priority] : []),
-      )
+      const tableColumns =
+        (settings.priorities?.length ?? 0) > 1 ? TABLE_COLUMNS.toSpliced(2, 0, priority) : TABLE_COLUMNS
       const objects = jobs.map((job) => ({ ...toJson(job), priority: priority.value(job) }))
       const format = outputFormat(options.output, out)
       if (format === 'json') await out.line(formatJson(objects))

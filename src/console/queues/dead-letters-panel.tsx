@@ -82,8 +82,9 @@ function Letters({ queue, text, topic }: Props & { readonly topic: string }): Re
       const search = { ...READ, ...filter, after, limit: PAGE_LETTERS, signal }
       for await (const found of searchDeadLetters(client, groupId, search)) {
         const rows = found.rows.slice(0, countFitting(found.rows, PAGE_LETTERS))
-        if (rows.length === found.rows.length) yield found
-        else return yield { ...found, rows, next: rows.at(-1)! }
+        const isFull = rows.length < found.rows.length
+        yield isFull ? { ...found, rows, next: rows.at(-1)! } : found
+        if (isFull) return
       }
     },
     () => !isFiltered && LIST_POLL_MS,
