@@ -22,7 +22,12 @@ export function FindingsAlert({ findings }: { readonly findings: readonly Findin
       className="wrapping"
     >
       {findings.map((finding, index) => (
-        <div key={`${finding.name} ${index}`} className="finding" data-name={finding.name}>
+        // The key is the position among its kind, so that a finding that arrives later does not reset this one.
+        <div
+          key={`${finding.name} ${index - findings.findIndex(({ name }) => name === finding.name)}`}
+          className="finding"
+          data-name={finding.name}
+        >
           <Remark {...finding} />
         </div>
       ))}

@@ -252,7 +252,7 @@ export class OffsetStore {
     const emptySinceMs = group?.emptySinceMs ?? 0
     const hasMembers = group !== null && !group.isEmpty
     // Without its offsets, a queue's handled dead letters would be redriven again. They go with the dead-letter topic.
-    const isPermanent = groupId.endsWith(REDRIVE_GROUP_SUFFIX)
+    const isPermanent = isRedriveGroup(groupId)
     const records: OffsetRecord[] = []
     for (const [topic, partitions] of this.#groups.get(groupId) ?? []) {
       const current = image.topicsByName.get(topic)
@@ -287,7 +287,7 @@ export class OffsetStore {
     if (topic?.partitions[partition.partitionIndex] === undefined) return unknownPartitionError(topic, byId)
     const metadata = partition.committedMetadata
     // The progress of redrives lists the dead letters that were handled out of turn, which can be thousands.
-    const lengthMax = groupId.endsWith(REDRIVE_GROUP_SUFFIX) ? Infinity : metadataBytesMax
+    const lengthMax = isRedriveGroup(groupId) ? Infinity : metadataBytesMax
     if (metadata !== null && isTooLarge(metadata, lengthMax)) return 'OFFSET_METADATA_TOO_LARGE'
     if (isTransactional === true && this.#pending.bytes + recordCount * OFFSET_BYTES > this.#bytesMax)
       return 'INVALID_COMMIT_OFFSET_SIZE'
@@ -340,6 +340,10 @@ export function rejectCommit(
     })
     return { name: requested.name, topicId: requested.topicId, partitions }
   })
+}
+
+function isRedriveGroup(groupId: string): boolean {
+  return groupId.endsWith(REDRIVE_GROUP_SUFFIX)
 }
 
 /** Despite the setting's name, Kafka compares `offset.metadata.max.bytes` with the length in UTF-16 units. */
