@@ -120,7 +120,11 @@ const OWN_FIELDS: Readonly<Record<string, string>> = {
     'The release does not count as a delivery',
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.isUnstarted':
     'The release does not count as a delivery',
+  'ShareFetchRequest.topics.partitions.acknowledgementBatches.retryAfterMs': 'The delay of the next attempt',
+  'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.retryAfterMs':
+    'The delay of the next attempt',
   'ShareFetchResponse.backlog': 'Whether more records are ready',
+  'ShareFetchResponse.urgency': 'The most urgent priority that has records ready',
   'ShareFetchRequest.topics.partitions.acknowledgementBatches.reason': 'Why records are released or rejected',
   'ShareAcknowledgeRequest.topics.partitions.acknowledgementBatches.reason':
     'Why records are released or rejected',

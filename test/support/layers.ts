@@ -205,7 +205,11 @@ export const LAYERS: readonly Layer[] = [
   service('retention', 'the second opinion before a deletion by a clock or a settings file', []),
   service('deduplication', 'the IDs of recent records, by which a topic refuses duplicates', []),
   service('groups', 'the group coordinator: consumer groups and offsets', ['groups/state']),
-  service('queues', 'share groups: their APIs, delivery and dead letters', ['groups', 'groups/state']),
+  service('queues', 'share groups: their APIs, delivery and dead letters', [
+    'groups',
+    'groups/state',
+    'deduplication',
+  ]),
   service('transactions', 'transactions and their markers', ['transactions/state', 'groups', 'groups/state']),
   service('keys', 'keys, leases and locks', ['keys/state']),
   service('registry', 'the schema registry, and validation against it', ['registry/state']),

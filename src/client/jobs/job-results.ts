@@ -163,14 +163,9 @@ export class JobResults {
     }
     // A job that was running when it was replaced has an outcome of its own.
     const outcome = await this.#findOutcome(waiter)
-    if (outcome === null) {
-      if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
-    } else if (outcome.state === 'cancelled')
-      waiter.reject(new JobError(attempted, 'cancelled', 'it was cancelled'))
-    else if (outcome.state === 'failed') waiter.reject(new JobError(attempted, 'failed', outcome.error))
-    else if (outcome.state === 'completed' && outcome.error === undefined) waiter.resolve(outcome.result)
-    else
-      waiter.reject(new JobError(attempted, 'completed', ('error' in outcome && outcome.error) || NO_OUTCOME))
+    // A worker writes a result before it acknowledges the job.
+    if (outcome !== null && !(isUnfinished && outcome.offset >= found.offset)) settle(waiter, outcome)
+    else if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
   }
 
   /** The job's own outcome. A job that has none was replaced, and gets that of the next job of its name that has one. */
@@ -194,6 +189,13 @@ export class JobResults {
   #lookup(attempted: string): Lookup {
     return { requests: this.#requests, attempted, options: { signal: this.#closed } }
   }
+}
+
+function settle({ attempted, resolve, reject }: Waiter, outcome: StoredOutcome): void {
+  if (outcome.state === 'running') reject(new JobError(attempted, 'unknown', NO_OUTCOME))
+  else if (outcome.state === 'cancelled') reject(new JobError(attempted, 'cancelled', 'it was cancelled'))
+  else if (outcome.state === 'completed' && outcome.error === undefined) resolve(outcome.result)
+  else reject(new JobError(attempted, outcome.state, outcome.error ?? ''))
 }
 
 function intervalOf({ startMs }: Waiter, nowMs: number): number {

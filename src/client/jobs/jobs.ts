@@ -1,4 +1,4 @@
-/** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. */
+/** The handle of one queue: it adds, finds and runs jobs through a producer, admin requests and workers. Its parts are loaded on first use. */
 import { loadModule } from '../../base/module-loads.ts'
 import { DEFAULT_PRIORITY } from '../../protocol/queue-topics.ts'
 import { AdminRequests } from '../admin/admin-requests.ts'
@@ -15,7 +15,7 @@ import type { Queue } from '../queue/queue.ts'
 import type { QueueOptions } from '../queue/queue-options.ts'
 import { groupConfigsOf, SETTING_NAMES } from '../queue-settings.ts'
 import { json } from '../serde.ts'
-import type * as Operations from './job-operations.ts'
+import type { JobResults } from './job-results.ts'
 import type {
   AddedJob,
   AddJobOptions,
@@ -25,6 +25,7 @@ import type {
   JobStatus,
   NamedJobOptions,
 } from './jobs-types.ts'
+import type { NamedCall } from './named-jobs.ts'
 import { outcomeStreamOf, topicOfPriority } from './queue-layout.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
@@ -65,8 +66,7 @@ export interface JobsHost {
 
 interface Prepared {
   readonly layout: QueueLayout
-  readonly operations: typeof Operations
-  readonly results: Operations.JobResults
+  readonly results: JobResults
 }
 
 /**
@@ -128,7 +128,9 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} `CLIENT_BAD_ARGUMENT`, `GROUP_AUTHORIZATION_FAILED` and others.
    */
   get(name: string, options: NamedJobOptions = {}): Promise<JobStatus<R> | null> {
-    return this.#withName('get', name, options, ({ getJob }, call) => getJob<R>(call))
+    return this.#withName('get', name, options, async (call) =>
+      (await loadModule(() => import('./named-jobs.ts'))).getJob<R>(call),
+    )
   }
 
   /**
@@ -138,7 +140,9 @@ export class Jobs<V = unknown, R = unknown> {
    * @throws {ClientError} `INVALID_RECORD_STATE` if the job is running; `GROUP_AUTHORIZATION_FAILED` and others.
    */
   cancel(name: string, options: NamedJobOptions = {}): Promise<boolean> {
-    return this.#withName('cancel', name, options, ({ cancelNamedJob }, call) => cancelNamedJob(call))
+    return this.#withName('cancel', name, options, async (call) =>
+      (await loadModule(() => import('./named-jobs.ts'))).cancelNamedJob(call),
+    )
   }
 
   /**
@@ -150,7 +154,7 @@ export class Jobs<V = unknown, R = unknown> {
   run(handler: JobHandler<V, R>, options: JobsRunOptions<V> = {}): Promise<void> {
     const start = async (): Promise<void> => {
       const [ownOptions, { deserialize }] = [{ ...options }, this.#format]
-      const { runJobs } = await loadOperations()
+      const { runJobs } = await loadModule(() => import('./job-worker.ts'))
       const worker = { ...this.#host, deserialize, stopping: this.#stopping.signal }
       await runJobs({ ...worker, prepare: async () => (await this.#prepare()).layout }, handler, ownOptions)
     }
@@ -209,16 +213,16 @@ export class Jobs<V = unknown, R = unknown> {
     verb: string,
     name: string,
     options: NamedJobOptions,
-    use: (operations: typeof Operations, call: Operations.NamedCall) => Promise<T>,
+    use: (call: NamedCall) => Promise<T>,
   ): Promise<T> {
     return this.#call(async () => {
       checkOptions(`the options of ${verb}`, options, NAMED_JOB_OPTIONS)
       const { priority = DEFAULT_PRIORITY, signal, timeoutMs } = options
       const bytes = nameBytesOf(name)
       const attempted = `Cannot ${verb} job ${show(name)} of queue '${this.name}'`
-      const { layout, operations } = await abortable(this.#prepare(), attempted, signal)
+      const { layout } = await abortable(this.#prepare(), attempted, signal)
       const call = { requests: this.#requests, attempted, options: { signal, timeoutMs } }
-      return use(operations, { ...call, layout, priority, name, bytes })
+      return use({ ...call, layout, priority, name, bytes })
     })
   }
 
@@ -240,22 +244,19 @@ export class Jobs<V = unknown, R = unknown> {
 
   /** After a failure, the next call tries again. */
   #prepare(): Promise<Prepared> {
-    return (this.#preparing ??= loadOperations()
-      .then(async (operations) => {
+    return (this.#preparing ??= loadModule(() =>
+      Promise.all([import('./queue-setup.ts'), import('./job-results.ts')]),
+    )
+      .then(async ([{ setUpQueue }, { JobResults }]) => {
         const { signal } = this.#closed
-        const layout = await operations.setUpQueue(this.#requests, this.name, this.#settings, { signal })
-        return { layout, operations, results: new operations.JobResults(this.#requests, layout, signal) }
+        const layout = await setUpQueue(this.#requests, this.name, this.#settings, { signal })
+        return { layout, results: new JobResults(this.#requests, layout, signal) }
       })
       .catch((error: unknown) => {
         this.#preparing = null
         throw error
       }))
   }
-}
-
-/** Loaded on first use, so that a program without jobs does not pay for them. */
-function loadOperations(): Promise<typeof Operations> {
-  return loadModule(() => import('./job-operations.ts'))
 }
 
 function track<T>(pending: Set<Promise<unknown>>, work: Promise<T>): Promise<T> {

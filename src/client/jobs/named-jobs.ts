@@ -25,6 +25,12 @@ export interface NamedCall extends Lookup {
 }
 
 export async function getJob<R>(call: NamedCall): Promise<JobStatus<R> | null> {
+  const status = await readStatus<R>(call)
+  // A job that was added between the two requests has progress too, and no outcome yet.
+  return status?.state === 'unknown' ? readStatus(call) : status
+}
+
+async function readStatus<R>(call: NamedCall): Promise<JobStatus<R> | null> {
   const { layout, name, priority } = call
   // The leader goes first: a job's outcome is written before the job ends, so no job is missed between the two requests.
   const { topic, partition, job } = await findByName(call)

@@ -24,7 +24,7 @@ async function start({ settings = {}, ...options } = {}) {
     )
     return { ran, stop: () => (stop.abort(), world.run(done)) }
   }
-  const sleep = (ms) => new Promise((resolve) => world.mirrors.side(world.cluster).clock.after(ms, resolve))
+  const busyFor = (ms) => new Promise((resolve) => world.mirrors.side(world.cluster).clock.after(ms, resolve))
   const failureOf = (promise) =>
     world.run(
       promise.then(
@@ -32,7 +32,7 @@ async function start({ settings = {}, ...options } = {}) {
         (error) => error,
       ),
     )
-  return { world, jobs, add, get, work, sleep, failureOf }
+  return { world, jobs, add, get, work, busyFor, failureOf }
 }
 
 function gate() {
@@ -144,8 +144,8 @@ describe('names', () => {
   })
 
   it('joins the concurrent requests of several processes to one job, and gives all its result', async () => {
-    const { world, work, sleep } = await start({ ...THREE, settings: { outcomes: true } })
-    const { ran } = work(async () => (await sleep(2000), 'snapshot'))
+    const { world, work, busyFor } = await start({ ...THREE, settings: { outcomes: true } })
+    const { ran } = work(async () => (await busyFor(2000), 'snapshot'))
     await world.pass(3000)
     const handles = [1, 2, 3].map(() => world.newClient().jobs('q'))
     const requests = Array.from({ length: 30 }, async (_, index) =>
@@ -286,7 +286,7 @@ describe('priorities', () => {
   const priorities = ['urgent', 'high', 'normal', 'low', 'bulk']
 
   it.each([1, 3])('share one concurrency, and run the most urgent first, on %i brokers', async (brokers) => {
-    const { world, jobs, work, sleep } = await start({
+    const { world, jobs, work, busyFor } = await start({
       brokers,
       queue: { partitions: 3 },
       settings: { priorities },
@@ -300,7 +300,7 @@ describe('priorities', () => {
     let [running, runningMax] = [0, 0]
     const handler = async () => {
       runningMax = Math.max(runningMax, ++running)
-      await sleep(500)
+      await busyFor(500)
       running--
     }
     const { ran } = work(handler, { concurrency: 2 })
@@ -315,7 +315,7 @@ describe('priorities', () => {
     ['a rate limit', 0, { rateLimit: 5 }],
   ])('start an urgent job within about a second behind a backlog, with %s', async (_, handlerMs, queue) => {
     const settings = { priorities: ['urgent', 'normal'] }
-    const { world, add, work, sleep } = await start({
+    const { world, add, work, busyFor } = await start({
       ...THREE,
       queue: { partitions: 3, ...queue },
       settings,
@@ -324,7 +324,7 @@ describe('priorities', () => {
     for (const partition of [0, 1, 2]) await world.send(Array(20_000).fill({ value: '"normal"', partition }))
     const delays = []
     work(
-      ({ value }) => (value === 'normal' ? sleep(handlerMs + 1) : void delays.push(world.nowMs() - value)),
+      ({ value }) => (value === 'normal' ? busyFor(handlerMs + 1) : void delays.push(world.nowMs() - value)),
       { concurrency: 1 },
     )
     await world.pass(3000)
