@@ -1,17 +1,20 @@
 // The connection to PostgreSQL, and the two functions with which a service writes to the outbox.
 import pg from 'pg'
 
+// Each transaction sets its own timeouts: PgBouncer refuses them as options of a connection, and shares sessions among its clients.
+// Without the second one, a process that hangs in a transaction would keep its locks.
+const BEGIN = `BEGIN;
+  SET LOCAL statement_timeout = '10s';
+  SET LOCAL idle_in_transaction_session_timeout = '15s'`
+
 export function connect(): pg.Pool {
   const { DATABASE_URL } = process.env
   if (DATABASE_URL === undefined) throw new Error('Cannot start: set DATABASE_URL')
   const pool = new pg.Pool({
     connectionString: DATABASE_URL,
     connectionTimeoutMillis: 5000,
-    statement_timeout: 10_000,
     // For a server that does not respond at all.
     query_timeout: 15_000,
-    // A service that hangs in a transaction would keep its key locked.
-    idle_in_transaction_session_timeout: 15_000,
   })
   // A connection that breaks emits an error, which would end the process. Its query fails too, and the pool replaces it.
   pool.on('error', () => undefined)
@@ -26,7 +29,7 @@ export async function inTransaction<T>(
 ): Promise<T> {
   const connection = await pool.connect()
   try {
-    await connection.query('BEGIN')
+    await connection.query(BEGIN)
     const result = await work(connection)
     // After a failed statement whose error `work` has caught, COMMIT rolls back and reports no error.
     const { command } = await connection.query('COMMIT')

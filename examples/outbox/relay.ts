@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from 'millrace'
 import type { HeldLock } from 'millrace'
-import { connect } from './database.ts'
+import { connect, inTransaction } from './database.ts'
 
 const { BOOTSTRAP = 'localhost:9092', LOCK_TTL_MS = '15000' } = process.env
 const TOPIC = 'order-events'
@@ -35,9 +35,10 @@ async function relay(lock: HeldLock): Promise<void> {
   console.log(`Publishing with token ${lock.token}`)
   while (!lock.signal.aborted) {
     // It remembers no position: a transaction with a lower one can still commit, and its event would be skipped.
-    const { rows } = await pool.query<Row>(
-      'SELECT position, id, key, value::text FROM outbox ORDER BY position LIMIT $1',
-      [BATCH_ROWS],
+    const { rows } = await inTransaction(pool, (transaction) =>
+      transaction.query<Row>('SELECT position, id, key, value::text FROM outbox ORDER BY position LIMIT $1', [
+        BATCH_ROWS,
+      ]),
     )
     if (rows.length > 0) await publish(rows, lock)
     else await sleep(POLL_MS)
@@ -61,7 +62,9 @@ async function publish(rows: readonly Row[], { signal, token }: HeldLock): Promi
       }
     }),
   )
-  await pool.query('DELETE FROM outbox WHERE position = ANY($1)', [published])
+  await inTransaction(pool, (transaction) =>
+    transaction.query('DELETE FROM outbox WHERE position = ANY($1)', [published]),
+  )
   const failure = results.find((result) => result.status === 'rejected')
   if (failure === undefined) return
   if (published.length === 0) throw failure.reason

@@ -5,7 +5,7 @@
 #   bash test/compat/install.sh <directory>
 #   bash test/compat/install.sh <directory> streams|flink    only that engine, for the job `long`
 #   bash test/compat/install.sh <directory> kafka-suite      only Kafka's own tests and their adapter
-#   bash test/compat/install.sh <directory> outbox           only PostgreSQL and the npm packages, for the job `outbox`
+#   bash test/compat/install.sh <directory> outbox           only PostgreSQL, PgBouncer and the npm packages, for the job `outbox`
 #   bash test/compat/install.sh <directory> commit           only the Java and Python clients, Kafka and its message definitions
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -45,6 +45,10 @@ install_debian() {
 install_postgres() {
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || debian postgresql || missing PostgreSQL 'apt-get could not install it'
   command -v pgrep >/dev/null || debian procps || missing pgrep 'apt-get could not install procps'
+}
+
+install_pgbouncer() {
+  [ -x /usr/sbin/pgbouncer ] || debian pgbouncer || missing PgBouncer 'apt-get could not install it'
 }
 
 install_python() {
@@ -137,7 +141,7 @@ case ${2:-} in
   streams) install_engine streams kafka/pom.xml; exit ;;
   flink) install_engine flink engines/flink/pom.xml; exit ;;
   kafka-suite) install_kafka_suite; exit ;;
-  outbox) install_postgres; install_node; exit ;;
+  outbox) install_postgres; install_pgbouncer; install_node; exit ;;
   *) echo "Cannot install $2: expected streams, flink, kafka-suite, outbox or commit" >&2; exit 2 ;;
 esac
 

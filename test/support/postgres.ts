@@ -1,6 +1,6 @@
 /** A PostgreSQL server of Debian's package, on loopback and in a directory of its own. test/compat/install.sh installs it. */
 import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { LineProcess, run } from './child-process.ts'
@@ -11,7 +11,9 @@ const VERSIONS = '/usr/lib/postgresql'
 const BIN = (existsSync(VERSIONS) ? readdirSync(VERSIONS) : [])
   .map((version) => join(VERSIONS, version, 'bin'))
   .findLast((bin) => existsSync(join(bin, 'postgres')))
-/** PostgreSQL does not run as root. */
+const PSQL_FLAGS = ['-XAqt', '--set=ON_ERROR_STOP=1']
+const PGBOUNCER = '/usr/sbin/pgbouncer'
+/** Neither PostgreSQL nor PgBouncer runs as root. */
 const IS_ROOT = process.getuid?.() === 0
 const AS_OWNER = IS_ROOT ? ['setpriv', '--reuid=postgres', '--regid=postgres', '--clear-groups'] : []
 
@@ -63,6 +65,33 @@ export class Postgres {
     await this.#server.errLine((line) => line.includes('ready to accept connections'))
   }
 
+  /** Starts Debian's PgBouncer in transaction mode, until the test has finished. @returns Its URL. */
+  async startPooler(poolSize: number): Promise<string> {
+    if (!existsSync(PGBOUNCER))
+      throw new Error("Cannot start PgBouncer: Debian's package pgbouncer is not installed")
+    const [port] = await reservePorts(1)
+    const settings = [
+      '[databases]',
+      `postgres = host=127.0.0.1 port=${this.port} user=postgres`,
+      '[pgbouncer]',
+      'listen_addr = 127.0.0.1',
+      `listen_port = ${port!}`,
+      'unix_socket_dir =',
+      'auth_type = any',
+      'pool_mode = transaction',
+      `default_pool_size = ${poolSize}`,
+      // By default it reuses the last connection, which hides a dependence on a session.
+      'server_round_robin = 1',
+    ]
+    const file = join(this.#directory, 'pgbouncer.ini')
+    writeFileSync(file, settings.join('\n'))
+    const [command, ...args] = [...AS_OWNER, PGBOUNCER, file]
+    const pooler = new LineProcess(command, args, { cwd: this.#directory })
+    onTestFinished(async () => void (await pooler.kill('SIGKILL')))
+    await pooler.errLine((line) => line.includes('process up'))
+    return `postgres://postgres@127.0.0.1:${port!}/postgres`
+  }
+
   /** SIGKILL for the server and each of its processes, which would otherwise finish their statements. */
   async kill(): Promise<void> {
     const server = this.#server
@@ -76,15 +105,15 @@ export class Postgres {
   }
 
   /** @returns A line for each row, with `|` between its columns. */
-  async query(sql: string): Promise<string[]> {
-    const { code, out, err } = await run(join(BIN!, 'psql'), this.#psqlFlags, { input: sql })
+  async query(sql: string, url = this.url): Promise<string[]> {
+    const { code, out, err } = await run(join(BIN!, 'psql'), [...PSQL_FLAGS, url], { input: sql })
     if (code !== 0) throw new Error(`Cannot run ${sql}: ${err}`)
     return out.toString().split('\n').slice(0, -1)
   }
 
   /** Runs the statements in a transaction that stays open. @returns The function that commits it. */
   async begin(sql: string): Promise<() => Promise<unknown>> {
-    const session = new LineProcess(join(BIN!, 'psql'), this.#psqlFlags)
+    const session = new LineProcess(join(BIN!, 'psql'), [...PSQL_FLAGS, this.url])
     session.write(`BEGIN; ${sql}; SELECT 'done';\n`)
     await session.line((line) => line === 'done')
     return () => {
@@ -92,10 +121,6 @@ export class Postgres {
       session.endInput()
       return session.exited
     }
-  }
-
-  get #psqlFlags(): string[] {
-    return ['-XAqt', '--set=ON_ERROR_STOP=1', this.url]
   }
 
   #spawn(program: string, ...args: string[]): LineProcess {

@@ -1,4 +1,4 @@
-/** examples/outbox as processes, on PostgreSQL and three brokers. `bash .ci/run outbox` installs what it needs. */
+/** examples/outbox as processes, on PostgreSQL, PgBouncer and three brokers. `bash .ci/run outbox` installs what it needs. */
 import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -19,7 +19,8 @@ const SHORT_WINDOW_MS = 1000
 const LONG = { timeout: 900_000 }
 const directory = await compileWithCompat((target) => cpSync(EXAMPLE, target, { recursive: true }))
 
-async function start(brokers) {
+/** With a `poolSize`, the example connects through PgBouncer. */
+async function start(brokers, poolSize = null) {
   const postgres = await Postgres.forTest()
   for (const file of [join(EXAMPLE, 'schema.sql'), join(import.meta.dirname, 'ledger.sql')])
     await postgres.query(readFileSync(file, 'utf8'))
@@ -31,7 +32,7 @@ async function start(brokers) {
   const client = new Client({ bootstrap: cluster.bootstrap, logger: silentLogger })
   onTestFinished(() => client.close())
   const env = {
-    DATABASE_URL: postgres.url,
+    DATABASE_URL: poolSize === null ? postgres.url : await postgres.startPooler(poolSize),
     BOOTSTRAP: cluster.bootstrap.join(),
     PORT: '0',
     LOCK_TTL_MS: '5000',
@@ -41,10 +42,12 @@ async function start(brokers) {
     onTestFinished(() => child.kill('SIGKILL'))
     return child
   }
-  const url = (await launch('service.js').line()).split(' ').at(-1)
+  const service = launch('service.js')
+  const url = (await service.line()).split(' ').at(-1)
   const waitForRow = (what, sql) => until(what, async () => (await postgres.query(sql)).length > 0, WAIT_MS)
   return {
-    ...{ postgres, cluster, client, waitForRow },
+    ...{ postgres, cluster, client, service, waitForRow },
+    databaseUrl: env.DATABASE_URL,
     startRelay: () => launch('relay.js'),
     async post(order) {
       const headers = { 'content-type': 'application/json' }
@@ -78,11 +81,14 @@ const idsOf = (events) => events.map(({ value }) => value.id)
 const tokenOf = (relay) => Number(relay.outLines.at(-1)?.split(' ').at(-1) ?? 0)
 const outlastWindow = () => pause(2 * SHORT_WINDOW_MS)
 
-it(
-  'each committed order has one event, in order for its customer, whichever process is killed',
+it.for([
+  ['directly', null],
+  ['through PgBouncer', 4],
+])(
+  'each committed order has one event, in order for its customer, whichever process is killed: %s',
   LONG,
-  async () => {
-    const shop = await start(3)
+  async ([, poolSize]) => {
+    const shop = await start(3, poolSize)
     const { postgres, cluster, client } = shop
     const relays = [shop.startRelay(), shop.startRelay()]
     const confirmed = []
@@ -159,6 +165,41 @@ it(
     expect(idsOf(events)).toEqual(expect.arrayContaining(confirmed))
   },
 )
+
+it('the example leaves no setting, lock or statement in a session that PgBouncer shares', LONG, async () => {
+  const shop = await start(1, 1)
+  expect(await shop.post(orderOf('1')), shop.service.outLines.join('\n')).toBe(201)
+  shop.startRelay()
+  await shop.drained()
+  const leftovers = `SELECT name FROM pg_settings WHERE source = 'session' AND name LIKE '%timeout';
+    SELECT locktype FROM pg_locks WHERE locktype = 'advisory';
+    SELECT name FROM pg_prepared_statements;
+    SELECT pg_listening_channels()`
+  expect(await shop.postgres.query(leftovers, shop.databaseUrl)).toEqual([])
+})
+
+it('PostgreSQL ends a blocked statement and a hanging transaction behind PgBouncer', LONG, async () => {
+  const shop = await start(1, 4)
+  const isBlocked = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'relation'"
+  const unlock = await shop.postgres.begin('LOCK outbox')
+  const relay = shop.startRelay()
+  expect(await shop.post(orderOf('1'))).toBe(503)
+  expect(await shop.service.line()).toContain('statement timeout')
+  expect(await relay.errLine((line) => line.startsWith('Cannot publish'))).toContain('statement timeout')
+  await relay.kill('SIGTERM')
+
+  const status = shop.post(orderOf('2'))
+  await shop.waitForRow('the service holds the lock of its key', isBlocked)
+  process.kill(shop.service.pid, 'SIGSTOP')
+  await unlock()
+  await shop.waitForRow(
+    'the key is free',
+    "SELECT 1 WHERE NOT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory')",
+  )
+  process.kill(shop.service.pid, 'SIGCONT')
+  expect(await status).toBe(503)
+  expect(await shop.post(orderOf('2'))).toBe(201)
+})
 
 it('an event is published although a later one was committed and published before it', LONG, async () => {
   const shop = await start(1)
