@@ -31,8 +31,9 @@ async function startConnect(cluster, postgres) {
     .replace(':8083', `:${port}`)
     .replace('localhost:9092', cluster.bootstrap.join())
     .replace('/opt/connect-plugins', join(directory, 'plugins'))
-  // The default scans every jar, which takes most of the startup.
-  writeFileSync(join(directory, 'worker.properties'), `${worker}\nplugin.discovery=service_load\n`)
+  // By default it scans every jar, which takes most of the startup, and stores offsets once a minute.
+  const faster = 'plugin.discovery=service_load\noffset.flush.interval.ms=2000'
+  writeFileSync(join(directory, 'worker.properties'), `${worker}\n${faster}\n`)
   const connect = startKafkaTool('org.apache.kafka.connect.cli.ConnectDistributed', [
     join(directory, 'worker.properties'),
   ])
@@ -53,22 +54,27 @@ async function startConnect(cluster, postgres) {
     body: recipeOf('outbox.md', 'connector.class').replace('5432', postgres.port),
   })
   expect(response.status, await response.text()).toBe(201)
+  return `${url}/connectors/shop`
 }
 
 it.skipIf(missing !== null)(
-  withReason('Debezium publishes each change once, in order for its row, while a leader is killed', missing),
+  withReason(
+    'Debezium publishes each change once and in order while a leader is killed, and harms no other table',
+    missing,
+  ),
   { timeout: 900_000 },
   async () => {
     const postgres = await Postgres.forTest()
     await postgres.query(`CREATE TABLE orders (id integer PRIMARY KEY, total integer);
-      INSERT INTO orders SELECT generate_series(1, ${ROWS}), 0`)
+      INSERT INTO orders SELECT generate_series(1, ${ROWS}), 0;
+      CREATE TABLE visits AS SELECT 0 AS count`)
     const cluster = await ClusterProcesses.forTest({
       directory: temporaryDirectory('debezium'),
       hasDefaultTimeouts: true,
     })
     const client = new Client({ bootstrap: cluster.bootstrap, logger: silentLogger })
     onTestFinished(() => client.close())
-    await startConnect(cluster, postgres)
+    const connector = await startConnect(cluster, postgres)
 
     // A consumer fails if its topic is missing, and a request that names the topic could create it before Connect does.
     const isCreated = async () => (await client.admin().listTopics()).some(({ name }) => name === TOPIC)
@@ -100,7 +106,39 @@ it.skipIf(missing !== null)(
       updateUntilPublished(),
       cluster.broker(partitions[changes[0].partition].leader).kill(),
     ])
+
+    // This table has no primary key, so both statements fail if a publication includes it.
+    const changeVisits = () => postgres.query('UPDATE visits SET count = 1; DELETE FROM visits')
+    await changeVisits()
+    await postgres.query('BEGIN; DROP PUBLICATION shop; CREATE PUBLICATION shop FOR ALL TABLES; COMMIT')
+    await expect(changeVisits()).rejects.toThrow('replica identity')
+    await postgres.query(`UPDATE orders SET total = ${++total}`)
+    await postgres.query(recipeOf('outbox.md', 'CREATE PUBLICATION').replaceAll('dbz_publication', 'shop'))
+    await changeVisits()
+    await updateUntilPublished()
+
+    await postgres.query('INSERT INTO visits SELECT generate_series(1, 10000)')
+    const [position] = await postgres.query('SELECT pg_current_wal_lsn()')
+    const hasSlot = async (condition) =>
+      (await postgres.query(`SELECT 1 FROM pg_replication_slots WHERE ${condition}`)).length > 0
+    await until(
+      'the slot releases the log of other tables while its own is idle',
+      () => hasSlot(`confirmed_flush_lsn >= '${position}'`),
+      WAIT_MS,
+    )
+
+    // The slot is now ahead of the offset that Connect has stored, which must not lose or repeat a change.
+    const call = async (method, path) => {
+      const response = await fetch(connector + path, { method })
+      expect(response.ok, await response.text()).toBe(true)
+    }
+    const stop = async () => {
+      await call('PUT', '/stop')
+      await until('the connector has stopped', () => hasSlot('NOT active'), WAIT_MS)
+    }
+    await stop()
     await postgres.query('INSERT INTO orders VALUES (0, 0); DELETE FROM orders')
+    await call('PUT', '/resume')
     await until(
       'the tombstones are published',
       () => changes.filter(({ value }) => value === null).length > ROWS,
@@ -116,6 +154,13 @@ it.skipIf(missing !== null)(
     const updates = Array.from({ length: total }, (_, index) => `u${index + 1}`)
     expect(historyOf(0)).toEqual(['c0', 'd', null])
     for (let id = 1; id <= ROWS; id++) expect(historyOf(id)).toEqual(['r0', ...updates, 'd', null])
+
+    await stop()
+    await call('DELETE', '/offsets')
+    await call('DELETE', '')
+    await postgres.query(recipeOf('outbox.md', 'pg_drop_replication_slot'))
+    const leftovers = 'SELECT slot_name FROM pg_replication_slots; SELECT pubname FROM pg_publication'
+    expect(await postgres.query(leftovers)).toEqual([])
     expect(cluster.errors).toEqual([])
   },
 )
