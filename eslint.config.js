@@ -86,7 +86,8 @@ export default tseslint.config(
     ],
     rules: { 'no-restricted-syntax': ['error', DEFAULT_EXPORT, FUNCTION_ASSIGNED_TO_PROPERTY] },
   },
-  { files: ['**/*.config.ts'], rules: { 'no-restricted-syntax': 'off' } },
+  // Their tools require default exports.
+  { files: ['**/*.config.ts', 'examples/nextjs/**'], rules: { 'no-restricted-syntax': 'off' } },
   {
     files: ['src/env/node/**', 'cli/**', 'bench/**', 'examples/**', 'scripts/**', 'test/**', 'deploy/**'],
     rules: { 'no-console': 'off' },

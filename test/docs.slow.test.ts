@@ -193,6 +193,7 @@ describe.skipIf(!isBuilt)(
       'gh api', // It needs GitHub.
       'examples/outbox', // It needs PostgreSQL: see test/e2e/outbox.
       'millrace consume order-events', // It needs that example.
+      'examples/nextjs', // It needs Next.js: see test/package/nextjs-example.long.test.ts.
       NESTJS,
     ]
     const steps = guides
@@ -266,6 +267,11 @@ describe('commands', () => {
     expect(unknownWordOf(line.split(' '), true)).toBe(expected)
   })
 
+  const scriptsOf = (path: string) =>
+    path === 'docs/applications/nextjs.md'
+      ? JSON.parse(readFileSync(join(root, 'examples/nextjs/package.json'), 'utf8')).scripts
+      : manifest.scripts
+
   it.each([...documents])('%s names only subcommands, flags and scripts that exist', (path, text) => {
     // The changelog's inline code describes past releases.
     const unknown = (path === 'CHANGELOG.md' ? [false] : [false, true]).flatMap((isInline) =>
@@ -273,7 +279,7 @@ describe('commands', () => {
         ({ words, name }) => {
           const script = /^npm (?:run (?:-\S+ )*|(?=(?:test|start)\b))(\S+)/.exec(words.join(' '))?.[1]
           const word =
-            script === undefined || script in manifest.scripts ? unknownWordOf(words, isInline) : script
+            script === undefined || script in scriptsOf(path) ? unknownWordOf(words, isInline) : script
           return word === null ? [] : [`${name}: ${word}`]
         },
       ),

@@ -1,0 +1,53 @@
+'use client'
+import { follow } from 'millrace/events'
+import { useEffect, useState } from 'react'
+import type { Report } from '../../../lib/reports.ts'
+
+type Outcome =
+  | { state: 'waiting' | 'cancelled' }
+  | { state: 'running'; progress?: number }
+  | { state: 'completed'; result: Report }
+  | { state: 'failed'; error: string }
+
+export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: string }) {
+  const [outcome, setOutcome] = useState<Outcome>({ state: 'waiting' })
+  const [problem, setProblem] = useState<string | null>(null)
+
+  useEffect(() => {
+    const stop = new AbortController()
+    follow(streamUrl, {
+      signal: stop.signal,
+      async token() {
+        const response = await fetch(tokenUrl)
+        if (response.ok) return response.text()
+        throw Object.assign(new Error(`HTTP ${response.status}`), { retriable: response.status >= 500 })
+      },
+      onRecord({ value }) {
+        const next: Outcome = JSON.parse(value!)
+        setOutcome(next)
+        if (next.state !== 'running') stop.abort()
+      },
+      onReset: () => location.reload(),
+      onRetry: () => setProblem('Reconnecting'),
+      onReady: () => setProblem(null),
+    }).catch((error: Error) => setProblem(`Cannot follow the report: ${error.message}`))
+    return () => stop.abort()
+  }, [streamUrl, tokenUrl])
+
+  return (
+    <>
+      <p role="status">
+        {outcome.state === 'waiting' && 'Waiting'}
+        {outcome.state === 'running' && (
+          <label>
+            Running <progress value={outcome.progress} />
+          </label>
+        )}
+        {outcome.state === 'completed' && `Completed: ${outcome.result.summary}`}
+        {outcome.state === 'failed' && `Failed: ${outcome.error}`}
+        {outcome.state === 'cancelled' && 'Cancelled'}
+      </p>
+      {problem !== null && <p role="alert">{problem}</p>}
+    </>
+  )
+}
