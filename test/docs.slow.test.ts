@@ -194,6 +194,7 @@ describe.skipIf(!isBuilt)(
       'examples/outbox', // It needs PostgreSQL: see test/e2e/outbox.
       'millrace consume order-events', // It needs that example.
       'examples/nextjs', // It needs Next.js: see test/package/nextjs-example.long.test.ts.
+      'npm run dev', // It needs that example.
       NESTJS,
     ]
     const steps = guides

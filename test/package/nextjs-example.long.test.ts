@@ -134,20 +134,28 @@ it('shows the result of a job whose worker crashed', LONG, async () => {
   await expectStatus(page, 'Completed: Stock has 20 pages')
 })
 
-it('shows the failure of a job that crashes its worker until it is a dead letter', LONG, async () => {
-  const page = await createReport('Poison', 100)
-  for (let attempt = 0; attempt < DELIVERY_LIMIT; attempt++) {
-    const worker = startWorker()
-    await worker.line((line) => line.includes('Poison'))
-    await waitForProgress(page)
-    await worker.kill('SIGKILL')
-  }
-  // No worker is left to report it.
-  await expectStatus(page, /^Failed: \w/)
-  await page.reload()
-  await expectStatus(page, /^Failed: \w/)
-  expect(await millrace('consume', 'reports-dead-letters', '--exit-at-end')).toContain('Poison')
-})
+it(
+  'shows the failure of a job that crashes its worker until it is a dead letter, and its redrive',
+  LONG,
+  async () => {
+    const page = await createReport('Poison', 20)
+    for (let attempt = 0; attempt < DELIVERY_LIMIT; attempt++) {
+      const worker = startWorker()
+      await worker.line((line) => line.includes('Poison'))
+      await waitForProgress(page)
+      await worker.kill('SIGKILL')
+    }
+    // No worker is left to report it.
+    await expectStatus(page, /^Failed: \w/)
+    await page.reload()
+    await expectStatus(page, /^Failed: \w/)
+    expect(await millrace('consume', 'reports-dead-letters', '--exit-at-end')).toContain('Poison')
+
+    await millrace('queue', 'redrive', 'reports')
+    startWorker()
+    await expectStatus(page, 'Completed: Poison has 20 pages')
+  },
+)
 
 it('continues through a restart of the broker, without a restart of anything else', LONG, async () => {
   startWorker()

@@ -6,7 +6,7 @@ import type { Report } from '../../../lib/reports.ts'
 type Outcome =
   | { state: 'waiting' | 'cancelled' }
   | { state: 'running'; progress?: number }
-  | { state: 'completed'; result: Report }
+  | { state: 'completed'; result?: Report; error?: string }
   | { state: 'failed'; error: string }
 
 export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: string }) {
@@ -25,7 +25,8 @@ export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: s
       onRecord({ value }) {
         const next: Outcome = JSON.parse(value!)
         setOutcome(next)
-        if (next.state !== 'running') stop.abort()
+        // A failure is not final, because an operator can redrive the dead letter.
+        if (next.state === 'completed') stop.abort()
       },
       onReset: () => location.reload(),
       onRetry: () => setProblem('Reconnecting'),
@@ -43,7 +44,7 @@ export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: s
             Running <progress value={outcome.progress} />
           </label>
         )}
-        {outcome.state === 'completed' && `Completed: ${outcome.result.summary}`}
+        {outcome.state === 'completed' && `Completed: ${outcome.result?.summary ?? outcome.error}`}
         {outcome.state === 'failed' && `Failed: ${outcome.error}`}
         {outcome.state === 'cancelled' && 'Cancelled'}
       </p>
