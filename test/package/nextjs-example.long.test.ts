@@ -197,7 +197,7 @@ it("gives a token only to a job's owner, and it reads no other job", LONG, async
     return events
   }
   const everyKey = new URL(await streamOf(own))
-  everyKey.searchParams.delete('key')
+  everyKey.search = '?from=beginning'
   const events = await readUntilOwnResult(everyKey)
   expect(events).toContain('Mine has')
   expect(events).not.toContain('Theirs')
