@@ -5,3 +5,4 @@
  */
 export { follow } from './env/browser/follow.ts'
 export type { FollowOptions, StreamRecord, StreamReset } from './env/browser/follow.ts'
+export type { JobOutcome } from './base/job-outcome.ts'

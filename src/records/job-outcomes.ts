@@ -2,6 +2,7 @@
  * The records of a queue's outcome topic, which workers and brokers write, and web pages read. Their format is a contract
  * (docs/applications/queues/flows.md).
  */
+import type { JobOutcome } from '../base/job-outcome.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from './batch-builder.ts'
 
@@ -21,15 +22,8 @@ export interface JobIdentity {
   readonly name: string | null
 }
 
-/** A `completed` job has an `error` if its result could not be stored. */
-export type OutcomeReport =
-  | { readonly state: 'running'; readonly progress: unknown }
-  | { readonly state: 'completed'; readonly result?: unknown; readonly error?: string }
-  | { readonly state: 'failed'; readonly error: string }
-  | { readonly state: 'cancelled' }
-
 /** The value of a record, as JSON. */
-export type StoredOutcome = OutcomeReport &
+export type StoredOutcome = JobOutcome &
   Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & { readonly deliveryCount: number }
 
 const encoder = new TextEncoder()
@@ -47,7 +41,7 @@ export function outcomeKey({ topic, partition, offset, timestamp, name }: JobIde
 export function outcomeRecord(
   job: JobIdentity,
   deliveryCount: number,
-  report: OutcomeReport,
+  report: JobOutcome,
   nowMs: number,
 ): RecordInput & { readonly headers: readonly RecordHeader[] } {
   const { partition, offset, timestamp } = job

@@ -5,10 +5,10 @@
  * - A result is committed before its job is acknowledged, unless no retry could store it.
  * - Nothing is sent for a delivery after its lock was lost, or after its result.
  */
+import type { JobOutcome } from '../../base/job-outcome.ts'
 import type { Cancel } from '../../env/index.ts'
 import { outcomeTopic } from '../../protocol/queue-topics.ts'
 import { OUTCOME_PARTITION, outcomeRecord } from '../../records/job-outcomes.ts'
-import type { OutcomeReport } from '../../records/job-outcomes.ts'
 import { ClientError, isTooLarge, toError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { reasonOf } from '../consumer/failure-reason.ts'
@@ -60,7 +60,7 @@ export class OutcomeSender {
     let allowedFromMs = -Infinity
     let waiting: { progress: unknown; readonly cancel: Cancel } | null = null
     let isClosed = false
-    const send = async (report: OutcomeReport): Promise<void> => {
+    const send = async (report: JobOutcome): Promise<void> => {
       if (!hasLostLock()) await this.#send(job, report)
     }
     const sendProgress = (progress: unknown): Promise<void> => {
@@ -100,7 +100,7 @@ export class OutcomeSender {
   }
 
   /** The job has done its work, so only an outage makes it run again. */
-  async #complete(result: unknown, send: (report: OutcomeReport) => Promise<void>): Promise<void> {
+  async #complete(result: unknown, send: (report: JobOutcome) => Promise<void>): Promise<void> {
     const tolerate = (error: unknown): void => {
       if (error instanceof ClientError && OUTAGES.has(error.code)) throw error
       this.#warn('result', error)
@@ -119,7 +119,7 @@ export class OutcomeSender {
     }
   }
 
-  #send(job: RunningJob, report: OutcomeReport): Promise<unknown> {
+  #send(job: RunningJob, report: JobOutcome): Promise<unknown> {
     const record = outcomeRecord(job, job.deliveryCount, report, this.#cluster.ports.clock.wallTimeMs())
     const headers = record.headers.map(({ key, value }) => [key, value] as const)
     const topic = outcomeTopic(this.#layout.groupId)

@@ -2,6 +2,7 @@
  * Writes the outcomes that only the leader knows: of jobs that have failed for good, and of cancelled ones. The broker has no rights of
  * its own here, so it writes nothing unless one of the given requesters may write to the outcome topic. Control plane.
  */
+import type { JobOutcome } from '../../base/job-outcome.ts'
 import type { Requester } from '../../broker/authorization/authorizer.ts'
 import { storageErrorOf } from '../../broker/storage-error.ts'
 import { decodeUtf8Anew } from '../../bytes/utf8.ts'
@@ -12,7 +13,6 @@ import { outcomeTopic } from '../../protocol/queue-topics.ts'
 import { BatchBuilder } from '../../records/batch-builder.ts'
 import { jobNameOf } from '../../records/job-names.ts'
 import { OUTCOME_PARTITION, outcomeRecord } from '../../records/job-outcomes.ts'
-import type { OutcomeReport } from '../../records/job-outcomes.ts'
 import { RecordError } from '../../records/record-error.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { findSpan } from '../groups/state/delivery/record-ranges.ts'
@@ -32,7 +32,7 @@ export interface OutcomeSource {
 export interface EndedJob {
   readonly offset: number
   readonly deliveryCount: number
-  readonly report: OutcomeReport
+  readonly report: JobOutcome
 }
 
 /**

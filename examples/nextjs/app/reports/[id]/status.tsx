@@ -1,13 +1,10 @@
 'use client'
 import { follow } from 'millrace/events'
+import type { JobOutcome } from 'millrace/events'
 import { useEffect, useState } from 'react'
 import type { Report } from '../../../lib/reports.ts'
 
-type Outcome =
-  | { state: 'waiting' | 'cancelled' }
-  | { state: 'running'; progress?: number }
-  | { state: 'completed'; result?: Report; error?: string }
-  | { state: 'failed'; error: string }
+type Outcome = JobOutcome<Report, number> | { state: 'waiting' }
 
 export function Status({ streamUrl, tokenUrl }: { streamUrl: string; tokenUrl: string }) {
   const [outcome, setOutcome] = useState<Outcome>({ state: 'waiting' })

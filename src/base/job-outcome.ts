@@ -1,0 +1,13 @@
+/** The type of the records of a queue's outcome topic. It has a file of its own, because `millrace/events` exports it to web pages. */
+
+/** The value of a record in a job's `outcomeStream`, after `JSON.parse`. `R` is the job's result, and `P` its progress. */
+export type JobOutcome<R = unknown, P = unknown> =
+  | { readonly state: 'running'; readonly progress: P }
+  | {
+      readonly state: 'completed'
+      readonly result?: R
+      /** Why the result could not be stored. */
+      readonly error?: string
+    }
+  | { readonly state: 'failed'; readonly error: string }
+  | { readonly state: 'cancelled' }
