@@ -1,5 +1,6 @@
 /** Everything that is known about one job, including what it waits for. */
 import { humanCount } from '../base/human-count.ts'
+import type { JobOutcome } from '../base/job-outcome.ts'
 import type { Client, ConsumerRecord, GroupMember, Job, QueueDescription, QueueOffset } from '../client.ts'
 import { readJobsFrom } from '../client/admin/admin-jobs.ts'
 import { Admin } from '../client/admin/admin.ts'
@@ -10,7 +11,7 @@ import { isUnread } from '../health/queue-findings.ts'
 import { LISTED_JOBS_MAX } from '../protocol/messages/queue-jobs.ts'
 import { JOB_NAME_HEADER } from '../records/job-names.ts'
 import { outcomeKey } from '../records/job-outcomes.ts'
-import type { JobIdentity, OutcomeReport } from '../records/job-outcomes.ts'
+import type { JobIdentity } from '../records/job-outcomes.ts'
 import { DEDUPLICATION_ID_HEADER } from '../records/record-ids.ts'
 import { findHeader, placeText, priorityOf } from './job-text.ts'
 import type { ReadOptions } from './job-text.ts'
@@ -32,7 +33,7 @@ export interface JobDetails {
   /** Undefined if none was reported, or the user may not read the queue's outcomes. */
   readonly progress: unknown
   /** How it ended, if the queue has stored that. */
-  readonly outcome: Exclude<OutcomeReport, { state: 'running' }> | null
+  readonly outcome: Exclude<JobOutcome, { state: 'running' }> | null
   /** Each obstacle, as words that follow "Waits for". */
   readonly waitsFor: readonly string[]
 }
