@@ -162,7 +162,8 @@ export class JobResults {
       return
     }
     // A job that was running when it was replaced has an outcome of its own.
-    const outcome = await this.#findOutcome(waiter)
+    // The outcome of an unfinished replacement does not count yet, because that job still has the name.
+    const outcome = await this.#findOutcome(waiter, isUnfinished ? found.offset : Infinity)
     if (outcome === null) {
       if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
     } else if (outcome.state === 'cancelled')
@@ -173,8 +174,11 @@ export class JobResults {
       waiter.reject(new JobError(attempted, 'completed', ('error' in outcome && outcome.error) || NO_OUTCOME))
   }
 
-  /** The job's own outcome. A job that has none was replaced, and gets that of the next job of its name that has one. */
-  async #findOutcome({ job, attempted, unrelatedOffset }: Waiter): Promise<StoredOutcome | null> {
+  /** The job's own outcome. A job that has none was replaced, and gets that of the next ended job of its name that has one. */
+  async #findOutcome(
+    { job, attempted, unrelatedOffset }: Waiter,
+    unfinishedOffset: number,
+  ): Promise<StoredOutcome | null> {
     const sinceMs = job.name === null ? 0 : job.timestamp - CLOCK_SKEW_MS
     const query = { key: outcomeKey(job), sinceMs, includesProgress: false }
     let next: StoredOutcome | null = null
@@ -185,7 +189,7 @@ export class JobResults {
       const { outcome } = found
       if (outcome === null) continue
       if (isSameJob(outcome, job)) return outcome
-      const endOfRelated: number = next?.offset ?? unrelatedOffset
+      const endOfRelated: number = next?.offset ?? Math.min(unrelatedOffset, unfinishedOffset)
       if (outcome.partition === job.partition && job.offset < outcome.offset && outcome.offset < endOfRelated)
         next = outcome
     }

@@ -5,6 +5,7 @@
  * Invariants (docs/development/jobs-design.md J8 to J10):
  * - No named record is locked before the names up to the log end offset are known.
  * - A job is cancelled as replaced only once its replacement is committed, and never while it is locked.
+ * - A locked job is marked as replaced in the stored state, because a new leader does not read a replacement that was cancelled.
  * - While a replaced job is unfinished, neither it nor its replacement is locked anew.
  */
 import { sleep } from '../../base/wait.ts'
@@ -18,7 +19,13 @@ import { RecordError } from '../../records/record-error.ts'
 import { readRecords } from '../../records/record-reader.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { DeliveryWindow } from '../groups/state/delivery/delivery-window.ts'
-import { findSpan, hasFailed, indexAfter, RecordState } from '../groups/state/delivery/record-ranges.ts'
+import {
+  findSpan,
+  hasFailed,
+  indexAfter,
+  isReplaced,
+  RecordState,
+} from '../groups/state/delivery/record-ranges.ts'
 import { batchesOf, loadCodecs } from './acquisition.ts'
 
 /** The estimated memory of a name, besides its text. */
@@ -185,9 +192,11 @@ export class JobNames {
       const job = window.findJob(offset, dueMs)
       const hasEnded = job === null || hasFailed(job)
       const isCommitted = replacementOffset < partition.visibleEndOffset
-      const isCancelled =
-        !hasEnded && isCommitted && job.state !== RecordState.ACQUIRED && window.cancelJob(offset)
-      hasChanged ||= isCancelled
+      const isLocked = job?.state === RecordState.ACQUIRED
+      const isCancelled = !hasEnded && isCommitted && !isLocked && window.cancelJob(offset)
+      const isMarked = isCommitted && isLocked && !isReplaced(job)
+      if (isMarked) window.replaceLocked(offset)
+      hasChanged ||= isCancelled || isMarked
       if (hasEnded || isCancelled) this.#replaced.delete(offset)
       else waiting.add(offset).add(this.#newest.get(name)?.offset ?? offset)
     }
@@ -286,8 +295,11 @@ export class JobNames {
         const name = offset >= startOffset && offset < endOffset ? jobNameOf(headers) : null
         if (name === null) continue
         const dueMs = notBeforeOf(headers) ?? 0
-        if (this.#owner.window.isUnfinished(offset, dueMs))
-          this.#add(nameText(name), { offset, timestamp, dueMs }, 0)
+        const job = this.#owner.window.findJob(offset, dueMs)
+        if (job === null) continue
+        if (isReplaced(job))
+          this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
+        else this.#add(nameText(name), { offset, timestamp, dueMs }, 0)
       }
     } catch (error) {
       // A fetch reports a corrupt batch. It must not hold back the named jobs before it.

@@ -27,6 +27,7 @@ import {
   findSpan,
   gapsOf,
   isBackoff,
+  isReplaced,
   kindOf,
   plainRange,
   RecordRanges,
@@ -277,6 +278,11 @@ export class DeliveryWindow {
     return true
   }
 
+  /** Makes the delivery of a locked record its last: instead of a retry, it is cancelled. */
+  replaceLocked(offset: number): void {
+    this.#set({ ...this.#ranges.at(offset), ...spanOf(offset), isMoved: true })
+  }
+
   /**
    * Gives an admitted record that is available or delayed a new due time.
    *
@@ -414,7 +420,8 @@ export class DeliveryWindow {
   /** Undoes an acquisition that was never sent, so that it does not count as a delivery. */
   cancel(acquired: readonly RecordRange[]): void {
     for (const range of this.#stillHeld(acquired))
-      this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
+      if (isReplaced(range)) this.#cancelReplaced(range)
+      else this.#set({ ...availableAgain(range), deliveryCount: range.deliveryCount - 1 })
   }
 
   /** Applies all of the batches, which `findBatchFailure` has passed, or none. Call `expire` first. */
@@ -569,8 +576,14 @@ export class DeliveryWindow {
 
   #takeBack(range: RecordRange): void {
     const available = { ...availableAgain(range), deliveryCount: range.deliveryCount - 1 }
-    if (available.deliveryCount === 0) this.#set(available)
+    if (isReplaced(range)) this.#cancelReplaced(range)
+    else if (available.deliveryCount === 0) this.#set(available)
     else this.#backOff(available, UNSTARTED_BACKOFF_MS)
+  }
+
+  #cancelReplaced(span: OffsetSpan): void {
+    this.#counts.cancelledCount += sizeOf(span)
+    this.#finish(span)
   }
 
   /** The worker gave no verdict. Any of the records that it held may have crashed or blocked it. */
@@ -588,6 +601,7 @@ export class DeliveryWindow {
       this.#ranges.all.length < EXACT_BACKOFFS_MAX ? reason.slice(0, LAST_ERROR_LENGTH_MAX) : ''
     const available = { ...availableAgain(range), reason: lastError }
     if (range.deliveryCount >= config().deliveryCountLimit) this.#fail(range, EXHAUSTED, reason)
+    else if (isReplaced(range)) this.#cancelReplaced(range)
     else if (retryAfterMs >= 0 && allowsPacking?.() === true) this.#retryAfter(available, retryAfterMs)
     else if (backoffMs === 0) this.#set(available)
     else this.#backOffWithJitter(available, backoffMs)

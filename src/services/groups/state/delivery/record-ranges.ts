@@ -58,7 +58,10 @@ export interface RecordRange extends OffsetSpan {
   readonly isSuspect: boolean
   /** Why the last delivery failed; empty if that is unknown. */
   readonly reason: string
-  /** An operator or the worker chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff. */
+  /**
+   * If it is delayed: an operator or the worker chose the time of this retry, so `dueMs` is on the wall clock and may exceed the backoff.
+   * If it is locked: see `isReplaced`.
+   */
   readonly isMoved: boolean
 }
 
@@ -94,6 +97,11 @@ export function withStorableReasons(ranges: readonly RecordRange[]): RecordRange
 /** Whether it waits to be dead-lettered. */
 export function hasFailed({ state }: RecordRange): boolean {
   return state === RecordState.REJECTED || state === RecordState.EXHAUSTED
+}
+
+/** Whether it is locked, and gets no further delivery because a newer job has taken its name. */
+export function isReplaced({ state, isMoved }: Pick<RecordRange, 'state' | 'isMoved'>): boolean {
+  return state === RecordState.ACQUIRED && isMoved
 }
 
 export function spanOf(offset: number): OffsetSpan {

@@ -12,7 +12,7 @@ import { moveBounds, moveSpans, NO_MARKS } from '../../../../protocol/messages/q
 import type { QueueDelivery } from '../../../../protocol/messages/queue-delivery.ts'
 import type { CoordinatorRecordOf, CoordinatorValueOf } from '../records/coordinator-record.ts'
 import type { DelaySpan } from '../delivery/delay-spans.ts'
-import { RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
+import { isReplaced, RecordRanges, RecordState, withStorableReasons } from '../delivery/record-ranges.ts'
 import { NO_COUNTS } from '../delivery/job-counts.ts'
 import type { JobCounts } from '../delivery/job-counts.ts'
 import { NOTHING_BLOCKED } from '../delivery/key-order.ts'
@@ -138,21 +138,22 @@ export class StoredState {
   }
 
   /**
-   * For another cluster. A locked record is available there, and its interrupted delivery does not count.
+   * For another cluster. A locked record is available there, and its interrupted delivery does not count. A replaced one is
+   * finished.
    *
    * @param mayPack - Whether the receiver reads packed marks.
    */
   toDelivery(mayPack: boolean): Required<QueueDelivery> {
     const { nextOffset, deadLetteredCount } = this.#head
     const { ranges: stored, marks } = this.#ranges.toStored(mayPack)
-    const ranges = stored.map(
-      ({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
+    const ranges = stored
+      .filter((range) => !isReplaced(range))
+      .map(({ startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }) => {
         const range = { startOffset, endOffset, state, deliveryCount, dueMs, isSuspect, isMoved }
         return state === RecordState.ACQUIRED
           ? { ...range, state: RecordState.AVAILABLE, deliveryCount: deliveryCount - 1 }
           : range
-      },
-    )
+      })
     const spans = moveSpans(
       this.spans.sort((a, b) => a.startOffset - b.startOffset),
       (offset) => Math.min(offset, nextOffset),
