@@ -1,8 +1,11 @@
-/** A default queue on brokers with default retention, through 400 days. Each week is a few simulated seconds of work, and a leap. */
-import { expect, it } from 'vitest'
+/** A queue on brokers with default retention, through 400 days. Each week is a few simulated seconds of work, and a leap. */
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { BackupClient } from '../../../src/client/backup/backup-client.ts'
 import { Prng } from '../../../src/env/sim/prng.ts'
 import { DEDUPLICATION_ID_HEADER, RejectError, text } from '../../../src/index.ts'
+import { CANCELLED_STATE } from '../../../src/protocol/messages/queue-delivery.ts'
+import { IdTable } from '../../../src/services/deduplication/id-table.ts'
+import { JobNames } from '../../../src/services/queues/job-names.ts'
 import { seedFromEnv } from '../../support/seed.ts'
 import { DAY_MS, QueueWorld } from '../support/queue-world.ts'
 
@@ -15,6 +18,8 @@ const REMINDER_COUNT = 2400
 /** Reminders, redrives and restarts repeat with this period. */
 const CYCLE_WEEKS = 6
 const MOVE_WEEK = 31
+/** The named jobs of each week. */
+const NAME_COUNT = 20
 
 it('J7: runs every job and tick once in 400 days, with restarts and a restore, and its state levels off', async () => {
   const random = new Prng(seedFromEnv('queue year'), 'year')
@@ -91,7 +96,70 @@ it('J7: runs every job and tick once in 400 days, with restarts and a restore, a
     sizes.map((_, week) => `weekly@${new Date(firstTickMs + week * WEEK_MS).toISOString()}`),
   )
   expect(await world.describe()).toMatchObject({ depth: 0, deadLetters: 0, dropped: 0, expired: 0 })
-  for (const name of Object.keys(sizes[0])) {
+  expectLevel(sizes, ['rangeCount', 'groupCount', 'jobBytes', 'internalBytes'])
+  expect(sizes.at(-1).rangeCount).toBe(0)
+}, 180_000)
+
+it('J7: with names, replacements, priorities and outcomes, its state and its memory level off', async () => {
+  const queue = { priorities: ['urgent', 'normal'], outcomes: true }
+  const world = await QueueWorld.start({ queue, settings: { 'offsets.retention.check.interval.ms': '2000' } })
+  const [loads, finds] = [vi.spyOn(JobNames.prototype, 'load'), vi.spyOn(IdTable.prototype, 'find')]
+  onTestFinished(() => [loads, finds].forEach((spy) => spy.mockRestore()))
+  const [expected, ran, sizes] = [[], [], []]
+
+  for (let week = 0; week < WEEK_COUNT; week++) {
+    await world.leap(WEEK_MS)
+    const app = world.newClient()
+    const jobs = app.jobs('q')
+    const notBefore = world.nowMs() + 10 * DAY_MS
+    // No name returns in a later week, except that of the lease, which is always renewed before it is due.
+    const names = Array.from({ length: NAME_COUNT }, (_, at) => `report ${week} ${at}`)
+    const optionsOf = (at) => ({ name: names[at], priority: queue.priorities[at % 2] })
+    const addAll = (valueOf, options) =>
+      world.run(
+        Promise.all(names.map((name, at) => jobs.add(valueOf(name), { ...optionsOf(at), ...options }))),
+      )
+    const replaced = await addAll(() => 'replaced', { notBefore })
+    await addAll((name) => name, { ifExists: 'replace' })
+    await world.run(jobs.add(`lease ${week}`, { name: 'lease', ifExists: 'replace', notBefore }))
+    await world.run(jobs.add('cancelled', { name: `timeout ${week}`, notBefore }))
+    expect(await world.run(jobs.cancel(`timeout ${week}`))).toBe(true)
+    const { markCount } = await measure(world)
+    expected.push(...names)
+    const handle = async ({ value }, { progress }) => (ran.push(value), await progress(50), value)
+    void jobs.run(handle, { concurrency: 64 })
+    expect(await world.run(Promise.all(replaced.map((job) => job.result())))).toEqual(names)
+    if (week > 0) expect(await world.run(jobs.get(`report ${week - 1} 1`))).toBeNull()
+    expect(await world.run(jobs.get(names[1]))).toMatchObject({ state: 'completed', result: names[1] })
+    const [{ baseOffset: endOffset }] = await world.send([{ topic: 'q-outcomes', value: 'end' }])
+    const memory = {
+      nameCount: [...new Set(loads.mock.contexts)].reduce((sum, { count }) => sum + count, 0),
+      indexedCount: endOffset - finds.mock.contexts.at(-1).first.offset,
+    }
+    for (const spy of [loads, finds]) spy.mockClear()
+    await world.run(app.close())
+    sizes.push({ ...(await measure(world)), ...memory, markCount })
+    // Memory must level off without them, so the restarts end early.
+    if (week < MOVE_WEEK && week % CYCLE_WEEKS === 1) await world.restart()
+    if (week === MOVE_WEEK) await world.moveByBackup({ applyRetention: true })
+  }
+
+  expect(ran.sort()).toEqual(expected.sort())
+  expect(await world.describe()).toMatchObject({ depth: 1, deadLetters: 0, dropped: 0, expired: 0 })
+  expect(await world.run(world.client.jobs('q').get('lease'))).toMatchObject({ state: 'delayed' })
+  expectLevel(sizes, [
+    'rangeCount',
+    'markCount',
+    'nameCount',
+    'indexedCount',
+    'jobBytes',
+    'outcomeBytes',
+    'internalBytes',
+  ])
+}, 180_000)
+
+function expectLevel(sizes, names) {
+  for (const name of names) {
     const peak = (startWeek, endWeek) =>
       Math.max(...sizes.slice(startWeek, endWeek).map((size) => size[name]))
     const early = peak(0, 2 * CYCLE_WEEKS)
@@ -100,21 +168,23 @@ it('J7: runs every job and tick once in 400 days, with restarts and a restore, a
     const factor = name === 'internalBytes' ? 2 : 1.5
     expect(peak(2 * CYCLE_WEEKS, WEEK_COUNT), name).toBeLessThanOrEqual(factor * early)
   }
-  expect(sizes.at(-1).rangeCount).toBe(0)
-}, 180_000)
+}
 
 /** All that the queue keeps, except its dead letters, which stay until they are trimmed. */
 async function measure(world) {
   const { admin, client } = world
   const [{ offsets }] = await world.run(new BackupClient(client).readPositions('share', {}))
-  const { ranges, spans } = offsets[0].delivery
+  const ranges = offsets.flatMap(({ delivery }) => delivery?.ranges ?? [])
+  const spans = offsets.flatMap(({ delivery }) => delivery?.spans ?? [])
   const [{ partitions }] = await world.run(admin.describeLogDirs())
   const bytesOf = (isCounted) =>
     partitions.reduce((sum, { topic, sizeBytes }) => sum + (isCounted(topic) ? sizeBytes : 0), 0)
   return {
     rangeCount: ranges.length + spans.length,
+    markCount: ranges.filter(({ state }) => state === CANCELLED_STATE).length,
     groupCount: (await world.run(admin.listGroups())).length,
-    jobBytes: bytesOf((topic) => topic === 'q'),
+    jobBytes: bytesOf((topic) => topic === 'q' || topic === 'q-priority-urgent'),
+    outcomeBytes: bytesOf((topic) => topic === 'q-outcomes'),
     internalBytes: bytesOf((topic) => topic.startsWith('__')),
   }
 }

@@ -8,7 +8,12 @@ export function findViolations(history): string[] {
   const violations = []
   for (const [key, adds] of Map.groupBy(history.adds, keyOf)) {
     const own = (list) => list.filter((each) => keyOf(each) === key)
-    const calls = { adds, cancels: own(history.cancels), gets: own(history.gets), results: own(history.results) }
+    const calls = {
+      adds,
+      cancels: own(history.cancels),
+      gets: own(history.gets),
+      results: own(history.results),
+    }
     const jobs = describeJobs(own(history.jobs), calls, history)
     const report = (invariant, text, ...facts) =>
       violations.push(`${invariant}: ${key}: ${text}: ${JSON.stringify(facts)}`)
@@ -96,7 +101,9 @@ function checkLocks(jobs, _, report) {
 
 function checkRetries(jobs, _, report) {
   for (const { deliveries } of jobs)
-    for (const retry of deliveries.filter(({ retryAtMs, outcome }) => retryAtMs > 0 && outcome === 'released')) {
+    for (const retry of deliveries.filter(
+      ({ retryAtMs, outcome }) => retryAtMs > 0 && outcome === 'released',
+    )) {
       for (const next of deliveries)
         if (next.deliveryCount > retry.deliveryCount && next.startMs < retry.retryAtMs - ROUNDING_MS)
           report('J12', 'a job was delivered before the time of its RetryError', retry, next)
@@ -122,7 +129,11 @@ function checkResults(jobs, { results, gets }, report) {
       continue
     }
     for (const get of gets)
-      if (get.startMs >= result.endMs && UNFINISHED.includes(get.answer?.state) && get.answer.offset <= source.offset)
+      if (
+        get.startMs >= result.endMs &&
+        UNFINISHED.includes(get.answer?.state) &&
+        get.answer.offset <= source.offset
+      )
         report('J11', 'the name is not free after result()', result, get)
   }
 }
@@ -139,7 +150,10 @@ function isReplacedAndCancelled(jobs, job) {
   const end = later.findIndex(({ add }) => add.ifExists !== 'replace')
   return later
     .slice(0, end < 0 ? later.length : end)
-    .some(({ mayBeCancelled, add }) => mayBeCancelled && add.startMs < (job.deliveries.at(-1)?.settledMs ?? Infinity))
+    .some(
+      ({ mayBeCancelled, add }) =>
+        mayBeCancelled && add.startMs < (job.deliveries.at(-1)?.settledMs ?? Infinity),
+    )
 }
 
 function checkGets(jobs, { gets }, report) {

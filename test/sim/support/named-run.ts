@@ -204,7 +204,8 @@ class Run {
     const result = () =>
       job.result().then(
         (value) => ({ state: 'completed', value }),
-        (error) => (error instanceof JobError ? { state: error.state, reason: error.reason } : Promise.reject(error)),
+        (error) =>
+          error instanceof JobError ? { state: error.state, reason: error.reason } : Promise.reject(error),
       )
     void this.#note('results', { ...target, offset: job.offset }, result).then(() => this.#get(jobs, target))
   }

@@ -40,6 +40,7 @@ import { LOAD_BUGS } from './load.ts'
 import { COPY_BUGS } from './copies.ts'
 import { LOOK_AHEAD_BUGS } from './look-ahead.ts'
 import { MIRROR_BUGS } from './mirror.ts'
+import { NAMED_JOB_BUGS } from './named-jobs.ts'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...REPLICATION_BUGS,
@@ -74,6 +75,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...KEY_BUGS,
   ...KEY_CONDITION_BUGS,
   ...JOB_TOPIC_BUGS,
+  ...NAMED_JOB_BUGS,
   ...SCHEMA_BUGS,
   ...CLIENT_BUGS,
   ...CLIENT_CLUSTER_BUGS,

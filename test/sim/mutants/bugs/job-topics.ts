@@ -19,8 +19,8 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'duplicate-of-uncommitted-record',
     file: 'src/services/deduplication/deduplication.ts',
-    find: '{ ...refusalOf(duplicates), isConflict: true }',
-    replace: 'refusalOf(duplicates)',
+    find: '{ ...duplicateFailure(duplicates), isConflict: true }',
+    replace: 'duplicateFailure(duplicates)',
     what: 'a duplicate is reported before its original is committed',
     breaks: ['J1'],
     scenarios: [],
@@ -79,7 +79,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   {
     id: 'id-keeps-producer-time',
     file: 'src/broker/handlers/records/produce.ts',
-    find: 'job.rules.usesAppendTime || appendChecks.needsAppendTime(records)',
+    find: 'job.rules.usesAppendTime || appendChecks.needsAppendTime(data, records)',
     replace: 'job.rules.usesAppendTime',
     what: "the window of an ID counts from the producer's timestamp",
     breaks: ['J1'],
