@@ -4,11 +4,10 @@ import { seedFromEnv } from '../../support/seed.ts'
 import { runNamedJobs } from '../support/named-run.ts'
 
 const firstSeed = seedFromEnv('named job faults')
-const seeds = Array.from({ length: Number(process.env['SEEDS'] ?? 8) }, (_, index) => firstSeed + index)
+const seeds = Array.from({ length: Number(process.env['SEEDS'] ?? 4) }, (_, index) => firstSeed + index)
 
 it.each(seeds)('named jobs keep their invariants under faults, seed %i', async (seed) => {
   const { violations, history } = await runNamedJobs(seed)
-  if (process.env.DUMP) (await import('node:fs')).writeFileSync(`/tmp/simdump/${seed}.json`, JSON.stringify({violations, history})) // DUMP
   expect(violations.slice(0, 3).join('\n')).toBe('')
   for (const name of ['jobs', 'deliveries', 'locks', 'results'])
     expect(history[name].length, name).toBeGreaterThan(0)

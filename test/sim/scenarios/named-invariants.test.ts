@@ -122,17 +122,21 @@ it('J10: withholds the replacement of a running job until that job ends', async 
   expect(ran).toEqual(['old', 'new'])
 })
 
-it('J11: does not wait for a later job of the name that is no replacement', async () => {
-  const { world, add } = await start({ queue: { outcomes: true } })
-  const first = await add('first', NAMED)
-  // This worker writes no outcomes.
-  expect(await world.work()).toEqual(['"first"'])
-  await add('unrelated', NAMED)
-  let state = 'pending'
-  first.result().catch((error) => (state = error.state))
-  await world.pass(10_000)
-  expect(state).toBe('unknown')
-})
+it.each([false, true])(
+  'J11: does not wait for a later job of the name that is no replacement; restart: %s',
+  async (restarts) => {
+    const { world, add } = await start({ queue: { outcomes: true } })
+    const first = await add('first', NAMED)
+    // This worker writes no outcomes.
+    expect(await world.work()).toEqual(['"first"'])
+    await add('unrelated', NAMED)
+    if (restarts) await world.restart()
+    let state = 'pending'
+    first.result().catch((error) => (state = error.state))
+    await world.pass(10_000)
+    expect(state).toBe('unknown')
+  },
+)
 
 it('J11: returns the result of a replacement only when that job has freed the name', async () => {
   const { world, add } = await start({ queue: { outcomes: true } })

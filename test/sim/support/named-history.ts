@@ -45,7 +45,6 @@ function describeJobs(records, { adds, cancels }, history) {
   })
   for (const [index, job] of jobs.entries()) {
     job.laterAckedMs = earliest(jobs.slice(index + 1).map(({ ackedMs }) => ackedMs))
-    job.mayBeReplaced = jobs[index + 1]?.add.ifExists === 'replace'
     // A cancellation whose response was lost reports an error or false, and a failed call may take effect later.
     job.mayBeCancelled = cancels.some(
       (cancel) =>
@@ -56,8 +55,11 @@ function describeJobs(records, { adds, cancels }, history) {
     // Whether a cancellation returns true or false, no earlier job has the name afterwards.
     const cancelledMs = earliest(cancels.filter(({ startMs }) => startMs > job.ackedMs).map(answeredMs))
     const verdicts = job.deliveries.filter(({ outcome }) => outcome === 'accepted' || outcome === 'rejected')
+    const endedMs = earliest(verdicts.map(({ settledMs }) => settledMs))
+    const next = jobs[index + 1]?.add
+    job.mayBeReplaced = next?.ifExists === 'replace' && next.startMs <= endedMs
     /** From this time on, the job has certainly ended or lost its name. */
-    job.goneMs = earliest([job.laterAckedMs, cancelledMs, ...verdicts.map(({ settledMs }) => settledMs)])
+    job.goneMs = earliest([job.laterAckedMs, cancelledMs, endedMs])
   }
   return jobs
 }
@@ -115,7 +117,7 @@ function checkResults(jobs, { results, gets }, report) {
     const { answer } = result
     const line = jobs.filter(({ offset }) => offset >= result.offset)
     // The job, and those that may have replaced it.
-    line.length = line.findIndex((job) => !job.mayBeReplaced || job.isAccepted || job.isDeadLetter) + 1
+    line.length = line.findIndex((job) => !job.mayBeReplaced || job.isAccepted) + 1
     if (answer === undefined) {
       report('J11', 'result() has given no outcome', result)
       continue

@@ -97,6 +97,16 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     catcher: scenario('named-invariants', 'J11: does not wait for a later job'),
   },
   {
+    id: 'every-name-may-replace',
+    file: 'src/services/queues/job-names.ts',
+    find: 'isReplacement ? 0 : offset',
+    replace: '0',
+    what: 'a new leader takes every job for a replacement of the earlier jobs of its name',
+    breaks: ['J11'],
+    scenarios: [],
+    catcher: scenario('named-invariants', 'J11: does not wait for a later job'),
+  },
+  {
     id: 'result-of-unfinished-replacement',
     file: 'src/client/jobs/job-results.ts',
     find: 'isUnfinished ? found.offset : Infinity',
@@ -175,5 +185,15 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     breaks: ['J7'],
     scenarios: [],
     catcher: scenario('queue-year', 'J7: with names, replacements, priorities and outcomes'),
+  },
+  {
+    id: 'keep-replaces',
+    file: 'src/services/queues/named-appends.ts',
+    find: 'if (holder !== null && !isReplacement) duplicates.push([index, holder])',
+    replace: 'if (false) duplicates.push([index, holder])',
+    what: 'an add that should keep the job of its name replaces it',
+    breaks: ['J8'],
+    scenarios: [],
+    catcher: scenario('named-faults.slow', 'named jobs keep their invariants under faults'),
   },
 ]
