@@ -43,8 +43,11 @@ async function placeQueue({ cluster, admin, run, client }, assignments) {
 }
 
 /** The partitions of `r` are on the two brokers that do not coordinate it, so that their faults stop no write of its state. */
-async function startApart() {
-  const started = await start({ brokers: 3, settings: { 'offsets.topic.replication.factor': '1' } })
+async function startApart(settings = {}) {
+  const started = await start({
+    brokers: 3,
+    settings: { 'offsets.topic.replication.factor': '1', ...settings },
+  })
   const { cluster } = started.world
   const [first, second] = cluster.hosts.filter((host) => host !== cluster.leader(OFFSETS_TOPIC))
   return { ...started, cluster, first, second }
@@ -182,7 +185,8 @@ it.each([
 })
 
 it('J13: a broker that hangs with urgent jobs does not hold back the other jobs', async () => {
-  const { world, work, first, second } = await startApart()
+  // The broker stays the leader, so that the worker keeps its session.
+  const { world, work, first, second } = await startApart({ 'broker.session.timeout.ms': '30000' })
   const jobs = await placeQueue(world, { normal: [[first.id]], urgent: [[second.id]] })
   await fill(world, 'r', 0, 500, 'normal')
   await fill(world, 'r-priority-urgent', 0, 500, 'urgent')

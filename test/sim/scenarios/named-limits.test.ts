@@ -29,7 +29,7 @@ describe('the memory for names', () => {
   }
   const FULL = { code: 'POLICY_VIOLATION', message: expect.stringContaining('memory for names is full') }
 
-  it('refuses only new names while it is full, also after a restart, and frees up as jobs finish', async () => {
+  it('J7: refuses only new names while it is full, also after a restart, and frees up as jobs finish', async () => {
     const { world, jobs, add } = await startFull()
     await expect(add(0, 'new')).rejects.toMatchObject(FULL)
     await world.restart()
