@@ -27,7 +27,8 @@ import * as features from './admin-features.ts'
 import type { DescribeFeaturesOptions, FeatureDescription, UpdateFeaturesOptions } from './admin-features.ts'
 import type { SetUserOptions, UserDescription, UserOptions } from './admin-users.ts'
 import * as groups from './admin-groups.ts'
-import * as queues from './admin-queues.ts'
+import type * as QueueCalls from './admin-queues.ts'
+import { copyArgument } from '../copy-argument.ts'
 import type {
   CreatedQueue,
   DeadLetter,
@@ -452,7 +453,7 @@ export class Admin {
     groupIds: readonly string[] | null,
     options: ListingOptions = {},
   ): Promise<QueueDescription[]> {
-    return queues.describeQueues(this.#checked('describeQueues', options), groupIds, options)
+    return callQueues('describeQueues', this.#checked('describeQueues', options), groupIds, options)
   }
 
   /**
@@ -466,7 +467,7 @@ export class Admin {
     options: ValidatingOptions = {},
   ): Promise<void> {
     const validateOnly = isRequested(options)
-    return queues.configureQueue(this.#checked('configureQueue', options, change), groupId, change, {
+    return callQueues('configureQueue', this.#checked('configureQueue', options, change), groupId, change, {
       ...options,
       validateOnly,
     })
@@ -479,12 +480,12 @@ export class Admin {
    * @throws {ClientError} `GROUP_ID_NOT_FOUND`; `INVALID_CONFIG` below feature level 6; and others.
    */
   async pauseQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
-    return queues.setPaused(this.#checked('pauseQueue', options), groupId, true, options)
+    return callQueues('setPaused', this.#checked('pauseQueue', options), groupId, true, options)
   }
 
   /** Ends `pauseQueue`. @throws {ClientError} `GROUP_ID_NOT_FOUND` and others. */
   async resumeQueue(groupId: string, options: AdminOptions = {}): Promise<void> {
-    return queues.setPaused(this.#checked('resumeQueue', options), groupId, false, options)
+    return callQueues('setPaused', this.#checked('resumeQueue', options), groupId, false, options)
   }
 
   /**
@@ -497,7 +498,8 @@ export class Admin {
     offsets: readonly QueueOffset[],
     options: AdminOptions = {},
   ): Promise<void> {
-    return queues.alterQueueOffsets(
+    return callQueues(
+      'alterQueueOffsets',
       this.#checked('alterQueueOffsets', options, offsets),
       groupId,
       offsets,
@@ -515,7 +517,8 @@ export class Admin {
     topicNames: readonly string[],
     options: AdminOptions = {},
   ): Promise<void> {
-    return queues.deleteQueueOffsets(
+    return callQueues(
+      'deleteQueueOffsets',
       this.#checked('deleteQueueOffsets', options),
       groupId,
       topicNames,
@@ -923,4 +926,17 @@ export class Admin {
     this.#options.checkItems(method, items)
     return this.#requests
   }
+}
+
+type QueueCall =
+  'describeQueues' | 'configureQueue' | 'setPaused' | 'alterQueueOffsets' | 'deleteQueueOffsets'
+
+/** Loads the calls on queues on first use. It copies their arguments, because the application may change those meanwhile. */
+async function callQueues<Name extends QueueCall>(
+  name: Name,
+  ...args: Parameters<(typeof QueueCalls)[Name]>
+): Promise<Awaited<ReturnType<(typeof QueueCalls)[Name]>>> {
+  const copies = copyArgument(args)
+  const calls = await loadModule(() => import('./admin-queues.ts'))
+  return Reflect.apply(calls[name], undefined, copies) as never
 }
