@@ -25,6 +25,10 @@ export function jobNameOf(headers: readonly RecordHeader[]): Uint8Array | null {
   return name !== null && isValidName(name) ? name : null
 }
 
+export function isReplacement(headers: readonly RecordHeader[]): boolean {
+  return headers.some(({ key }) => key === JOB_REPLACES_HEADER)
+}
+
 export function isValidName(name: Uint8Array): boolean {
   return name.length > 0 && name.length <= NAME_BYTES_MAX
 }

@@ -5,6 +5,7 @@
 import type { JobOutcome } from '../base/job-outcome.ts'
 import { decodeUtf8Anew } from '../bytes/utf8.ts'
 import type { RecordHeader, RecordInput } from './batch-builder.ts'
+import { isReplacement } from './job-names.ts'
 
 /** The header that marks a record of progress, so that a broker can index the topic without parsing values. */
 export const PROGRESS_HEADER = 'millrace-job-progress'
@@ -20,11 +21,16 @@ export interface JobIdentity {
   readonly offset: number
   readonly timestamp: number
   readonly name: string | null
+  /** Those of the job's record. */
+  readonly headers?: readonly RecordHeader[]
 }
 
 /** The value of a record, as JSON. */
 export type StoredOutcome = JobOutcome &
-  Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & { readonly deliveryCount: number }
+  Pick<JobIdentity, 'partition' | 'offset' | 'timestamp'> & {
+    readonly deliveryCount: number
+    readonly isReplacement?: true
+  }
 
 const encoder = new TextEncoder()
 
@@ -45,7 +51,14 @@ export function outcomeRecord(
   nowMs: number,
 ): RecordInput & { readonly headers: readonly RecordHeader[] } {
   const { partition, offset, timestamp } = job
-  const stored: StoredOutcome = { ...report, partition, offset, timestamp, deliveryCount }
+  const stored: StoredOutcome = {
+    ...report,
+    partition,
+    offset,
+    timestamp,
+    deliveryCount,
+    ...(isReplacement(job.headers ?? []) && { isReplacement: true }),
+  }
   return {
     key: encoder.encode(outcomeKey(job)),
     value: encoder.encode(JSON.stringify(stored)),

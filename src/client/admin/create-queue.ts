@@ -289,7 +289,11 @@ async function createExtraTopics(
   if (names.length === 0 && settings.outcomes !== true) return
   const [described] = await onceKnown(call, () => describeTopics(requests, [topic], options))
   const replicationFactor = described!.partitions[0]!.replicas.length
-  const inherited = Object.entries({ ...TOPIC_DEFAULTS, ...topicOwn, [RETAINING_GROUPS]: groupId })
+  const inherited = Object.entries<Configs[string]>({
+    ...TOPIC_DEFAULTS,
+    ...topicOwn,
+    [RETAINING_GROUPS]: groupId,
+  })
   const configs = Object.fromEntries(
     inherited.flatMap(([name, value]) => (value === null ? [] : [[name, value]])),
   )

@@ -168,7 +168,7 @@ export class JobResults {
     else if (isOverdue) waiter.reject(new JobError(attempted, 'unknown', NO_OUTCOME))
   }
 
-  /** The job's own outcome. A job that has none was replaced, and gets that of the next ended job of its name that has one. */
+  /** The job's own outcome. A job that has none gets the next outcome of its name, if that is a replacement's. */
   async #findOutcome(
     { job, attempted, unrelatedOffset }: Waiter,
     unfinishedOffset: number,
@@ -178,7 +178,7 @@ export class JobResults {
     let next: StoredOutcome | null = null
     for (let endOffset = -1; ;) {
       const found = await findOutcome(this.#lookup(attempted), this.#layout.groupId, { ...query, endOffset })
-      if (found.outcomeOffset < 0) return next
+      if (found.outcomeOffset < 0) return next?.isReplacement === true ? next : null
       endOffset = found.outcomeOffset
       const { outcome } = found
       if (outcome === null) continue

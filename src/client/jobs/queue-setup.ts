@@ -17,6 +17,9 @@ import type { QueueLayout } from './queue-layout.ts'
 /** The queues of each client whose differences have been logged. */
 const warnedQueues = new WeakMap<Cluster, Set<string>>()
 
+type SettingValue = string | number | boolean | readonly string[] | null | undefined
+type Comparison = [setting: string, given: SettingValue, stored: SettingValue]
+
 interface Call {
   readonly requests: AdminRequests
   readonly groupId: string
@@ -131,8 +134,8 @@ async function warnOfDifferences(
   const warned = warnedQueues.get(cluster) ?? new Set<string>()
   warnedQueues.set(cluster, warned)
   if (warned.has(groupId)) return
-  const pairs: [setting: string, given: unknown, stored: unknown][] = [
-    ...SETTING_NAMES.map((name): [string, unknown, unknown] => [name, given[name], stored[name]]),
+  const pairs: Comparison[] = [
+    ...SETTING_NAMES.map((name): Comparison => [name, given[name], stored[name]]),
     ['topic', given.topic, topic],
     ['partitions', given.partitions, partitions.filter((each) => each.topic === topic).length],
   ]
@@ -152,22 +155,18 @@ async function warnOfDifferences(
     for (const [name, value] of Object.entries(topicConfigs))
       pairs.push([name, value, described?.configs.find((config) => config.name === name)?.value])
   }
-  const differences = pairs
-    .map(
-      ([name, ...values]) =>
-        [
-          name,
-          ...values.map((value) => (value === undefined || value === null ? null : [value].join())),
-        ] as const,
-    )
-    .filter(([, own, theirs]) => own !== null && theirs !== null && own !== theirs)
+  const differences = pairs.filter(
+    ([, own = null, theirs = null]) => own !== null && theirs !== null && String(own) !== String(theirs),
+  )
   if (differences.length === 0 || warned.size === warned.add(groupId).size) return
   cluster.ports.logger.warn(
     'Cannot apply the settings of client.jobs to a queue that exists; using the stored ones. Change them with createQueue',
     {
       event: 'client.queue_settings_differ',
       group: groupId,
-      differences: differences.map(([name, own, theirs]) => `${name} is ${theirs}, not ${own}`).join('; '),
+      differences: differences
+        .map(([name, own, theirs]) => `${name} is ${String(theirs)}, not ${String(own)}`)
+        .join('; '),
     },
   )
 }

@@ -13,7 +13,7 @@ import { storageErrorOf } from '../../broker/storage-error.ts'
 import type { Clock, Logger } from '../../env/index.ts'
 import { attributesAt, isControl, isTransactional } from '../../records/batch-header.ts'
 import type { CodecSet } from '../../records/compression/codec-set.ts'
-import { JOB_REPLACES_HEADER, jobNameOf, nameText } from '../../records/job-names.ts'
+import { isReplacement, jobNameOf, nameText } from '../../records/job-names.ts'
 import { notBeforeOf } from '../../records/not-before.ts'
 import { RecordError } from '../../records/record-error.ts'
 import { readRecords } from '../../records/record-reader.ts'
@@ -297,11 +297,10 @@ export class JobNames {
         const dueMs = notBeforeOf(headers) ?? 0
         const job = this.#owner.window.findJob(offset, dueMs)
         if (job === null) continue
-        // The jobs that it has replaced are finished, and so are not read.
-        const isReplacement = headers.some(({ key }) => key === JOB_REPLACES_HEADER)
+        // The jobs that a replacement has replaced are finished, and so are not read.
         if (isReplaced(job))
           this.#replaced.set(offset, { name: nameText(name), dueMs, replacementOffset: offset })
-        else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement ? 0 : offset)
+        else this.#add(nameText(name), { offset, timestamp, dueMs }, isReplacement(headers) ? 0 : offset)
       }
     } catch (error) {
       // A fetch reports a corrupt batch. It must not hold back the named jobs before it.

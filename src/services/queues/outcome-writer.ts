@@ -73,7 +73,7 @@ export async function writeOutcomes(
     const { timestamp, headers } = batch.recordAt(batch.indexOf(offset))
     const bytes = jobNameOf(headers)
     const name = bytes && decodeUtf8Anew(bytes, 0, bytes.length)
-    const job = { topic: partition.topic, partition: partition.index, offset, timestamp, name }
+    const job = { topic: partition.topic, partition: partition.index, offset, timestamp, name, headers }
     builder.append(outcomeRecord(job, deliveryCount, report, clock.wallTimeMs()))
     const error = builder.sizeBytes >= BATCH_BYTES ? await flush() : 'NONE'
     if (error !== 'NONE') return error

@@ -24,7 +24,8 @@ async function start(options = {}) {
 /** The job `old` runs until the test ends `held`. */
 async function startRunning(options = {}) {
   const started = await start(options)
-  const held = Promise.withResolvers()
+  const held = {}
+  held.promise = new Promise((resolve, reject) => Object.assign(held, { resolve, reject }))
   const ran = started.work(({ value }) => (value === 'old' ? held.promise : undefined))
   await started.add('old', NAMED)
   await started.world.pass(3000)
@@ -141,11 +142,25 @@ it.each([false, true])(
   },
 )
 
+it('J11: does not return the result of a later job of the name that is no replacement', async () => {
+  const { world, add, work } = await start({ queue: { outcomes: true } })
+  const first = await add('first', NAMED)
+  expect(await world.work()).toEqual(['"first"'])
+  work(() => 'of another job')
+  await world.run((await add('unrelated', NAMED)).result())
+  expect(await world.run(first.result().catch((error) => error))).toMatchObject({ state: 'unknown' })
+})
+
 it('J11: returns the result of a replacement only when that job has freed the name', async () => {
   const { world, add } = await start({ queue: { outcomes: true } })
   const [first, second] = [await add('old', NAMED), await add('new', REPLACE)]
   // As a worker that has stored the result, and has not yet acknowledged the job.
-  const { key, value } = outcomeRecord(second, 1, { state: 'completed', result: 'done' }, world.nowMs())
+  const { key, value } = outcomeRecord(
+    { ...second, headers: [{ key: 'millrace-job-replaces', value: null }] },
+    1,
+    { state: 'completed', result: 'done' },
+    world.nowMs(),
+  )
   await world.run(world.producer.send({ topic: 'q-outcomes', key, value }))
   let result = 'pending'
   void first.result().then((returned) => (result = returned))

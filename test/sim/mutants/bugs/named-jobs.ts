@@ -99,7 +99,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
   {
     id: 'every-name-may-replace',
     file: 'src/services/queues/job-names.ts',
-    find: 'isReplacement ? 0 : offset',
+    find: 'isReplacement(headers) ? 0 : offset',
     replace: '0',
     what: 'a new leader takes every job for a replacement of the earlier jobs of its name',
     breaks: ['J11'],
