@@ -1,6 +1,6 @@
 /** Retries, dead letters and `onError` of a group's `run`, on virtual time. */
 import { expect, it } from 'vitest'
-import { json, RejectError } from '../../../src/index.ts'
+import { json, RejectError, RetryError } from '../../../src/index.ts'
 import { repeat, startScene, untilAborted } from './service-scene.ts'
 
 /** A handler that fails for the value `bad`, with what it has seen. */
@@ -348,4 +348,17 @@ it('compresses the dead letter of a record that fits only when compressed', asyn
     })
   await scene.world.run(() => seen.length === 1, { limitMs: 20_000 })
   expect((await scene.read('dead')).map((letter) => letter.value)).toEqual([value])
+})
+
+it("retries after its own backoff, and not after a RetryError's delay", async () => {
+  await using scene = await startScene({ t: 1, dead: 1 })
+  await scene.world.run(scene.driver.producer().send({ topic: 't', value: 'a' }))
+  let attemptCount = 0
+  const handler = () => {
+    attemptCount++
+    throw new RetryError('busy', { afterMs: 3_600_000 })
+  }
+  void scene.member().run(handler, { deadLetterTopic: 'dead', deliveryLimit: 3 })
+  await scene.world.clock.advance(30_000)
+  expect([attemptCount, (await scene.read('dead')).length]).toEqual([3, 1])
 })
