@@ -10,6 +10,7 @@ import type { MirrorFinding, MirrorStatus } from '../health/mirror-status.ts'
 import { MirrorState } from '../protocol/messages/mirrors.ts'
 import { Copier } from './copier.ts'
 import { copyCut } from './copy-cut.ts'
+import { CoveredPositions } from './covered-positions.ts'
 import type { FollowedTopic } from './cursor.ts'
 import { atSource, finding, findingsOf, isError, MirrorError } from './findings.ts'
 import { findLateWrites } from './late-writes.ts'
@@ -59,6 +60,7 @@ export class ActiveMirror {
   readonly #sides: Sides
   readonly #options: RunOptions
   readonly #copier: Copier
+  readonly #covered = new CoveredPositions()
   readonly #stop = new AbortController()
   /** By task. */
   readonly #findings = new Map<string, readonly MirrorFinding[]>()
@@ -192,9 +194,13 @@ export class ActiveMirror {
     if (!this.#isDue('positions', this.#copier.copiedBytes)) return this.#findings.get('positions') ?? []
     const topics = new Set(this.#followed.map(({ name }) => name))
     const generations = new Set(this.#followed.map(({ name, generation }) => `${name} ${generation}`))
-    const positions = await atSource(
-      readPositions(source.client, topics, { signal, timeoutMs: POSITIONS_TIMEOUT_MS }),
-    ).catch((error: unknown) => {
+    const options = { signal, timeoutMs: POSITIONS_TIMEOUT_MS }
+    const read = async (): Promise<Positions> =>
+      this.#covered.select(await readPositions(source.client, topics, options), {
+        find: ({ topic, partition }) => this.#copier.find(topic, partition) ?? null,
+        readEnds: (places) => source.readOffsets(places, 'end', options),
+      })
+    const positions = await atSource(read()).catch((error: unknown) => {
       if (!(error instanceof MirrorError)) throw error
       return { ...UNKNOWN_POSITIONS, findings: error.findings }
     })

@@ -28,6 +28,8 @@ export interface Positions {
   readonly isComplete: boolean
   /** What could not be read. `writePositions` does not repeat them. */
   readonly findings: readonly MirrorFinding[]
+  /** Those of `groups` that must not replace a position at the target yet. */
+  readonly held?: ReadonlySet<Position>
 }
 
 /** The copied end, or null for a partition that must be left alone. */
@@ -235,6 +237,10 @@ function planGroups(
       const [copied, found] = [clampPosition(position, endOffset), stored.get(keyOf(position))]
       if (!ofSource.has(keyOf(position))) return copied
       const [ceiling, reach] = [ceilings.get(groupId, position), found === undefined ? 0 : reachOf(found)]
+      if (found !== undefined && positions.held?.has(position) === true) {
+        ceilings.set(groupId, position, ceiling)
+        return clampPosition(found, endOffset)
+      }
       const isOwn = reach > ceiling && reach > reachOf(copied)
       const isWritten = !isOwn && existing?.hasMembers !== true
       ceilings.set(groupId, position, isWritten ? Math.max(reach, reachOf(copied)) : ceiling)

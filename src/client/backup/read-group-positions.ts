@@ -36,6 +36,8 @@ export interface GroupPositions {
   readonly offsets: readonly Position[]
   /** The partitions of a share group whose state the broker cannot read now. */
   readonly unavailable: readonly TopicPartition[]
+  /** For each of `offsets` in which a share group has cancelled or replaced jobs: how many so far. */
+  readonly cancelledCounts?: ReadonlyMap<Position, number>
 }
 
 export interface PositionReading {
@@ -175,13 +177,20 @@ async function readShareGroups(
   return resultsOf(listed, response.groups, ({ topics }, listing) => {
     const offsets: Position[] = []
     const unavailable: TopicPartition[] = []
+    const cancelledCounts = new Map<Position, number>()
     for (const { topicName: topic, partitions } of topics)
-      for (const { partitionIndex: partition, startOffset: offset, errorCode, delivery, lag } of partitions) {
+      for (const described of partitions) {
+        const { partitionIndex: partition, startOffset: offset, errorCode, delivery, lag } = described
         const state = delivery.nextOffset >= 0 ? { delivery } : lag >= 0 ? { depth: lag } : {}
-        if (errorCode === 0) offsets.push({ topic, partition, offset, metadata: '', ...state })
+        const position = { topic, partition, offset, metadata: '', ...state }
+        if (errorCode === 0) offsets.push(position)
         else unavailable.push({ topic, partition })
+        if (described.cancelledCount > 0) cancelledCounts.set(position, described.cancelledCount)
       }
-    return positionsOf(listing, offsets, unavailable)
+    return {
+      ...positionsOf(listing, offsets, unavailable),
+      ...(cancelledCounts.size > 0 && { cancelledCounts }),
+    }
   })
 }
 
