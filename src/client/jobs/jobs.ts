@@ -80,7 +80,8 @@ export class Jobs<V = unknown, R = unknown> {
   readonly #requests: AdminRequests
   readonly #settings: JobsSettings<V>
   readonly #format: NonNullable<JobsSettings<V>['value']>
-  readonly #producer: Producer<Payload, V>
+  /** Jobs with and without a name cannot share a batch, so in one producer each change of kind would cost a round trip. */
+  readonly #producers: Readonly<Record<'named' | 'unnamed', Producer<Payload, V>>>
   /** Aborts the setup and the waits for results. */
   readonly #closed = new AbortController()
   /** Stops the workers. */
@@ -104,7 +105,9 @@ export class Jobs<V = unknown, R = unknown> {
     this.#requests = new AdminRequests(host.cluster)
     this.#settings = rest
     this.#format = value
-    this.#producer = new Producer(host.cluster, { value, mayCreateTopics: false }, () => undefined)
+    const newProducer = (): Producer<Payload, V> =>
+      new Producer(host.cluster, { value, mayCreateTopics: false }, () => undefined)
+    this.#producers = { named: newProducer(), unnamed: newProducer() }
   }
 
   /**
@@ -180,7 +183,7 @@ export class Jobs<V = unknown, R = unknown> {
     // An add reaches the producer when the setup has ended.
     if (this.#adds.size > 0)
       await this.#host.cluster.closeTimer.waitFor(Promise.allSettled([this.#preparing]))
-    await this.#producer.close()
+    await Promise.all(Object.values(this.#producers).map((producer) => producer.close()))
     this.#closed.abort()
     this.#host.onClosed(this)
   }
@@ -189,12 +192,13 @@ export class Jobs<V = unknown, R = unknown> {
     checkOptions('the options of add', options, ADD_OPTIONS)
     const { name = null, priority = DEFAULT_PRIORITY, key = name, headers, signal } = options
     const writeOptions = writeOptionsOf(options)
-    const record = this.#producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
+    const producer = this.#producers[name === null ? 'unnamed' : 'named']
+    const record = producer.holdBack({ topic: this.name, key, value: value ?? (null as V), headers })!
     // All adds wait alike, so that they reach the producer in the order of their calls.
     const preparing = this.#prepare()
     const { layout, results } = await abortable(preparing, 'Cannot add a job', signal)
     record.topic = topicOfPriority(layout, priority)
-    const delivery = await this.#producer.send(record, writeOptions).catch((error: unknown) => {
+    const delivery = await producer.send(record, writeOptions).catch((error: unknown) => {
       // The queue was deleted, or the cluster was reset. The next call creates the queue again.
       const isGone = error instanceof ClientError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION'
       if (isGone && this.#preparing === preparing) this.#preparing = null
