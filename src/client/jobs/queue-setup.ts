@@ -8,14 +8,20 @@ import type { AdminRequests } from '../admin/admin-requests.ts'
 import { describeTopics } from '../admin/admin-topics.ts'
 import type { AdminOptions } from '../admin/admin-types.ts'
 import { createQueue, extendQueue } from '../admin/create-queue.ts'
+import { pause } from '../backoff.ts'
 import { ClientError } from '../client-error.ts'
 import type { Cluster } from '../cluster/cluster.ts'
 import { SETTING_NAMES } from '../queue-settings.ts'
 import type { QueueSettings } from '../queue-settings.ts'
 import type { QueueLayout } from './queue-layout.ts'
 
+/** A process that has added priorities reads them again after a pause in this range, in ms, and adds them at most this often. */
+const RECHECK = { pauseMinMs: 500, pauseMaxMs: 1000, countMax: 10 }
+
 /** The queues of each client whose differences have been logged. */
 const warnedQueues = new WeakMap<Cluster, Set<string>>()
+
+type SettingValue = string | number | boolean | readonly string[] | null | undefined
 
 interface Call {
   readonly requests: AdminRequests
@@ -46,11 +52,11 @@ export async function setUpQueue(
   if (partitions === null || (partitions.length === 0 && stored !== undefined)) {
     await createQueue(requests, groupId, given, options)
     // Settings outlast a deleted queue.
-    return {
+    return keepPriorities(call, {
       ...assumed,
       priorities: given.priorities ?? priorities,
       hasOutcomes: given.outcomes ?? hasOutcomes,
-    }
+    })
   }
   const layout = { groupId, topic: chooseTopic(call, partitions), priorities, hasOutcomes }
   if (stored === undefined) return layout
@@ -60,6 +66,28 @@ export async function setUpQueue(
     !(await lacksTopic(call, layout))
   if (!isComplete) await extendQueue(requests, layout, options)
   await warnOfDifferences(call, layout, { ...stored, priorities, outcomes: hasOutcomes }, partitions)
+  return isComplete ? layout : keepPriorities(call, layout)
+}
+
+/**
+ * The list of priorities is one config, so a process that changes it at the same moment can overwrite this one's. Workers would then miss
+ * the jobs of a priority.
+ */
+async function keepPriorities(
+  { requests, groupId, options }: Call,
+  written: QueueLayout,
+): Promise<QueueLayout> {
+  const { clock, random } = requests.cluster.ports
+  const attempted = `Cannot add priorities to queue '${groupId}'`
+  let layout = written
+  for (let count = 0; layout.priorities.length > 1 && count < RECHECK.countMax; count++) {
+    const pauseMs = RECHECK.pauseMinMs + random.below(RECHECK.pauseMaxMs - RECHECK.pauseMinMs)
+    await pause(clock, pauseMs, attempted, options.signal)
+    const { priorities: stored = [DEFAULT_PRIORITY] } = await describeSettings(requests, groupId, options)
+    layout = { ...layout, priorities: mergePriorities(stored, layout.priorities) }
+    if (layout.priorities.length === stored.length) break
+    await extendQueue(requests, layout, options)
+  }
   return layout
 }
 
@@ -131,8 +159,8 @@ async function warnOfDifferences(
   const warned = warnedQueues.get(cluster) ?? new Set<string>()
   warnedQueues.set(cluster, warned)
   if (warned.has(groupId)) return
-  const pairs: [setting: string, given: unknown, stored: unknown][] = [
-    ...SETTING_NAMES.map((name): [string, unknown, unknown] => [name, given[name], stored[name]]),
+  const pairs: [setting: string, given: SettingValue, stored: SettingValue][] = [
+    ...SETTING_NAMES.map((name): [string, SettingValue, SettingValue] => [name, given[name], stored[name]]),
     ['topic', given.topic, topic],
     ['partitions', given.partitions, partitions.filter((each) => each.topic === topic).length],
   ]

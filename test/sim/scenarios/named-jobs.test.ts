@@ -88,6 +88,24 @@ describe('the handle of a queue', () => {
     expect(ran).toEqual(['early'])
   })
 
+  it.each(['q', 'missing'])(
+    'keeps the priorities that several processes add to queue %s at once',
+    async (name) => {
+      const { world } = await start(THREE)
+      const added = ['a', 'b', 'c']
+      const adds = added.map((priority) =>
+        world
+          .newClient()
+          .jobs(name, { priorities: [priority, 'normal'] })
+          .add(priority, { priority }),
+      )
+      await world.run(Promise.all(adds))
+      const [{ settings }] = await world.run(world.admin.describeQueues([name]))
+      expect(settings.priorities.toSorted()).toEqual([...added, 'normal'])
+      expect(settings.priorities.at(-1)).toBe('normal')
+    },
+  )
+
   it('finds the topic of a queue that has one of another name', async () => {
     const { world } = await start()
     await world.run(world.admin.createQueue('emails', { topic: 'mail' }))
@@ -279,6 +297,66 @@ describe('names', () => {
     const { ran } = work(({ value }) => value, { concurrency: 1 }, jobs)
     expect(await world.run(joined.result())).toBe('new')
     expect(ran).toEqual(['first', 'new'])
+  })
+
+  it.each([
+    { lagMs: 10_000, expected: 'old' },
+    { lagMs: 200_000, expected: 'new' },
+  ])(
+    'leaves the job "$expected" in a slow mirror that fails over $lagMs ms after a replacement',
+    async ({ lagMs, expected }) => {
+      const { world, add } = await start()
+      const { mirrors } = world
+      const options = { name: 'n', notBefore: world.nowMs() + 300_000, ifExists: 'replace' }
+      await add('old', options)
+      const mirror = mirrors.follow(mirrors.east, mirrors.west, { bytesPerSecond: 2000 })
+      await world.pass(20_000)
+      for (let count = 0; count < 40; count++) await add('-'.repeat(5000))
+      await add('new', options)
+      await world.pass(lagMs)
+      await mirror.stop()
+      await mirrors.command('failover')
+      const { client } = mirrors.side(mirrors.west)
+      await world.run(client.admin().createQueue('q'))
+      const ran = []
+      void client.jobs('q').run(({ name, value }) => void (name === 'n' && ran.push(value)))
+      await world.pass(310_000 - lagMs)
+      expect(ran).toEqual([expected])
+    },
+  )
+
+  it('advances the position in a mirror that never catches up with steady replacements', async () => {
+    const { world, add } = await start()
+    const { mirrors } = world
+    const options = { name: 'n', notBefore: world.nowMs() + DAY_MS, ifExists: 'replace' }
+    await add('first', options)
+    const mirror = mirrors.follow(mirrors.east, mirrors.west, { bytesPerSecond: 4000 })
+    await world.pass(20_000)
+    for (let count = 0; count < 100; count++) {
+      await add('-'.repeat(5000), options)
+      await world.pass(1000)
+    }
+    await mirror.stop()
+    await mirrors.command('failover')
+    const { client } = mirrors.side(mirrors.west)
+    const [{ partitions }] = await world.run(client.admin().describeQueues(['q']))
+    expect(partitions[0].startOffset).toBeGreaterThan(30)
+    await world.run(client.admin().createQueue('q'))
+    expect(await world.run(client.jobs('q').get('n'))).toMatchObject({ state: 'delayed' })
+  })
+
+  it('shares requests among concurrent jobs with and without names', async () => {
+    const { world, jobs, add } = await start(THREE)
+    await add('first')
+    const startMs = world.nowMs()
+    await add('second', { name: 'second' })
+    const addedMs = world.nowMs()
+    await world.run(
+      Promise.all(
+        Array.from({ length: 2000 }, (_, index) => jobs.add(index, index % 2 ? { name: `${index}` } : {})),
+      ),
+    )
+    expect(world.nowMs() - addedMs).toBeLessThan(50 * (addedMs - startMs + 1))
   })
 })
 
