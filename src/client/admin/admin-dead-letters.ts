@@ -22,12 +22,11 @@ import { Consumer } from '../consumer/consumer.ts'
 import type { ConsumerBatch, ConsumerRecord } from '../consumer/consumer-options.ts'
 import { GroupCoordinator } from '../cluster/group-coordinator.ts'
 import { describeConfigs } from './admin-configs.ts'
-import { alterGroupOffsets } from './admin-group-offsets.ts'
 import type { DeadLetter, DeadLetterOptions, QueueOffset, RedriveOptions } from './admin-queue-types.ts'
 import { ADMIN_OPTIONS, describePartitions, describeSettings } from './admin-queues.ts'
 import type { AdminRequests } from './admin-requests.ts'
 import type { AdminOptions } from './admin-types.ts'
-import { pendingRanges, redriveGroupOf, reserveProgress, uncheckedProgressOf } from './dead-letter-ranges.ts'
+import { commitProgress, pendingRanges, reserveProgress, uncheckedProgressOf } from './dead-letter-ranges.ts'
 import type { PendingRange, Progress } from './dead-letter-ranges.ts'
 import { RedriveSender } from './redrive-sender.ts'
 import type { RedrivenRecord } from './redrive-sender.ts'
@@ -42,6 +41,7 @@ type Place = Pick<QueueOffset, 'partition' | 'offset'>
 type Letter = DeadLetter & { readonly checksum: string | null }
 
 interface Page {
+  readonly range: PendingRange
   readonly letters: readonly Letter[]
   /** The progress after these letters and the records of other queues among them. */
   readonly progress: () => Progress
@@ -160,12 +160,12 @@ async function consume(
       lengthsMax.set(range.partition, await reserveProgress(requests, groupId, range, offsets, options))
   }
   let count = 0
-  for await (const { letters, progress } of pages(requests, groupId, scope, options)) {
+  for await (const { range, letters, progress } of pages(requests, groupId, scope, options)) {
     const next = progress()
     if (letters.length > 0) await handle(letters)
     // Letters that fill gaps join runs, so the last progress of a partition can be shorter than one before it.
     if (next.metadata.length <= (lengthsMax.get(next.partition) ?? Infinity))
-      await alterGroupOffsets(requests, redriveGroupOf(groupId), [next], options)
+      await commitProgress(requests, groupId, range, next, options)
     count += letters.length
   }
   return count
@@ -233,6 +233,7 @@ async function* pages(
       for (const letter of letters) if (wanted?.delete(letter.offset) === true) handled.add(letter.offset)
       if (wanted === null || letters.length > 0)
         yield {
+          range,
           letters,
           progress: () => uncheckedProgressOf(range, wanted === null ? offset : range.startOffset, handled),
         }

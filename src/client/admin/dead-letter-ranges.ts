@@ -20,6 +20,8 @@ export interface PendingRange extends TopicPartition {
   readonly endOffset: number
   /** Offsets in the range that are handled already. */
   readonly handled: ReadonlySet<number>
+  /** The commit from which the range was derived, which may be stale. */
+  readonly stored: Pick<Progress, 'offset' | 'metadata'>
 }
 
 export type Progress = TopicPartition & { readonly offset: number; readonly metadata: string }
@@ -55,12 +57,15 @@ export async function pendingRanges(
       throw new ClientError('LEADER_NOT_AVAILABLE', message, { retriable: true, topic, partition })
     }
     const offset = progress.get(partition)?.offset ?? 0
-    const listed = decodeHandled(offset, progress.get(partition)?.metadata ?? '')
+    const stored = { offset, metadata: progress.get(partition)?.metadata ?? '' }
+    const listed = decodeHandled(offset, stored.metadata)
     // Progress beyond the end belongs to records that the log has lost; what it holds now may be unhandled.
     const isStale = offset > endOffset || (listed.at(-1) ?? -1) >= endOffset
     const nextOffset = offset > endOffset ? startOffset : Math.max(startOffset, offset)
     const handled = new Set(isStale ? [] : listed.filter((each) => each >= nextOffset))
-    return nextOffset < endOffset ? [{ topic, partition, startOffset: nextOffset, endOffset, handled }] : []
+    return nextOffset < endOffset
+      ? [{ topic, partition, startOffset: nextOffset, endOffset, handled, stored }]
+      : []
   })
 }
 
@@ -105,6 +110,35 @@ export async function reserveProgress(
       : error
   })
   return length
+}
+
+/**
+ * Commits progress together with what other calls have committed since the range was read. A commit has no condition, so one that
+ * falls between this read and this write is still overwritten, and its dead letters reappear.
+ */
+export async function commitProgress(
+  requests: AdminRequests,
+  groupId: string,
+  { topic, partition, stored }: PendingRange,
+  own: Progress,
+  options: AdminOptions,
+): Promise<void> {
+  const group = redriveGroupOf(groupId)
+  const partitions = [{ topic, partition }]
+  const [committed] = await listGroupOffsets(requests, [group], { ...options, partitions })
+  const [offset, metadata] = [committed!.offsets[0]?.offset ?? 0, committed!.offsets[0]?.metadata ?? '']
+  if (offset !== stored.offset || metadata !== stored.metadata) {
+    const handled = new Set([...decodeHandled(offset, metadata), ...decodeHandled(own.offset, own.metadata)])
+    try {
+      const merged = progressOf(own, Math.max(offset, own.offset), handled)
+      await alterGroupOffsets(requests, group, [merged], options)
+      return
+    } catch (error) {
+      // Only this call's own progress is known to fit.
+      if (!(error instanceof ClientError && error.code === 'OFFSET_METADATA_TOO_LARGE')) throw error
+    }
+  }
+  await alterGroupOffsets(requests, group, [own], options)
 }
 
 /** As `progressOf`, at any length. */
