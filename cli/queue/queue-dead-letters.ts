@@ -107,7 +107,7 @@ export function deadLettersCommand(context: Context): Command {
       const { out, err } = context
       const { limit, only, after, error, search: text = '' } = options
       await getQueue(client, groupId)
-      const search = { text, error, only, after, limit }
+      const search = { text, error, show: printable, only, after, limit }
       const format = outputFormat(options.output, out)
       const whenEmpty = `The queue has no dead letters${(options.search ?? error ?? after) === undefined ? '' : ' that match'}`
       if (options.byError === true) {
@@ -206,7 +206,7 @@ async function confirmSelection(
   await getQueue(client, groupId)
   const isFiltered = text !== '' || error !== undefined
   if (!isFiltered && (yes === true || !canAsk(context))) return { limit, only }
-  const search = { text, error, only, limit: limit ?? Infinity }
+  const search = { text, error, show: printable, only, limit: limit ?? Infinity }
   const { count, selection } = await finishSearch(context, tallyDeadLetters(client, groupId, search))
   const kind = isFiltered ? 'matching ' : only === undefined ? '' : 'chosen '
   const question = `${verb} ${counted(count, `${kind}dead letter`)}?`

@@ -13,6 +13,8 @@ export interface ReadOptions {
 const UNDECODABLE =
   /^(CLIENT_BAD_FORMAT|INVALID_REQUEST|CLIENT_UNSUPPORTED_BY_BROKER|\w+_AUTHORIZATION_FAILED)$/
 
+const JSON_ESCAPE = /\\(?:u[\da-fA-F]{4}|["\\/bfnrt])/g
+
 const decoder = new TextDecoder()
 
 export function placeText({ topic, partition, offset }: QueueOffset): string {
@@ -43,17 +45,25 @@ export async function containsText(
   const needle = text.toLowerCase()
   for (const part of parts) {
     if (part === null || part === undefined) continue
-    if ((typeof part === 'string' ? part : decoder.decode(part)).toLowerCase().includes(needle)) return true
+    if (contains(typeof part === 'string' ? part : decoder.decode(part), needle)) return true
     if (typeof part === 'string' || part[0] !== 0) continue
     try {
       const decoded = await client.schemas().toJson(part, { signal, timeoutMs })
-      if (decoded?.json.toLowerCase().includes(needle) === true) return true
+      if (decoded !== null && contains(decoded.json, needle)) return true
     } catch (error) {
       // Any other failure could hide a match.
       if (!(error instanceof ClientError && UNDECODABLE.test(error.code))) throw error
     }
   }
   return false
+}
+
+/** Python's JSON escapes every character outside ASCII, and PHP's also escapes slashes. */
+function contains(text: string, needle: string): boolean {
+  if (text.toLowerCase().includes(needle)) return true
+  if (!text.includes('\\')) return false
+  const unescaped = text.replace(JSON_ESCAPE, (escape) => JSON.parse(`"${escape}"`) as string)
+  return unescaped.toLowerCase().includes(needle)
 }
 
 /** The last header of that name, as text. */

@@ -19,6 +19,8 @@ export interface LetterFilter {
 }
 
 export interface LetterSearch extends LetterFilter, ReadOptions {
+  /** How errors are shown to the user, who may pass `error` in that form. */
+  readonly show?: ((error: string) => string) | undefined
   readonly only?: readonly LetterPlace[] | undefined
   readonly after?: LetterPlace | undefined
   /** Of matches. */
@@ -53,7 +55,7 @@ const ERRORS_MAX = 1000
 
 /** What dead letters are counted by: the first line of the handler's error, or else the broker's reason. */
 export function errorOf({ error, reason }: DeadLetter): string {
-  return (error ?? reason ?? '').trim().split(/\r?\n/, 1)[0]! || 'Unknown'
+  return (error ?? reason ?? '').trim().split(/\r?\n/, 1)[0]!.trimEnd() || 'Unknown'
 }
 
 /** The `id` with which the job was sent. */
@@ -142,8 +144,8 @@ async function* steps(
 }
 
 async function matches(client: Client, letter: DeadLetter, search: LetterSearch): Promise<boolean> {
-  const { text, error } = search
-  if (error !== undefined && errorOf(letter) !== error) return false
+  const { text, error, show } = search
+  if (error !== undefined && errorOf(letter) !== error && show?.(errorOf(letter)) !== error) return false
   if (text === '' || text === letterId(letter) || text === placeText(letter.origin)) return true
   return containsText(
     client,

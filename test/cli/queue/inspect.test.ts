@@ -1,5 +1,8 @@
 /** Finding a stuck job, and repairing dead letters, with the command. */
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { redriveDeadLetters } from '../../../src/client/admin/admin-dead-letters.ts'
+import { Admin } from '../../../src/client/admin/admin.ts'
+import { RedriveSender } from '../../../src/client/admin/redrive-sender.ts'
 import { RejectError } from '../../../src/index.ts'
 import { tallyDeadLetters } from '../../../src/inspection/search-dead-letters.ts'
 import { until } from '../../support/cluster-processes.ts'
@@ -232,4 +235,38 @@ it('creates a queue with priorities and outcomes, and shows the name, priority a
   expect((await json('queue describe ranked'))[0].partitions).toHaveLength(3)
   expect((await millrace('apply -f -', file)).out).not.toContain('ranked')
   expect((await millrace('queue delete ranked')).err).toMatch(/ranked-priority-low.*ranked-outcomes/)
+})
+
+it('selects each error by the text that --by-error prints', async () => {
+  await millrace('queue create shown -p 1')
+  await addLetters('shown', ['\u001b[31mred\u001b[0m', 'padded \n at line 1', 'a\tb'])
+  const lines = (await millrace('queue dead-letters shown --by-error')).out.trimEnd().split('\n')
+  const errors = lines.map((line) => line.split('\t')[1].trim())
+  expect(errors).toEqual(['\\u001b[31mred\\u001b[0m', 'padded', 'a\\tb'])
+  for (const error of errors)
+    expect((await millrace(`queue discard shown --error ${error}`)).out).toContain('Discarded 1 dead letter')
+})
+
+it('finds a text that JSON has escaped', async () => {
+  await millrace('queue create escaped -p 1')
+  await send('escaped', [{ value: String.raw`{"name":"M\u00fcller","path":"a\/b"}` }])
+  for (const text of ['müller', 'a/b', 'u00fc'])
+    expect(await json(`queue jobs escaped --search ${text}`)).toHaveLength(1)
+})
+
+it.each([
+  ['chosen', { only: [0, 3].map((offset) => ({ partition: 0, offset })) }, ['0:2', '0:5']],
+  ['oldest', { limit: 1 }, ['0:2', '0:3', '0:5']],
+])('keeps what another call handles during a redrive of the %s dead letters', async (name, options, left) => {
+  const group = `during-${name}`
+  await millrace(`queue create ${group} -p 1`)
+  await addLetters(group, [...'abcabc'])
+  const { send: original } = RedriveSender.prototype
+  const spy = vi.spyOn(RedriveSender.prototype, 'send').mockImplementationOnce(async function (...all) {
+    await millrace(`queue discard ${group} --error b`)
+    return original.apply(this, all)
+  })
+  onTestFinished(() => spy.mockRestore())
+  await redriveDeadLetters(Admin.requestsOf(broker.client.admin()), group, options)
+  expect((await json(`queue dead-letters ${group}`)).map(({ id }) => id)).toEqual(left)
 })
