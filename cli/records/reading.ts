@@ -107,12 +107,16 @@ export async function withReading(
       const decoder = (verb: 'printing' | 'filtering'): Decode =>
         recordDecoder(context, openRegistry(context, client, options.registry), { isRequested, signal }, verb)
       const { filter } = options
-      const forFilter = filter && (options.decode === false ? refusingDecoder(context) : decoder('filtering'))
+      const [decode, refuse] = [filter && decoder('filtering'), refusingDecoder(context)]
+      // A whole key or value is compared as it is printed. A field exists only in the decoded form.
+      const needsValue = options.decode !== false && filter?.hasField === true
+      const forFilter: Decode = (record, part) =>
+        (decodes || (needsValue && part === 'value') ? decode! : refuse)(record, part)
       return read({
         context,
         client,
         printer: decodes ? decodingPrinter(decoder('printing'), printer) : printer,
-        select: (records) => (filter ? selectRecords(records, filter, forFilter!) : Promise.resolve(records)),
+        select: (records) => (filter ? selectRecords(records, filter, forFilter) : Promise.resolve(records)),
         notices,
         signal,
         isolation: options.isolation,

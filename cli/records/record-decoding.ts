@@ -13,6 +13,8 @@ export type Decode = (record: ShownRecord, part: 'key' | 'value') => Promise<Dec
 const UNASKED_TIMEOUT_MS = 2000
 /** The magic byte and the schema ID. */
 const SCHEMA_PREFIX_BYTES = 5
+/** Binary data that begins with a zero can look like a new schema ID in each record, and each ID costs a request. */
+const UNKNOWN_IDS_MAX = 100
 
 /**
  * A payload that does not match its schema stays as it is, with a note.
@@ -29,11 +31,23 @@ export function recordDecoder(
   const options = { signal, timeoutMs: isRequested ? undefined : UNASKED_TIMEOUT_MS }
   let isOff = false
   let hasNoted = false
+  const isBounded = verb === 'filtering' && !isRequested
+  const knownIds = new Set<string>()
+  const unknownIds = { key: new Set<string>(), value: new Set<string>() }
   return async (record, part) => {
     const { topic, partition, offset, [part]: bytes } = record
     try {
       if (bytes === null || isOff) return null
+      const id = bytes.subarray(0, SCHEMA_PREFIX_BYTES).join()
+      if (unknownIds[part].size === UNKNOWN_IDS_MAX && !knownIds.has(id)) return null
       const decoded = await registry.toJson(bytes, options)
+      if (decoded !== null) knownIds.add(id)
+      else if (isBounded && bytes.length >= SCHEMA_PREFIX_BYTES && !knownIds.has(id)) {
+        if (unknownIds[part].add(id).size === UNKNOWN_IDS_MAX)
+          await err.note(
+            `${UNKNOWN_IDS_MAX} schema IDs are unknown, so --filter looks up no more for ${part}s; --decode looks up all`,
+          )
+      }
       // Only for values, because an integer key often looks like a schema ID.
       const isMissed = decoded === null && part === 'value' && bytes.length >= SCHEMA_PREFIX_BYTES
       if (isMissed && verb === 'filtering' && !hasNoted) {
@@ -58,14 +72,14 @@ export function recordDecoder(
   }
 }
 
-/** For `--no-decode`: says once that the filter cannot see into a payload that seems to have a schema. */
+/** Says once that the filter cannot see into a payload that seems to have a schema. */
 export function refusingDecoder({ err }: Context): Decode {
   let hasNoted = false
   return async ({ topic, partition, offset, ...record }, part) => {
     if (hasNoted || record[part]!.length < SCHEMA_PREFIX_BYTES) return null
     hasNoted = true
     await err.note(
-      `the ${part} at offset ${offset} of ${topic}-${partition} seems to have a schema, but --no-decode makes --filter compare its bytes`,
+      `the ${part} at offset ${offset} of ${topic}-${partition} seems to have a schema, but without --decode, --filter compares its bytes`,
     )
     return null
   }

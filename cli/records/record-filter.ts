@@ -5,6 +5,8 @@ import type { ShownRecord } from './record-format.ts'
 export interface RecordFilter {
   /** The parts whose decoded form a condition compares. */
   readonly parts: readonly ('key' | 'value')[]
+  /** Whether a condition names a field of the value. */
+  readonly hasField: boolean
   readonly matches: (record: ShownRecord) => boolean
 }
 
@@ -26,6 +28,7 @@ export function parseFilter(text: string, previous?: RecordFilter): RecordFilter
       ...(previous?.parts ?? []),
       ...(['key', 'value'] as const).filter((part) => field.startsWith(part)),
     ],
+    hasField: previous?.hasField === true || field.startsWith('value.'),
     matches: (record) =>
       previous?.matches(record) !== false && valuesOf(record).some(isMatch) === (operator !== '!='),
   }
