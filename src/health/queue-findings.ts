@@ -38,7 +38,7 @@ export function findQueueNotes(queues: readonly QueueDescription[], nowMs = 0): 
 
 /** Jobs that stay where they are until somebody acts: dead letters, and jobs that no worker reads. */
 export function findUnattendedJobs(queues: readonly QueueDescription[]): Note[] {
-  return queues.flatMap((queue) => [...deadLetterNotes(queue, queues), ...workerNotes(queue)])
+  return queues.flatMap((queue) => [...deadLetterNotes(queue, queues), ...findUnreadJobs(queue)])
 }
 
 /** Whether no worker subscribes to the topic. While the first workers wait for their assignments, that is not known. */
@@ -104,7 +104,7 @@ function deadLetterNotes(queue: QueueDescription, queues: readonly QueueDescript
   ]
 }
 
-function workerNotes(queue: QueueDescription): Note[] {
+export function findUnreadJobs(queue: QueueDescription): Note[] {
   const { groupId, members, partitions, depth } = queue
   if (members.length === 0) {
     const message = `Queue ${groupId} has no worker, and ${countJobs(depth ?? 0)} unfinished`

@@ -24,7 +24,7 @@ import {
   countLostJobs,
   findDeadLetterFailures,
   findQueueNotes,
-  findUnattendedJobs,
+  findUnreadJobs,
 } from '../../health/queue-findings.ts'
 import { DeadLettersPanel } from './dead-letters-panel.tsx'
 import { discardNeeds, redriveNeeds } from './dead-letter-needs.ts'
@@ -149,7 +149,7 @@ function Details({ queue, depths }: QueueView): ReactNode {
         </Stat>
       </div>
       {problem !== null && <ErrorAlert error={new Error(problem)} />}
-      <NotesAlert notes={[...findQueueNotes([queue], Date.now()), ...findUnattendedJobs([queue])]} />
+      <NotesAlert notes={[...findQueueNotes([queue], Date.now()), ...findUnreadJobs(queue)]} />
       <FilterInput label="Find a job by name, ID or content" width="min(100%, 420px)" />
       <JobsPanel queue={queue} text={text} />
       <DeadLettersPanel queue={queue} text={text} />

@@ -69,6 +69,8 @@ export function ScanStatus<T>({
   readonly scan: Scan<T>
   readonly children: ReactNode
 }): ReactNode {
+  // "Found 0" beside an error would read as a result.
+  if (scan.query.isError && !scan.query.data?.found) return null
   return (
     <Group gap="xs" px={16} pb={10} role="status" className="dimmed">
       {scan.isRunning && <Loader size={14} />}

@@ -177,6 +177,24 @@ skipUnless(program)('jobs in the console', () => {
     expect((await describe('faxes')).deadLetters).toBe(0)
   })
 
+  it('does not claim the dead letters of another queue that shares their topic', async () => {
+    await admin.createQueue('letters', { partitions: 1, deadLetterTopic: 'emails-dead-letters' })
+    const page = await open('queues/letters')
+    await page.getByText('No dead letters', { exact: true }).waitFor()
+    expect(await page.getByText('Queue letters has').count()).toBe(0)
+  })
+
+  it('reports no count for a search that has failed', async () => {
+    await admin.createQueue('notes', { partitions: 1 })
+    const page = await open('queues/notes')
+    await page.getByText('No unfinished jobs').waitFor()
+    await admin.deleteGroups(['notes'])
+    await page.getByLabel('Find a job').fill('nothing')
+    const jobs = page.getByRole('region', { name: 'Jobs' })
+    await jobs.getByText('GROUP_ID_NOT_FOUND').waitFor()
+    expect(await jobs.getByText('Found 0').count()).toBe(0)
+  })
+
   it('cancels a search that is waiting for the brokers', async () => {
     const page = await open('queues/emails')
     await eventually(() => rows(page, 'Errors')).toHaveLength(3)
