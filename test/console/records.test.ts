@@ -125,3 +125,21 @@ it('a tail keeps the newest record on top of a partition that is read later, but
   expect(await topAfter(0, 5000, 1)).toBe(5000)
   expect(await topAfter(1, 4000, 2 * TAIL_RECORDS_MAX)).toBe(5000)
 })
+
+it('the tail awaits its backlog until the existing records have arrived', async () => {
+  const { client, selection } = await setUp()
+  await client.producer().send({ topic: 't', partition: 1, value: 'a' })
+  const stop = new AbortController()
+  const views = []
+  // The tail creates its consumer when it knows the offsets, and has no record yet.
+  const observed = {
+    admin: () => client.admin(),
+    consumer: (options) => (views.push(tail.take()), client.consumer(options)),
+  }
+  const tail = new Tail(observed, selection)
+  const running = tail.run(stop.signal).catch(() => undefined)
+  await expect.poll(() => tail.take(), PATIENCE).toMatchObject({ readCount: 1, awaitsBacklog: false })
+  expect(views).toMatchObject([{ hasStarted: true, awaitsBacklog: true }])
+  stop.abort()
+  await running
+})

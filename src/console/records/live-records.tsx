@@ -12,6 +12,8 @@ import { RecordsTable } from './records-table.tsx'
 import { Tail } from './tail.ts'
 
 const RENDER_MS = 250
+/** The view is rendered again when one of these has changed. */
+const SHOWN_FIELDS = ['readCount', 'hasStarted', 'awaitsBacklog'] as const
 
 /** The selection must not change; give the component another key instead. */
 export function LiveRecords({ selection }: { readonly selection: RecordSelection }): ReactNode {
@@ -32,9 +34,7 @@ export function LiveRecords({ selection }: { readonly selection: RecordSelection
     })
     const timer = setInterval(() => {
       const next = tail.take()
-      setView((shown) =>
-        shown.readCount === next.readCount && shown.hasStarted === next.hasStarted ? shown : next,
-      )
+      setView((shown) => (SHOWN_FIELDS.every((field) => shown[field] === next[field]) ? shown : next))
     }, RENDER_MS)
     return () => {
       stop.abort()
@@ -42,7 +42,7 @@ export function LiveRecords({ selection }: { readonly selection: RecordSelection
     }
   }, [tail, isRunning])
 
-  const { records, readCount, skippedCount, hasStarted } = view
+  const { records, readCount, skippedCount, hasStarted, awaitsBacklog } = view
   const [label, Icon] = isRunning ? ['Pause', Pause] : error === null ? ['Resume', Play] : ['Retry', RotateCw]
   const summary = (
     <>
@@ -63,7 +63,9 @@ export function LiveRecords({ selection }: { readonly selection: RecordSelection
       {label}
     </Button>
   )
-  const waiting = (
+  const waiting = awaitsBacklog ? (
+    <Empty title="Reading the newest records">They appear here as they arrive.</Empty>
+  ) : (
     <Empty title="Waiting for records">
       {selection.search === null
         ? 'New records appear here as they are written.'

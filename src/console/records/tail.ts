@@ -16,6 +16,8 @@ export interface TailView {
   readonly skippedCount: number
   /** Whether the start offsets are known. */
   readonly hasStarted: boolean
+  /** Whether some of the records that existed at the start have not arrived yet. */
+  readonly awaitsBacklog: boolean
 }
 
 export const TAIL_RECORDS_MAX = 1000
@@ -40,6 +42,8 @@ export class Tail {
   #skippedCount = 0
   /** The next offset of each partition, so that `run` continues after a pause or an error. */
   readonly #positions = new Map<number, number>()
+  /** The end offset of each partition at the start. */
+  readonly #backlogEnds = new Map<number, number>()
   #hasStarted = false
 
   constructor(client: Client, selection: RecordSelection) {
@@ -85,6 +89,7 @@ export class Tail {
       readCount: this.#readCount,
       skippedCount: this.#skippedCount,
       hasStarted: this.#hasStarted,
+      awaitsBacklog: [...this.#backlogEnds].some(([partition, end]) => this.#positions.get(partition)! < end),
     }
   }
 
@@ -96,9 +101,11 @@ export class Tail {
     )
     const filledCount = ranges.filter(({ startOffset, endOffset }) => startOffset !== endOffset).length
     const share = Math.ceil(BACKLOG_COUNT / Math.max(1, filledCount))
-    for (const { partition, startOffset, endOffset } of ranges)
-      if (startOffset !== null && endOffset !== null)
-        this.#positions.set(partition, Math.max(startOffset, endOffset - share))
+    for (const { partition, startOffset, endOffset } of ranges) {
+      if (startOffset === null || endOffset === null) continue
+      this.#positions.set(partition, Math.max(startOffset, endOffset - share))
+      this.#backlogEnds.set(partition, endOffset)
+    }
     this.#hasStarted = true
   }
 
