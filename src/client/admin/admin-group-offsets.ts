@@ -7,6 +7,7 @@ import { applicationMetadata } from '../offset-metadata.ts'
 import { checkPartitions, INT64_MAX } from '../check-options.ts'
 import type { RequestInputOf } from '../../protocol/apis.ts'
 import { errorByCode } from '../../protocol/errors.ts'
+import { REDRIVE_GROUP_SUFFIX } from '../../records/dead-letter-marks.ts'
 import { groupBy } from '../../base/group-by.ts'
 import type { GroupOffsets, ListGroupOffsetsOptions } from './admin-group-types.ts'
 import { forEachGroup, nonEmptyError, repeated } from './admin-groups.ts'
@@ -126,7 +127,7 @@ export async function alterGroupOffsets(
         const item = `${name}-${partitionIndex}`
         failures.push({
           item,
-          error: brokerError(`${attempted} in ${item}`, errorCode, null, {
+          error: brokerError(`${attempted} in ${item}`, errorCode, adviceFor(groupId, errorCode), {
             topic: name,
             partition: partitionIndex,
           }),
@@ -135,6 +136,13 @@ export async function alterGroupOffsets(
     }
   }
   throwFailures(attempted, failures)
+}
+
+/** A restore or a mirror can bring more progress of redrives than Kafka or Millrace 0.6.0 accepts by default. */
+function adviceFor(groupId: string, code: number): string | null {
+  return groupId.endsWith(REDRIVE_GROUP_SUFFIX) && errorByCode(code).name === 'OFFSET_METADATA_TOO_LARGE'
+    ? 'the progress of its redrives is too large. Set offset.metadata.max.bytes=32767 on the brokers, or upgrade them to Millrace 0.7.0'
+    : null
 }
 
 /** Cuts what is to be committed into requests that a coordinator can write at once. */
