@@ -136,6 +136,16 @@ async function useQueues(scene) {
   await admin.resumeQueue('reports')
 }
 
+async function useNamedJobs({ client }) {
+  const jobs = client.jobs('renders', { priorities: ['urgent', 'normal'], outcomes: true })
+  await jobs.add(1, { name: 'dropped' })
+  expect(await jobs.cancel('dropped')).toBe(true)
+  const job = await jobs.add(2, { name: 'kept', priority: 'urgent' })
+  const running = jobs.run(({ value }) => value * 2)
+  expect(await job.result()).toBe(4)
+  await Promise.all([jobs.close(), running])
+}
+
 async function useSchedules({ admin, client, until }) {
   await admin.createTopics([{ name: 'ticks', partitions: 1, configs: { 'deduplication.window.ms': 60_000 } }])
   const schedule = await client.schedule('tick', { cron: '*/5 * * * * *' }, { topic: 'ticks', value: 'a' })
@@ -258,6 +268,7 @@ export const OPERATIONS = [
   [useGroups, OFFSETS],
   [useTransactions, OFFSETS, TRANSACTIONS],
   [useQueues, OFFSETS],
+  [useNamedJobs, OFFSETS],
   [useSchedules, KEYS_TOPIC],
   [useKeys, KEYS_TOPIC],
   [useSchemas, SCHEMAS_TOPIC],
