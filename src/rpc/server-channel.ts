@@ -99,7 +99,7 @@ export interface ServerChannelOptions {
   readonly responseBudget: ByteBudget
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** For each waiting request, whether it starts, rather than being dropped, when the peer disconnects. */
-  readonly outlivesConnection?: (frames: readonly Uint8Array[]) => readonly boolean[]
+  readonly outlivesConnection?: ((frames: readonly Uint8Array[]) => readonly boolean[]) | undefined
   /** Absent for the requests of other nodes, which never wait for a turn. */
   readonly turns?: Turns | undefined
   readonly isReadOnly?: ((frame: Uint8Array) => boolean) | undefined

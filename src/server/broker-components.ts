@@ -373,7 +373,7 @@ export class BrokerComponents {
       counters,
       services,
       onFatal: this.#fail,
-      ...(peers === null ? {} : forwardingBetween(services, peers, SERVICES.apis)),
+      ...(peers === null ? {} : forwardingBetween(services, peers)),
     })
   }
 

@@ -60,6 +60,7 @@ import { removeDeletedLogs, setStraysAside } from '../broker/partitions/stray-lo
 import { SERVICES } from './services.ts'
 import type { GatedHttpService, HttpService } from '../broker/service.ts'
 import type { ServicePorts } from '../broker/service-ports.ts'
+import { outlivesConnection } from '../broker/dispatch/outlives-connection.ts'
 
 export interface BrokerOptions {
   readonly config: BrokerConfig
@@ -201,6 +202,7 @@ export class Broker {
         brokers: () => broker?.image.brokers.values() ?? [],
         overlapOf: SERVICES.apis.overlapOf,
         isReadOnly: SERVICES.apis.isReadOnly,
+        outlivesConnection: (frames) => outlivesConnection(SERVICES.apis, frames),
         isServicePath: (path) => findHttpService(path) !== undefined,
         gatedHttp: (request, gate) =>
           findGatedService(request.path)?.respondAtGate(

@@ -1,5 +1,6 @@
 /**
- * From a request frame to its handler and back. Every rule about input that is wrong as a whole lives here:
+ * Decodes a request frame, passes the request to `serveRequest` or to a handler for other nodes, and encodes the response. The rules for
+ * a request that fails as a whole are here:
  *
  * - An ApiVersions request of an unknown version is answered with UNSUPPORTED_VERSION in version 0, with the range
  *   of ApiVersions itself, so that the client can step down (KIP-511).
@@ -20,11 +21,11 @@ import { decodePeerRequest, decodeRequest, encodeResponse, RequestLimitError } f
 import type { RequestFrame, RequestHeader } from '../../protocol/frame.ts'
 import type { RequestPurpose } from '../../rpc/peers.ts'
 import type { Exchange } from '../../rpc/server-channel.ts'
-import { PassedAnswer } from '../forwarding/forwarding-client.ts'
-import type { Answer } from '../forwarding/forwarding-client.ts'
+import { RawResponse } from '../forwarding/forwarding-client.ts'
+import type { AnyResponse } from '../forwarding/forwarding-client.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import type { BrokerCounters } from '../http/metrics.ts'
-import { admitRequest, waitingAccount } from '../handlers/admit-request.ts'
+import { waitingAccount } from '../handlers/request-admission.ts'
 import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject, reject, requestTooLarge } from '../handlers/rejections.ts'
 import type { RequestForwarding } from '../forwarding/request-forwarding.ts'
@@ -48,17 +49,19 @@ export interface DispatcherOptions {
 
 const ERROR_INTERVAL_MS = 60_000
 
-type Body = ResponseInputOf<ApiName> | null
-
-/** A decoded request. */
-interface Call {
+/** A decoded request that awaits its response. */
+interface PendingRequest {
   readonly exchange: Exchange
   readonly name: ApiName
   readonly header: RequestHeader
-  /** Returns null if it has closed the connection instead. */
+  /** Encodes the response. Returns null if it has closed the connection instead. */
   readonly encode: (response: ResponseInputOf<ApiName>) => Uint8Array[] | null
   /** The restricted user who is charged for the response, if any. */
   readonly user: string | null
+  readonly releasesFrame: boolean
+  readonly durations: DurationHistogram
+  /** Monotonic. */
+  readonly startMs: number
 }
 
 export class RequestDispatcher {
@@ -68,7 +71,7 @@ export class RequestDispatcher {
   readonly #forwarding: RequestForwarding | null
   readonly #counters: BrokerCounters
   readonly #onFatal: (error: Error) => void
-  /** Until then, further failures of an API are logged at level debug: a client that can cause one could fill the disk. */
+  /** For each API, the time until which further failures are logged at level debug, so that a client cannot fill the disk with logs. */
   readonly #quietUntilMs = new Map<ApiName | undefined, number>()
 
   constructor(options: DispatcherOptions) {
@@ -91,7 +94,7 @@ export class RequestDispatcher {
     const decoded = this.#decode(exchange, decodeWithinLimits)
     if (decoded === null) return
     if (!(decoded instanceof RequestLimitError) && decoded.kind === 'unserved') {
-      this.#refuse(exchange, decoded)
+      this.#rejectUnsupported(exchange, decoded)
       return
     }
     const request = decoded instanceof RequestLimitError ? decoded.request : decoded
@@ -117,32 +120,31 @@ export class RequestDispatcher {
       exchange: connection.whenSent === undefined ? undefined : exchange,
     }
     const durations = this.#counters.requestDurations.histogramOf('client', name)
-    const { config, limits } = this.#services
+    const services = this.#services
+    const { config, limits } = services
     const api = this.#apis.get(name)
     const sizeMax = responseSizeMax(api, exchange.frame.length, config)
     const user = limits.userOf(context)
-    // ApiVersions precedes the login.
+    // ApiVersions precedes authentication, so its user is not yet the user of the connection.
     if (user !== null && !exchange.channel.isRestricted && name !== 'ApiVersions')
       exchange.channel.restrict(waitingAccount(limits, user))
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] | null =>
-      encodeOrReject(this.#services, api, request, context, response, sizeMax)
-    const call = { exchange, name, header, encode, user }
-    if (decoded instanceof RequestLimitError) {
-      this.#counters.violationCount++
-      this.#run(call, durations, startMs, () =>
-        reject(this.#services, name, request.body, context, requestTooLarge(name, decoded.limit)),
-      )
-      return
+      encodeOrReject(services, api, request, context, response, sizeMax)
+    const { releasesFrame } = api
+    const pending = { exchange, name, header, encode, user, releasesFrame, durations, startMs }
+    try {
+      if (decoded instanceof RequestLimitError) {
+        this.#counters.violationCount++
+        const failure = requestTooLarge(name, decoded.limit)
+        this.#respond(pending, reject(services, name, request.body, context, failure))
+        return
+      }
+      const { channel, frame } = exchange
+      const call = { services, api, body: decoded.body, context, header, frame, channel }
+      this.#respondWhenReady(pending, serveRequest(call, this.#forwarding))
+    } catch (error) {
+      this.#failed(pending, error)
     }
-    const { body } = decoded
-    const here = (part: typeof body = body): Body | Promise<Body> =>
-      serveRequest(this.#services, api, part, context)
-    const forwarding = this.#forwarding
-    const serve =
-      forwarding === null || api.forwarding === null
-        ? here
-        : () => forwarding.handle(decoded, exchange, context, here)
-    this.#run(call, durations, startMs, () => admitRequest<Answer>(this.#services, api, body, context, serve))
   }
 
   /** Starts one request of another node, which has proven that it is that node. */
@@ -152,7 +154,7 @@ export class RequestDispatcher {
     if (request === null) return
     const { header } = request
     if (request.kind === 'unserved') {
-      this.#refuse(exchange, request)
+      this.#rejectUnsupported(exchange, request)
       return
     }
     const { name, body } = request
@@ -167,40 +169,18 @@ export class RequestDispatcher {
     const durations = this.#counters.requestDurations.histogramOf('peer', name)
     const encode = (response: ResponseInputOf<ApiName>): Uint8Array[] =>
       encodeResponse(name, header.apiVersion, header.correlationId, response)
-    this.#run({ exchange, name, header, encode, user: null }, durations, startMs, () => {
-      const answer = this.#apis.findPeerHandler(purpose, name)?.(this.#services, body, from) ?? null
-      if (answer === null)
+    const releasesFrame = this.#apis.releasesFrame(name)
+    const pending = { exchange, name, header, encode, user: null, releasesFrame, durations, startMs }
+    try {
+      const response = this.#apis.findPeerHandler(purpose, name)?.(this.#services, body, from) ?? null
+      if (response === null)
         this.#violation(
           exchange,
           `Cannot handle ${name} from node ${fromNodeId}: not allowed on its ${purpose} connection`,
         )
-      return answer
-    })
-  }
-
-  #run(
-    call: Call,
-    durations: DurationHistogram,
-    startMs: number,
-    handle: () => Answer | Promise<Answer>,
-  ): void {
-    const { clock } = this.#services
-    try {
-      const result = handle()
-      if (!(result instanceof Promise)) {
-        this.#answer(call, result)
-        durations.record(clock.monotonicMs() - startMs)
-        return
-      }
-      result.then(
-        (body) => {
-          this.#answer(call, body)
-          durations.record(clock.monotonicMs() - startMs)
-        },
-        (error: unknown) => this.#failed(call, error),
-      )
+      this.#respondWhenReady(pending, response)
     } catch (error) {
-      this.#failed(call, error)
+      this.#failed(pending, error)
     }
   }
 
@@ -216,7 +196,10 @@ export class RequestDispatcher {
     }
   }
 
-  #refuse(exchange: Exchange, { name, header }: Extract<RequestFrame, { kind: 'unserved' }>): void {
+  #rejectUnsupported(
+    exchange: Exchange,
+    { name, header }: Extract<RequestFrame, { kind: 'unserved' }>,
+  ): void {
     if (name !== 'ApiVersions') {
       const found = `API key ${header.apiKey} in version ${header.apiVersion}`
       this.#violation(exchange, `Cannot handle the request: unsupported ${found}`)
@@ -232,17 +215,28 @@ export class RequestDispatcher {
     exchange.respond(encodeResponse('ApiVersions', header.apiVersion, header.correlationId, body))
   }
 
-  #answer(call: Call, body: Answer): void {
-    const { exchange, encode, user } = call
+  #respondWhenReady(pending: PendingRequest, result: AnyResponse | Promise<AnyResponse>): void {
+    if (!(result instanceof Promise)) this.#respond(pending, result)
+    else
+      result.then(
+        (response) => this.#respond(pending, response),
+        (error: unknown) => this.#failed(pending, error),
+      )
+  }
+
+  #respond(pending: PendingRequest, response: AnyResponse): void {
+    const { exchange, encode, user } = pending
+    const { clock, limits } = this.#services
     try {
-      const frame = body instanceof PassedAnswer ? body.frame && [body.frame] : body && encode(body)
-      if (user !== null && frame !== null) this.#services.limits.unsent.sent(user, exchange.channel, frame)
+      const frame =
+        response instanceof RawResponse ? response.frame && [response.frame] : response && encode(response)
+      if (user !== null && frame !== null) limits.unsent.sent(user, exchange.channel, frame)
       exchange.respond(frame)
-      // The handlers of other requests may keep views of them. The log holds the batches that it has taken.
-      if (call.name === 'Produce' || call.name === 'Fetch') holdersOf(exchange.frame)?.release()
+      if (pending.releasesFrame) holdersOf(exchange.frame)?.release()
     } catch (error) {
-      this.#failed(call, error)
+      this.#failed(pending, error)
     }
+    pending.durations.record(clock.monotonicMs() - pending.startMs)
   }
 
   #violation(exchange: Exchange, reason: string): void {
@@ -255,7 +249,10 @@ export class RequestDispatcher {
     exchange.channel.close(reason)
   }
 
-  #failed({ exchange, name, header }: Pick<Call, 'exchange'> & Partial<Call>, error: unknown): void {
+  #failed(
+    { exchange, name, header }: Pick<PendingRequest, 'exchange'> & Partial<PendingRequest>,
+    error: unknown,
+  ): void {
     this.#counters.failureCount++
     const cause = error instanceof Error ? error : new Error(String(error))
     const nowMs = this.#services.clock.monotonicMs()

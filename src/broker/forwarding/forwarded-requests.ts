@@ -5,17 +5,15 @@
 import { DecodeError } from '../../bytes/decode-error.ts'
 import type { ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeRequest } from '../../protocol/frame.ts'
-import { hasFailed } from '../handlers/records/produce.ts'
 import type { RequestContext } from '../services.ts'
 import type { Clock } from '../../env/index.ts'
 import { serveRequest } from '../handlers/serve-request.ts'
 import { principalOf } from '../authorization/forwarded-principal.ts'
-import { admitRequest } from '../handlers/admit-request.ts'
 import { responseSizeMax } from '../handlers/api-limits.ts'
 import { encodeOrReject } from '../handlers/rejections.ts'
 import type { PeerContext } from '../handlers/api-table.ts'
 
-type Answer = ResponseInputOf<'Forward'>
+type ForwardResponse = ResponseInputOf<'Forward'>
 type ClientConnection = RequestContext['connection']
 type PeerConnection = Omit<ClientConnection, 'mute'>
 
@@ -23,7 +21,7 @@ export function answerForwarded(
   _services: unknown,
   forward: RequestOf<'Forward'>,
   from: PeerContext,
-): Answer | Promise<Answer> {
+): ForwardResponse | Promise<ForwardResponse> {
   const services = from.forwardedServices
   const { listenerName, answerBytesMax, request: frame, clientHost } = forward
   const request = decode(frame)
@@ -34,7 +32,7 @@ export function answerForwarded(
     return { answer: null, closeReason, hasFailed: false }
   }
   const { name, header, body } = request
-  const client = new DistantClient(from.connection)
+  const client = new RemoteClientConnection(from.connection)
   const context: RequestContext = {
     apiVersion: header.apiVersion,
     clientId: header.clientId,
@@ -51,22 +49,20 @@ export function answerForwarded(
   }
   const api = from.apis.get(name)
   const sizeMax = responseSizeMax(api, frame.length, services.config)
-  const answer = (response: ResponseInputOf<ClientApiName> | null): Answer => ({
+  const wrap = (response: ResponseInputOf<ClientApiName> | null): ForwardResponse => ({
     answer: response && encodeOrReject(services, api, request, context, response, sizeMax),
     closeReason: client.closeReason,
     muteMs: Math.max(0, Math.round(client.mutedUntilMs - services.clock.monotonicMs())),
-    hasFailed: response !== null && name === 'Produce' && hasFailed(response as ResponseInputOf<'Produce'>),
+    hasFailed: response !== null && (api.forwarding?.retryOrder?.hasFailed(response) ?? false),
   })
-  const response = admitRequest(services, api, body, context, () =>
-    serveRequest(services, api, body, context),
-  )
-  return response instanceof Promise ? response.then(answer) : answer(response)
+  const response = serveRequest({ services, api, body, context }, null)
+  return response instanceof Promise ? response.then(wrap) : wrap(response)
 }
 
 /** Stands in for the client's connection, which is on the forwarding broker. */
-class DistantClient implements ClientConnection {
+class RemoteClientConnection implements ClientConnection {
   readonly #connection: PeerConnection
-  /** Monotonic. */
+  /** The monotonic time until which the forwarding broker must mute the client. */
   mutedUntilMs = -Infinity
   closeReason: string | null = null
 

@@ -9,52 +9,45 @@
  * Invariants:
  * - The connection has at most one channel to another broker at a time, which it does not share
  *   (rpc/forward-channels.ts). Its responses are ordered anyway, and only consecutive requests of one kind
- *   are in flight together (network/pipelining.ts).
+ *   are in flight together (`pipelining` in the API's declaration).
  * - Such requests take effect in arrival order, even if the target broker changes between two of them: the
  *   later request waits for the response to the earlier one. A failed batch is not overtaken
- *   (produce-guard.ts).
+ *   (`retryOrder` in the API's declaration).
  * - Nothing is sent twice: the client decides whether to retry.
  * - When the connection ends, its forwarded requests are aborted. The exception is the requests that outlive
- *   their connection (network/outlives-connection.ts), while `outlivingBudget` has capacity.
+ *   their connection (dispatch/outlives-connection.ts), while `outlivingBudget` has capacity.
  */
 import { keepBuffer } from '../../base/buffer-pool.ts'
 import { broken } from '../../base/assert.ts'
 import { joinBytes } from '../../bytes/join-bytes.ts'
-import type { Clock } from '../../env/index.ts'
-import type { ApiName, ClientApiName, RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
+import type { ApiName, ClientApiName, ResponseInputOf } from '../../protocol/apis.ts'
 import { decodeResponse, encodeRequest } from '../../protocol/frame.ts'
-import type { RequestFrame } from '../../protocol/frame.ts'
+import type { RequestHeader } from '../../protocol/frame.ts'
 import type { ByteBudget } from '../../rpc/byte-budget.ts'
-import { isUnawaited } from '../network/outlives-connection.ts'
 import { ChannelError } from '../../rpc/client-channel.ts'
 import type { ForwardKind, ForwardLease } from '../../rpc/forward-channels.ts'
 import type { ServerChannel } from '../../rpc/server-channel.ts'
-import type { AnswerRoom } from './response-budget.ts'
-import { hasFailed, refuseProduce } from '../handlers/records/produce.ts'
+import type { ForwardedFetchBudget } from './response-budget.ts'
 import { responseBudgetAvailable } from '../handlers/records/fetch.ts'
-import { GUARDED_MAX, ProduceGuard } from './produce-guard.ts'
 import { HANDLE_LOCALLY } from '../handlers/api-declaration.ts'
-import type { FanOut, Forwarding, RequestPart } from '../handlers/api-declaration.ts'
-import type { BrokerServices, RequestContext } from '../services.ts'
+import type { FanOut, Forwarding, RequestPart, RetryGuard, RetryOrder } from '../handlers/api-declaration.ts'
 import { PRINCIPAL_SINCE_VERSION, principalFields } from '../authorization/forwarded-principal.ts'
-import type { ApiTable } from '../handlers/api-table.ts'
+import type { Served } from '../handlers/rule.ts'
+import type { ClientCall, LocalResponse } from '../handlers/serve-request.ts'
 
 /**
  * The time allowed for a response in addition to the request's own wait, in ms. A dead broker is detected
  * sooner, by its connection. This timeout is for a broker that is running but stuck.
  */
-const ANSWER_MS = 30_000
+const RESPONSE_TIMEOUT_MS = 30_000
 /** A rough allowance for the memory of a forwarded request besides its frame, so that the budget also bounds their number. */
 const REQUEST_OVERHEAD_BYTES = 4096
 
-/** A decoded request of a client. */
-export type ClientRequest = Extract<RequestFrame, { kind: 'served' }>
-
-/** Another broker's response, as it was received. */
-export class PassedAnswer {
+/** Another broker's response, which is sent to the client without being decoded. */
+export class RawResponse {
   /** Null if the client gets no response. */
   readonly frame: Uint8Array | null
-  /** Of a Produce: not every batch was taken. */
+  /** Whether any part of the request has failed. It is only set for an API that declares `retryOrder`. */
   readonly hasFailed: boolean
 
   constructor(frame: Uint8Array | null, hasFailed: boolean) {
@@ -63,24 +56,20 @@ export class PassedAnswer {
   }
 }
 
-type Body = ResponseInputOf<ApiName> | null
-export type Answer = Body | PassedAnswer
+/** A response of this broker or of another. Null if the client gets no response. */
+export type AnyResponse = ResponseInputOf<ApiName> | RawResponse | null
 
-/** A request on its way. */
-export interface Passage<R extends ClientRequest = ClientRequest> {
-  readonly request: R
-  /** The request as it came. */
+/** A client's request that may have to be forwarded. */
+export interface ForwardableCall extends ClientCall {
+  readonly header: RequestHeader
+  /** The encoded request, as the client sent it. */
   readonly frame: Uint8Array
-  readonly context: RequestContext
-  /** Handles the request, or a part of it, on this broker. */
-  readonly here: (part?: RequestOf<ClientApiName>) => Body | Promise<Body>
+  readonly channel: ServerChannel
 }
-type ProducePassage = Passage<Extract<ClientRequest, { name: 'Produce' }>>
 
 export interface ForwardingPorts {
-  readonly clock: Clock
-  readonly services: BrokerServices
-  readonly apis: ApiTable
+  /** Handles a request on this broker. */
+  readonly serveLocally: (call: ClientCall) => Served<ClientApiName>
   readonly acquire: (
     nodeId: number,
     kind: ForwardKind,
@@ -88,39 +77,40 @@ export interface ForwardingPorts {
     user: string | null,
   ) => Promise<ForwardLease>
   /** The broker that must handle the request. Null means this broker. */
-  readonly answererOf: (request: ClientRequest, context: RequestContext) => number | null
+  readonly targetOf: (call: ForwardableCall) => number | null
   /** Splits a request into parts for several brokers. Null if one broker can handle all of it. */
-  readonly partsOf: (request: ClientRequest, context: RequestContext) => readonly RequestPart[] | null
-  readonly answerRoom: AnswerRoom
-  /** Bytes that are still being forwarded for closed connections, which no other budget counts. Absent: none may be. */
+  readonly partsOf: (call: ForwardableCall) => readonly RequestPart[] | null
+  readonly fetchBudget: ForwardedFetchBudget
+  /** Bounds the requests that are still being forwarded for closed connections. If it is absent, such requests are aborted. */
   readonly outlivingBudget?: ByteBudget
 }
 
 /** The channel to another broker while requests are in flight on it. */
-interface Way {
+interface Link {
   readonly nodeId: number
   readonly kind: ForwardKind
-  readonly giveUp: AbortController
+  readonly abortController: AbortController
   readonly lease: Promise<ForwardLease>
   granted: ForwardLease | null
   inFlight: number
   inFlightBytes: number
   /** Requests in flight that must be served even if the connection closes. */
   outlivingCount: number
-  /** Its share of `outlivingBudget`, from the close until nothing is in flight. */
+  /** The bytes that are charged to `outlivingBudget`, from the close of the client's connection until nothing is in flight. */
   chargedBytes: number
 }
 
 export class ForwardingClient {
   readonly #ports: ForwardingPorts
   readonly #channel: ServerChannel
-  readonly #guard = new ProduceGuard()
-  #way: Way | null = null
+  /** The failed requests of each API that declares `retryOrder`. */
+  readonly #guards = new Map<ClientApiName, RetryGuard<ClientApiName>>()
+  #link: Link | null = null
   /** The broker that handles the pipelined requests in flight. Null means this broker. */
-  #overlappingAt: number | null = null
-  #overlappingCount = 0
+  #pipelinedTarget: number | null = null
+  #pipelinedCount = 0
   /** The requests that wait for those in flight, because a different broker must handle them. */
-  readonly #waiting: { readonly passage: Passage; readonly start: () => void }[] = []
+  readonly #waiting: { readonly call: ForwardableCall; readonly start: () => void }[] = []
 
   constructor(ports: ForwardingPorts, channel: ServerChannel) {
     this.#ports = ports
@@ -128,141 +118,136 @@ export class ForwardingClient {
     this.#watchEnd()
   }
 
-  handle(passage: Passage): Answer | Promise<Answer> {
-    if (this.#ports.apis.get(passage.request.name).pipelining !== 'none') return this.#overlap(passage)
-    const parts = this.#ports.partsOf(passage.request, passage.context)
-    const { fanOut } = this.#forwardingOf(passage.request)
-    if (parts !== null && fanOut !== null) return this.#gather(passage, fanOut, parts)
-    return this.#ask(passage, this.#ports.answererOf(passage.request, passage.context))
+  handle(call: ForwardableCall): AnyResponse | Promise<AnyResponse> {
+    if (call.api.pipelining !== 'none') return this.#pipeline(call)
+    const parts = this.#ports.partsOf(call)
+    const { fanOut } = forwardingOf(call)
+    if (parts !== null && fanOut !== null) return this.#fanOut(call, fanOut, parts)
+    return this.#serveAt(call, this.#ports.targetOf(call))
   }
 
-  #ask(passage: Passage, answerer: number | null): Answer | Promise<Answer> {
-    return answerer === null ? passage.here() : this.#pass(passage, answerer)
+  #serveAt(call: ForwardableCall, target: number | null): AnyResponse | Promise<AnyResponse> {
+    return target === null ? this.#ports.serveLocally(call) : this.#forward(call, target)
   }
 
   /** Sends the parts to one broker after another, because the connection has one channel at a time. */
-  async #gather(
-    passage: Passage,
+  async #fanOut(
+    call: ForwardableCall,
     fanOut: FanOut<ClientApiName>,
     parts: readonly RequestPart[],
-  ): Promise<Answer> {
-    const { header } = passage.request
-    const answers: Body[] = []
-    for (const { brokerId: answerer, request: body } of parts) {
-      const request = { ...passage.request, body } as ClientRequest
-      const here = (): Body | Promise<Body> => passage.here(request.body)
-      if (answerer === null) {
-        answers.push(await here())
+  ): Promise<AnyResponse> {
+    const { name } = call.api
+    const { apiVersion, correlationId, clientId } = call.header
+    const responses: AnyResponse[] = []
+    for (const { brokerId, request: body } of parts) {
+      if (brokerId === null) {
+        responses.push(await this.#ports.serveLocally({ ...call, body }))
         continue
       }
-      const pieces = encodeRequest(
-        request.name,
-        header.apiVersion,
-        header.correlationId,
-        header.clientId,
-        request.body,
-      )
-      const answer = await this.#pass({ ...passage, request, frame: joinBytes(pieces), here }, answerer)
-      if (!(answer instanceof PassedAnswer)) answers.push(answer)
-      else if (answer.frame === null)
-        return answer // it has closed the connection
-      else answers.push(decodeResponse(request.name, header.apiVersion, answer.frame).body)
+      const frame = joinBytes(encodeRequest(name, apiVersion, correlationId, clientId, body))
+      const response = await this.#forward({ ...call, body, frame }, brokerId)
+      if (!(response instanceof RawResponse)) responses.push(response)
+      else if (response.frame === null)
+        return response // The other broker has closed the client's connection.
+      else responses.push(decodeResponse(name, apiVersion, response.frame).body)
     }
-    return fanOut.merge(passage.request.body, answers as never)
+    return fanOut.merge(call.body, responses as never)
   }
 
   /**
-   * Starts the request at once if the requests in flight go to the same broker. Otherwise the request waits,
-   * because the connection has one channel at a time.
+   * Starts a pipelined request at once if the requests in flight go to the same broker. Otherwise the request waits, because the
+   * connection has one channel at a time.
    */
-  #overlap(passage: Passage): Answer | Promise<Answer> {
-    const answerer = this.#ports.answererOf(passage.request, passage.context)
-    if (this.#waiting.length === 0 && this.#mayStart(answerer)) return this.#start(passage, answerer)
+  #pipeline(call: ForwardableCall): AnyResponse | Promise<AnyResponse> {
+    const target = this.#ports.targetOf(call)
+    if (this.#waiting.length === 0 && this.#mayStart(target)) return this.#start(call, target)
     return new Promise((resolve, reject) => {
       const start = (): void => {
-        // Look up the target broker again. It may have changed, and no request is in flight to another broker
-        // now.
-        const now = this.#ports.answererOf(passage.request, passage.context)
-        new Promise<Answer>((settle) => settle(this.#start(passage, now))).then(resolve, reject)
+        // The target may have changed during the wait.
+        const currentTarget = this.#ports.targetOf(call)
+        new Promise<AnyResponse>((settle) => settle(this.#start(call, currentTarget))).then(resolve, reject)
       }
-      this.#waiting.push({ passage, start })
+      this.#waiting.push({ call, start })
     })
   }
 
-  #mayStart(answerer: number | null): boolean {
-    return this.#overlappingCount === 0 || this.#overlappingAt === answerer
+  #mayStart(target: number | null): boolean {
+    return this.#pipelinedCount === 0 || this.#pipelinedTarget === target
   }
 
-  #start(passage: Passage, answerer: number | null): Answer | Promise<Answer> {
-    this.#overlappingAt = answerer
-    this.#overlappingCount++
+  #start(call: ForwardableCall, target: number | null): AnyResponse | Promise<AnyResponse> {
+    const { services, api, body, context } = call
+    const { retryOrder } = forwardingOf(call)
+    this.#pipelinedTarget = target
+    this.#pipelinedCount++
     const failed = (error: unknown): never => {
       this.#settled()
       throw error
     }
-    const answered = (answer: Answer): Answer => {
-      if (isProduce(passage)) this.#note(passage, answer)
+    const responded = (response: AnyResponse): AnyResponse => {
+      if (retryOrder !== undefined) this.#recordFailure(call, retryOrder, response)
       this.#settled()
-      return answer
+      return response
     }
-    let answer: Answer | Promise<Answer>
+    let result: AnyResponse | Promise<AnyResponse>
     try {
-      answer = isProduce(passage) ? this.#produce(passage, answerer) : this.#ask(passage, answerer)
+      const isInOrder = this.#guards.get(api.name)?.admits(body, services.clock.monotonicMs()) ?? true
+      result =
+        isInOrder || retryOrder === undefined
+          ? this.#serveAt(call, target)
+          : retryOrder.reject(services, body, context)
     } catch (error) {
       return failed(error)
     }
-    return answer instanceof Promise ? answer.then(answered, failed) : answered(answer)
+    return result instanceof Promise ? result.then(responded, failed) : responded(result)
   }
 
+  /** Ends a pipelined request, and starts the waiting requests that no longer have to wait. */
   #settled(): void {
-    this.#overlappingCount--
+    this.#pipelinedCount--
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
-      if (!this.#mayStart(this.#ports.answererOf(next.passage.request, next.passage.context))) return
+      if (!this.#mayStart(this.#ports.targetOf(next.call))) return
       this.#waiting.shift()
       next.start()
     }
   }
 
-  #produce(passage: ProducePassage, answerer: number | null): Answer | Promise<Answer> {
-    const { request, context } = passage
-    const { services, clock } = this.#ports
-    return this.#guard.admits(request.body, clock.monotonicMs())
-      ? this.#ask(passage, answerer)
-      : refuseProduce(services, request.body, context, 'NOT_LEADER_OR_FOLLOWER')
-  }
-
-  #note({ request, context }: ProducePassage, answer: Answer): void {
-    const failure = failureIn(answer, context.apiVersion)
+  /** Passes a response to the API's guard if any part of the request has failed. */
+  #recordFailure(call: ForwardableCall, retryOrder: RetryOrder<ClientApiName>, response: AnyResponse): void {
+    const failure = findFailure(call, retryOrder, response)
     if (failure === null) return
-    this.#guard.note(request.body, failure, this.#ports.clock.monotonicMs())
-    if (this.#guard.isOverrun) {
-      this.#channel.close(`batches to more than ${GUARDED_MAX} partitions have failed`)
-    }
+    const { services, api, body } = call
+    const guard = this.#guards.get(api.name) ?? retryOrder.createGuard()
+    this.#guards.set(api.name, guard)
+    const closeReason = guard.recordFailure(body, failure, services.clock.monotonicMs())
+    if (closeReason !== null) this.#channel.close(closeReason)
   }
 
-  async #pass(passage: Passage, answerer: number): Promise<Answer> {
-    const { request, frame, context, here } = passage
-    const { clock, services, answerRoom } = this.#ports
+  async #forward(call: ForwardableCall, target: number): Promise<AnyResponse> {
+    const { services, api, body, frame, context } = call
+    const { clock } = services
+    const { fetchBudget } = this.#ports
     // After a timeout, the socket to the other broker may still refer to the request.
     keepBuffer(frame)
-    const forwarding = this.#forwardingOf(request)
-    const waitMs = Math.max(0, forwarding.maxWaitMs(request.body))
-    const isFetch = request.name === 'Fetch' || request.name === 'ShareFetch'
+    const forwarding = forwardingOf(call)
+    const { recordBytesMax } = forwarding
+    const waitMs = Math.max(0, forwarding.maxWaitMs(body))
     const kind = forwarding.isLongPoll ? 'long-poll' : 'short'
-    if (isFetch && services.responseBudget.isExhausted)
+    if (recordBytesMax !== undefined && services.responseBudget.isExhausted)
       await responseBudgetAvailable(services, clock.monotonicMs() + waitMs)
-    const answerBytesMax = isFetch ? answerRoom.take(request.body.maxBytes) : 0
-    const isRestricted = services.authorizer.accessOf(context, request.name) !== null
-    const way = this.#wayTo(answerer, kind, services.limits.userOf(context))
+    const answerBytesMax = recordBytesMax === undefined ? 0 : fetchBudget.take(recordBytesMax(body))
+    const isRestricted = services.authorizer.accessOf(context, api.name) !== null
+    const link = this.#linkTo(target, kind, services.limits.userOf(context))
+    const afterClose = api.afterClose?.(body) ?? null
     // A commit starts after the close only if it outlives the connection.
-    const outlives = isUnawaited(request) || (request.name === 'OffsetCommit' && this.#channel.isClosed)
-    way.inFlight++
-    way.inFlightBytes += frame.length + REQUEST_OVERHEAD_BYTES
-    if (outlives) way.outlivingCount++
-    if (outlives && this.#channel.isClosed) this.#finishOrAbandon(way)
+    const outlives = afterClose !== null && (afterClose.kind !== 'commit' || this.#channel.isClosed)
+    link.inFlight++
+    link.inFlightBytes += frame.length + REQUEST_OVERHEAD_BYTES
+    if (outlives) link.outlivingCount++
+    if (outlives && this.#channel.isClosed) this.#finishOrAbandon(link)
     try {
-      const { channel } = await way.lease
-      const answer = await channel.call(
+      const { channel } = await link.lease
+      const response = await channel.call(
         'Forward',
         {
           listenerName: context.listenerName,
@@ -271,36 +256,39 @@ export class ForwardingClient {
           clientHost: context.clientHost,
           ...principalFields(context.principal),
         },
-        { timeoutMs: waitMs + ANSWER_MS, version: isRestricted ? PRINCIPAL_SINCE_VERSION : undefined },
+        {
+          timeoutMs: waitMs + RESPONSE_TIMEOUT_MS,
+          version: isRestricted ? PRINCIPAL_SINCE_VERSION : undefined,
+        },
       )
       services.counters.forwardedCount++
-      if (answer.muteMs > 0) this.#channel.mute(clock, answer.muteMs)
-      if (answer.closeReason !== null) this.#channel.close(answer.closeReason)
-      return new PassedAnswer(answer.answer, answer.hasFailed)
+      if (response.muteMs > 0) this.#channel.mute(clock, response.muteMs)
+      if (response.closeReason !== null) this.#channel.close(response.closeReason)
+      return new RawResponse(response.answer, response.hasFailed)
     } catch (error) {
       if (!(error instanceof ChannelError)) throw error
-      this.#abandon(way)
-      const response = forwarding.errorResponse(request.body, { services, context, wasSent: error.wasSent })
-      return await (response === HANDLE_LOCALLY ? here() : response)
+      this.#abandon(link)
+      const response = forwarding.errorResponse(body, { services, context, wasSent: error.wasSent })
+      return await (response === HANDLE_LOCALLY ? this.#ports.serveLocally(call) : response)
     } finally {
-      answerRoom.give(answerBytesMax)
-      way.inFlightBytes -= frame.length + REQUEST_OVERHEAD_BYTES
-      if (outlives) way.outlivingCount--
-      this.#left(way)
+      fetchBudget.release(answerBytesMax)
+      link.inFlightBytes -= frame.length + REQUEST_OVERHEAD_BYTES
+      if (outlives) link.outlivingCount--
+      this.#endRequestOn(link)
     }
   }
 
-  #wayTo(nodeId: number, kind: ForwardKind, user: string | null): Way {
-    const known = this.#way
+  #linkTo(nodeId: number, kind: ForwardKind, user: string | null): Link {
+    const known = this.#link
     if (known !== null && known.nodeId === nodeId && known.kind === kind) return known
     // A request that outlives its connection starts beside the one in flight, whose lease would otherwise be lost.
     if (known !== null && this.#channel.isClosed) this.#finishOrAbandon(known)
-    const giveUp = new AbortController()
-    const lease = this.#ports.acquire(nodeId, kind, giveUp.signal, user)
-    const way: Way = {
+    const abortController = new AbortController()
+    const lease = this.#ports.acquire(nodeId, kind, abortController.signal, user)
+    const link: Link = {
       nodeId,
       kind,
-      giveUp,
+      abortController,
       lease,
       granted: null,
       inFlight: 0,
@@ -310,70 +298,70 @@ export class ForwardingClient {
     }
     lease.then(
       (granted) => {
-        if (giveUp.signal.aborted) granted.abandon()
-        else way.granted = granted
+        if (abortController.signal.aborted) granted.abandon()
+        else link.granted = granted
       },
       () => undefined, // the callers that await the lease get the error
     )
-    this.#way = way
-    return way
+    this.#link = link
+    return link
   }
 
-  #left(way: Way): void {
-    way.inFlight--
-    if (way.inFlight > 0) return
-    this.#ports.outlivingBudget?.release(way.chargedBytes)
-    if (way === this.#way) this.#way = null
-    if (!way.giveUp.signal.aborted) way.granted?.release()
+  #endRequestOn(link: Link): void {
+    link.inFlight--
+    if (link.inFlight > 0) return
+    this.#ports.outlivingBudget?.release(link.chargedBytes)
+    if (link === this.#link) this.#link = null
+    if (!link.abortController.signal.aborted) link.granted?.release()
   }
 
-  /** For a closed connection. */
-  #finishOrAbandon(way: Way): void {
+  /** After the client's connection has closed, lets its requests finish if one must outlive it and the budget allows. Otherwise aborts them. */
+  #finishOrAbandon(link: Link): void {
     const budget = this.#ports.outlivingBudget
-    const bytes = Math.max(0, way.inFlightBytes - way.chargedBytes)
-    if (way.outlivingCount === 0 || budget === undefined || budget.usedBytes + bytes > budget.limitBytes) {
-      this.#abandon(way)
+    const bytes = Math.max(0, link.inFlightBytes - link.chargedBytes)
+    if (link.outlivingCount === 0 || budget === undefined || budget.usedBytes + bytes > budget.limitBytes) {
+      this.#abandon(link)
       return
     }
     budget.take(bytes)
-    way.chargedBytes += bytes
+    link.chargedBytes += bytes
   }
 
   /** Aborts the requests in flight on the channel. */
-  #abandon(way: Way): void {
-    if (way === this.#way) this.#way = null
-    if (way.giveUp.signal.aborted) return
-    way.giveUp.abort()
-    way.granted?.abandon()
+  #abandon(link: Link): void {
+    if (link === this.#link) this.#link = null
+    if (link.abortController.signal.aborted) return
+    link.abortController.abort()
+    link.granted?.abandon()
   }
 
   /** Makes a fetch that waits on another broker complete at once when this broker stops. */
   #watchEnd(): void {
     this.#channel.watchEnd(() => {
-      const way = this.#way
-      if (way !== null && this.#channel.isClosed) this.#finishOrAbandon(way)
-      else if (way?.kind === 'long-poll') this.#abandon(way)
+      const link = this.#link
+      if (link !== null && this.#channel.isClosed) this.#finishOrAbandon(link)
+      else if (link?.kind === 'long-poll') this.#abandon(link)
       if (!this.#channel.isClosed) this.#watchEnd()
     })
   }
-
-  #forwardingOf({ name }: ClientRequest): Forwarding<ClientApiName> {
-    return (
-      this.#ports.apis.get(name).forwarding ?? broken(`Cannot forward ${name}: its declaration has no route`)
-    )
-  }
 }
 
-function isProduce(passage: Passage): passage is ProducePassage {
-  return passage.request.name === 'Produce'
+function forwardingOf({ api }: ClientCall): Forwarding<ClientApiName> {
+  return api.forwarding ?? broken(`Cannot forward ${api.name}: its declaration has no route`)
 }
 
-/** The response to a Produce, from this broker or another, if any batch failed. Otherwise null. */
-function failureIn(answer: Answer, apiVersion: number): ResponseInputOf<'Produce'> | null {
-  if (answer instanceof PassedAnswer) {
-    const { frame } = answer
-    return answer.hasFailed && frame !== null ? decodeResponse('Produce', apiVersion, frame).body : null
+/** The decoded response if any part of the request has failed, and otherwise null. */
+function findFailure(
+  { api, context }: ClientCall,
+  { hasFailed }: RetryOrder<ClientApiName>,
+  response: AnyResponse,
+): LocalResponse {
+  if (response instanceof RawResponse) {
+    const { frame } = response
+    return response.hasFailed && frame !== null
+      ? decodeResponse(api.name, context.apiVersion, frame).body
+      : null
   }
-  const body = answer as ResponseInputOf<'Produce'> | null
+  const body = response as LocalResponse
   return body !== null && hasFailed(body) ? body : null
 }

@@ -16,21 +16,21 @@
  */
 import { ByteBudget } from '../../rpc/byte-budget.ts'
 import type { Peers } from '../../rpc/peers.ts'
-import type { Exchange, ServerChannel } from '../../rpc/server-channel.ts'
-import { AnswerRoom } from './response-budget.ts'
+import type { ServerChannel } from '../../rpc/server-channel.ts'
+import { ForwardedFetchBudget } from './response-budget.ts'
 import { ForwardingClient } from './forwarding-client.ts'
-import type { Answer, ClientRequest, ForwardingPorts, Passage } from './forwarding-client.ts'
+import type { AnyResponse, ForwardableCall, ForwardingPorts } from './forwarding-client.ts'
 import type { BrokerServices, RequestContext } from '../services.ts'
 import type { RoutePorts } from '../handlers/routes.ts'
-import type { ApiTable } from '../handlers/api-table.ts'
+import { serveLocally } from '../handlers/serve-request.ts'
 import { GROUP_KEY_TYPE } from '../coordinator/coordinator-kind.ts'
 
-/** Bounds what clients that connect, write and close can leave behind while another broker stalls. */
+/** The limit on the requests that are still being forwarded for closed connections. They pile up while another broker stalls. */
 const OUTLIVING_BYTES_MAX = 16 * 2 ** 20
 
-/** What a broker of a cluster forwards with, both ways. */
-export function forwardingBetween(services: BrokerServices, peers: Peers, apis: ApiTable) {
-  const { clock, config, image, partitions } = services
+/** Creates a broker's forwarding, and the services with which it handles the requests that other brokers forward. */
+export function forwardingBetween(services: BrokerServices, peers: Peers) {
+  const { config, image, partitions } = services
   const findCoordinatorOf = (keyType: number, key: string): number | null =>
     services.coordinators.get(keyType)?.find(key) ?? null
   const route = {
@@ -50,15 +50,13 @@ export function forwardingBetween(services: BrokerServices, peers: Peers, apis: 
   return {
     forwarded: { ...services, responseBudget: peers.forwardResponseBudget },
     forwarding: new RequestForwarding({
-      clock,
-      services,
-      apis,
+      serveLocally,
       acquire: (nodeId, kind, signal, user) => peers.forwards.acquire(nodeId, kind, signal, user),
-      answererOf: ({ name, header, body }, context) =>
-        apis.get(name).forwarding?.route(routeFor(context, name), body, header.apiVersion) ?? null,
-      partsOf: ({ name, body }, context) =>
-        apis.get(name).forwarding?.fanOut?.split(routeFor(context, name), body) ?? null,
-      answerRoom: new AnswerRoom(config.responseBytesMax),
+      targetOf: ({ api, header, body, context }) =>
+        api.forwarding?.route(routeFor(context, api.name), body, header.apiVersion) ?? null,
+      partsOf: ({ api, body, context }) =>
+        api.forwarding?.fanOut?.split(routeFor(context, api.name), body) ?? null,
+      fetchBudget: new ForwardedFetchBudget(config.responseBytesMax),
       outlivingBudget: new ByteBudget(OUTLIVING_BYTES_MAX),
     }),
   }
@@ -72,24 +70,13 @@ export class RequestForwarding {
     this.#ports = ports
   }
 
-  /**
-   * Handles a request of an API that declares `forwarding`, on this broker or by forwarding it.
-   *
-   * @param here - Handles the request on this broker.
-   */
-  handle(
-    request: ClientRequest,
-    exchange: Exchange,
-    context: RequestContext,
-    here: Passage['here'],
-  ): Answer | Promise<Answer> {
-    if (context.transport !== 'websocket') return here()
-    const { channel, frame } = exchange
-    let client = this.#clients.get(channel)
+  /** Handles a request of an API that declares `forwarding`, on this broker or by forwarding it. */
+  handle(call: ForwardableCall): AnyResponse | Promise<AnyResponse> {
+    let client = this.#clients.get(call.channel)
     if (client === undefined) {
-      client = new ForwardingClient(this.#ports, channel)
-      this.#clients.set(channel, client)
+      client = new ForwardingClient(this.#ports, call.channel)
+      this.#clients.set(call.channel, client)
     }
-    return client.handle({ request, frame, context, here })
+    return client.handle(call)
   }
 }

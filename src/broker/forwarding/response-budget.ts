@@ -8,12 +8,12 @@
  * is still returned (KIP-74).
  */
 
-/** A fetch at the tail of a log has less than this to carry; 2,000 of them take 128 MiB at worst. */
+/** The smallest share. It is enough for a fetch at the end of a log, and 2,000 such shares take 128 MiB. */
 const SHARE_BYTES_MIN = 64 * 1024
 /** A fetch takes at most the remaining budget divided by this number, so that much is left for the next fetch. */
 const SHARE_OF_REST = 8
 
-export class AnswerRoom {
+export class ForwardedFetchBudget {
   readonly #limitBytes: number
   #takenBytes = 0
 
@@ -32,7 +32,7 @@ export class AnswerRoom {
     return share
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#takenBytes -= bytes
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Everything the broker must know to serve one client API. All fields but `quota` are required, and every API of the protocol needs a
- * declaration, in `node-apis.ts` or in a service, so an omission does not compile.
+ * Everything the broker must know to serve one client API. Every API of the protocol needs a declaration, in `node-apis.ts` or in a
+ * service, so an omission does not compile. The optional fields are special cases of a few APIs.
  *
  * @see docs/development/adding-an-api.md
  */
@@ -17,11 +17,37 @@ export interface ApiTraits<K extends ClientApiName, S = BrokerServices> {
   readonly limits: ApiLimits<K, S>
   /** The error for a request that is over its user's share. Every client must retry it, without telling the application. */
   readonly retryError: ErrorName
-  /** If not, the error for a response that is too large says that the request may have been applied. */
+  /** Whether the request changes nothing. Otherwise the error for an oversized response says that the request may have been applied. */
   readonly isReadOnly: boolean
   readonly audit: Audit<K>
   /** Default: `request-time`. */
   readonly quota?: ApiQuota
+  /** The request's frame counts against `queued.max.request.bytes`, and therefore not against its user's share of memory. */
+  readonly isFrameInWriteBudget?: true
+  /**
+   * The request's buffer is released when the response is sent, so that the pool can reuse the buffer. The handler must keep no view of
+   * the frame after that, unless it holds the buffer itself, as the log does for the batches that it has taken.
+   */
+  readonly releasesFrame?: true
+  /** Whether a request is served although its connection has closed. Absent or null: the request is dropped. */
+  readonly afterClose?: (request: RequestOf<K>) => AfterClose | null
+}
+
+/** Why a request may be served after its connection has closed (`dispatch/outlives-connection.ts`). */
+export type AfterClose =
+  /** The client does not wait for the response, so the request is always served. */
+  | { readonly kind: 'unawaited' }
+  /** A member leaves its group. The request is always served. */
+  | { readonly kind: 'leave'; readonly groupId: string }
+  /** An offset commit, which is served if a request to leave the group follows. `groupId` is null if the client is not a member. */
+  | { readonly kind: 'commit'; readonly groupId: string | null }
+
+/** The `afterClose` of a heartbeat API, in which a negative member epoch leaves the group. */
+export function leavingHeartbeat(request: {
+  readonly groupId: string
+  readonly memberEpoch: number
+}): AfterClose | null {
+  return request.memberEpoch < 0 ? { kind: 'leave', groupId: request.groupId } : null
 }
 
 export const READ_ONLY = { isReadOnly: true, audit: 'read-only' } as const
@@ -45,7 +71,7 @@ export type ApiDeclarations<Names extends ClientApiName, S = BrokerServices> = {
 }
 
 export interface Forwarding<K extends ClientApiName> {
-  /** The broker that must handle the request. Null: this one, or no better one is known. */
+  /** The broker that must handle the request. Null if that is this broker, or if the responsible broker is unknown. */
   readonly route: (ports: RoutePorts, request: RequestOf<K>, apiVersion: number) => number | null
   /** The response when that broker does not respond: a retriable error, or `HANDLE_LOCALLY`. */
   readonly errorResponse: (
@@ -54,16 +80,42 @@ export interface Forwarding<K extends ClientApiName> {
   ) => ResponseInputOf<K> | null | typeof HANDLE_LOCALLY
   /** How long the request allows its response to be delayed. */
   readonly maxWaitMs: (request: RequestOf<K>) => number
-  /** Waiting is the normal case. Such requests use a separate pool of channels and are aborted at shutdown. */
+  /** Whether the request normally waits, as a fetch does. Such requests use a separate pool of channels and are aborted at shutdown. */
   readonly isLongPoll: boolean
-  /** Null: the request always goes to one broker as a whole. */
+  /** How to split the request among several brokers. Null if the whole request always goes to one broker. */
   readonly fanOut: FanOut<K> | null
+  /** The size limit of a response with records. The forwarding broker may lower it (`forwarding/response-budget.ts`). */
+  readonly recordBytesMax?: (request: RequestOf<K>) => number
+  /** Absent if a pipelined request may take effect although an earlier request has failed. */
+  readonly retryOrder?: RetryOrder<K>
+}
+
+/** Keeps pipelined requests from overtaking a failed request that the client will retry. */
+export interface RetryOrder<K extends ClientApiName> {
+  /** Creates the state for one client connection. */
+  readonly createGuard: () => RetryGuard<K>
+  /** Whether any part of the request has failed. */
+  readonly hasFailed: (response: ResponseInputOf<K>) => boolean
+  /** The response to a request that the guard does not admit. It must make the client retry. */
+  readonly reject: (
+    services: BrokerServices,
+    request: RequestOf<K>,
+    context: RequestContext,
+  ) => ResponseInputOf<K> | null
+}
+
+/** The failed requests of one client connection. Times are monotonic. */
+export interface RetryGuard<K extends ClientApiName> {
+  /** Whether the request overtakes no failed request. */
+  admits(request: RequestOf<K>, nowMs: number): boolean
+  /** Records a failed request. @returns Why the connection must be closed, or null. */
+  recordFailure(request: RequestOf<K>, response: ResponseInputOf<K>, nowMs: number): string | null
 }
 
 export interface ForwardingFailure {
   readonly services: BrokerServices
   readonly context: RequestContext
-  /** The other broker may have applied the request. */
+  /** Whether the request was sent, in which case the other broker may have applied it. */
   readonly wasSent: boolean
 }
 
@@ -75,13 +127,13 @@ export const HANDLE_LOCALLY = Symbol('handle locally')
 
 /** Splits a request among several brokers and merges their responses. */
 export interface FanOut<K extends ClientApiName> {
-  /** Null: one broker can handle the whole request. */
+  /** @returns Null if one broker can handle the whole request. */
   readonly split: (ports: RoutePorts, request: RequestOf<K>) => readonly RequestPart<K>[] | null
   readonly merge: (request: RequestOf<K>, responses: readonly ResponseInputOf<K>[]) => ResponseInputOf<K>
 }
 
 export interface RequestPart<K extends ClientApiName = ClientApiName> {
-  /** Null: this broker. */
+  /** The broker that handles the part. Null means this broker. */
   readonly brokerId: number | null
   readonly request: RequestOf<K>
 }

@@ -32,16 +32,23 @@ export type PeerHandlers = { readonly [A in ApiName]?: PeerHandler<A> }
 /** The APIs that other nodes may call, by the purpose of their connection. */
 export type PeerApis = { readonly [Purpose in RequestPurpose]?: PeerHandlers }
 
+type Declaration = ApiDeclaration<ClientApiName>
 type Limits = ApiLimits<ClientApiName>
 
 /** Every request reads these fields several times, which is faster if all APIs have one layout. */
-export interface ServedApi extends Omit<ApiDeclaration<ClientApiName>, 'limits'> {
+export interface ServedApi extends Omit<
+  Declaration,
+  'limits' | 'isFrameInWriteBudget' | 'releasesFrame' | 'afterClose'
+> {
   readonly name: ClientApiName
   readonly requestShape: Shape
   readonly response: Limits['response']
   readonly itemBytes: Limits['itemBytes']
   readonly workBytes: Limits['workBytes']
   readonly retains: Limits['retains']
+  readonly isFrameInWriteBudget: boolean
+  readonly releasesFrame: boolean
+  readonly afterClose: Declaration['afterClose']
 }
 
 /** A process with many groups uses one connection for all: without pipelining, each commit would wait for those of the others. */
@@ -51,11 +58,12 @@ export class ApiTable {
   readonly #byName = new Map<ClientApiName, ServedApi>()
   readonly #overlapByKey = new Map<number, OverlapKind | null>()
   readonly #readOnlyKeys = new Set<number>()
+  readonly #afterCloseKeys = new Set<number>()
   readonly #peerApis = new Map<string, PeerHandlers>()
 
   constructor(declarations: ApiDeclarations<ClientApiName>, peerApis: readonly PeerApis[]) {
     for (const name of Object.keys(declarations) as ClientApiName[]) {
-      const declaration = declarations[name] as ApiDeclaration<ClientApiName>
+      const declaration = declarations[name] as Declaration
       const { authorize, handle, pipelining, forwarding, audit, retryError, isReadOnly } = declaration
       const { response, itemBytes, workBytes, retains } = declaration.limits
       this.#byName.set(name, {
@@ -73,9 +81,13 @@ export class ApiTable {
         itemBytes,
         workBytes,
         retains,
+        isFrameInWriteBudget: declaration.isFrameInWriteBudget ?? false,
+        releasesFrame: declaration.releasesFrame ?? false,
+        afterClose: declaration.afterClose,
       })
       this.#overlapByKey.set(apis[name].key, OVERLAP_KINDS[pipelining])
       if (isReadOnly) this.#readOnlyKeys.add(apis[name].key)
+      if (declaration.afterClose !== undefined) this.#afterCloseKeys.add(apis[name].key)
     }
     for (const [purpose, handlers] of peerApis.flatMap((each) => Object.entries(each)))
       this.#peerApis.set(purpose, { ...this.#peerApis.get(purpose), ...handlers })
@@ -91,6 +103,16 @@ export class ApiTable {
 
   readonly isReadOnly = (frame: Uint8Array): boolean =>
     frame.length >= 2 && this.#readOnlyKeys.has((frame[0]! << 8) | frame[1]!)
+
+  /** Whether the API of a request's frame declares `afterClose`. */
+  mayOutliveConnection(frame: Uint8Array): boolean {
+    return frame.length >= 2 && this.#afterCloseKeys.has((frame[0]! << 8) | frame[1]!)
+  }
+
+  /** The `releasesFrame` of an API, for a request of another node. It is false for an API that only nodes may call. */
+  releasesFrame(name: ApiName): boolean {
+    return this.#byName.get(name as ClientApiName)?.releasesFrame ?? false
+  }
 
   /** @returns Undefined if the connection's purpose does not allow the API. */
   findPeerHandler<A extends ApiName>(purpose: RequestPurpose, api: A): PeerHandler<A> | undefined {

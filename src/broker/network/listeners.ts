@@ -42,7 +42,6 @@ import type { ClientAddress } from '../config/client-addresses.ts'
 import { ConnectionQuota } from './connection-quota.ts'
 import { HttpGate } from './http-gate.ts'
 import { isOnControllerListener } from './controller-listener.ts'
-import { outlivesConnection } from './outlives-connection.ts'
 import { formatListenerSpec, portProtocols, usesSasl, usesTls } from '../config/listener-spec.ts'
 import type { ListenerSpec } from '../config/listener-spec.ts'
 import { isEveryAddress } from '../config/listener-spec.ts'
@@ -61,6 +60,8 @@ export interface ListenersOptions {
   readonly overlapOf: (frame: Uint8Array) => OverlapKind | null
   /** @internal */
   readonly isReadOnly?: (frame: Uint8Array) => boolean
+  /** @internal */
+  readonly outlivesConnection?: (frames: readonly Uint8Array[]) => readonly boolean[]
   /** A user's SCRAM credentials in the current metadata. */
   readonly findCredentials: (user: string) => UserCredentials | undefined
   /** @internal */
@@ -439,7 +440,7 @@ export class Listeners {
       writeBudget: this.writeBudget,
       responseBudget: this.responseBudget,
       overlapOf: this.#options.overlapOf,
-      outlivesConnection,
+      outlivesConnection: this.#options.outlivesConnection,
       turns: this.#turns,
       isReadOnly: this.#options.isReadOnly,
       onRequest: (exchange) =>

@@ -4,7 +4,7 @@
  */
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../../broker/handlers/api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY, leavingHeartbeat } from '../../broker/handlers/api-declaration.ts'
 import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
 import { byCoordinator, listGroupsFanOut } from '../../broker/handlers/fan-out.ts'
 import type { GroupFields } from '../../broker/handlers/fan-out.ts'
@@ -37,6 +37,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
   OffsetCommit: {
     authorize: groupRules.OffsetCommit,
     handle: oneGroupHandlers.OffsetCommit,
+    afterClose: ({ groupId, memberId }) => ({ kind: 'commit', groupId: memberId === '' ? null : groupId }),
     pipelining: 'group-writes',
     limits: {
       ...BY_REQUEST,
@@ -64,6 +65,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
   ConsumerGroupHeartbeat: {
     authorize: groupRules.ConsumerGroupHeartbeat,
     handle: oneGroupHandlers.ConsumerGroupHeartbeat,
+    afterClose: leavingHeartbeat,
     pipelining: 'group-writes',
     limits: {
       ...BY_STATE,
@@ -117,6 +119,7 @@ export const coordinatorApis: ApiDeclarations<GroupApi | 'ListGroups', GroupServ
   LeaveGroup: {
     authorize: groupRules.LeaveGroup,
     handle: oneGroupHandlers.LeaveGroup,
+    afterClose: ({ groupId }) => ({ kind: 'leave', groupId }),
     pipelining: 'none',
     limits: BY_REQUEST,
     retryError: 'COORDINATOR_LOAD_IN_PROGRESS',

@@ -2,7 +2,7 @@
 import type { RequestOf, ResponseInputOf } from '../../protocol/apis.ts'
 import { errorCode } from '../../protocol/errors.ts'
 import { COORDINATOR_WAIT_MS } from './state-writer.ts'
-import { HANDLE_LOCALLY, READ_ONLY } from '../../broker/handlers/api-declaration.ts'
+import { HANDLE_LOCALLY, READ_ONLY, leavingHeartbeat } from '../../broker/handlers/api-declaration.ts'
 import type { ApiDeclarations, Forwarding } from '../../broker/handlers/api-declaration.ts'
 import { byCoordinator } from '../../broker/handlers/fan-out.ts'
 import { toBroker, toCoordinator, toLeader } from '../../broker/handlers/routes.ts'
@@ -52,6 +52,7 @@ export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome', Queue
   ShareGroupHeartbeat: {
     authorize: shareRules.ShareGroupHeartbeat,
     handle: handleShareGroupHeartbeat,
+    afterClose: leavingHeartbeat,
     pipelining: 'group-writes',
     limits: {
       ...BY_STATE,
@@ -161,6 +162,7 @@ export const shareApis: ApiDeclarations<ShareApi | JobApi | 'FindOutcome', Queue
       maxWaitMs: ({ maxWaitMs }) => maxWaitMs,
       isLongPoll: true,
       fanOut: null,
+      recordBytesMax: ({ maxBytes }) => maxBytes,
     },
   },
   ShareAcknowledge: {

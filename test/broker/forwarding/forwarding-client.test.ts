@@ -1,13 +1,8 @@
 /** One client connection whose requests go elsewhere: what is under way together, what waits, and what ends with it. */
 import { describe, expect, it } from 'vitest'
 import { ForwardingClient } from '../../../src/broker/forwarding/forwarding-client.ts'
-import type {
-  Answer,
-  ClientRequest,
-  ForwardingPorts,
-  PassedAnswer,
-} from '../../../src/broker/forwarding/forwarding-client.ts'
-import { AnswerRoom } from '../../../src/broker/forwarding/response-budget.ts'
+import type { AnyResponse, RawResponse } from '../../../src/broker/forwarding/forwarding-client.ts'
+import { ForwardedFetchBudget } from '../../../src/broker/forwarding/response-budget.ts'
 import type { RequestContext } from '../../../src/broker/services.ts'
 import { Simulation } from '../../../src/env/sim/simulation.ts'
 import { decodeRequest, encodeRequest } from '../../../src/protocol/frame.ts'
@@ -38,6 +33,7 @@ class Stage {
   readonly outlivingBudget = new ByteBudget(10_000)
   readonly client: ForwardingClient
   readonly channel: ServerChannel
+  readonly services
 
   constructor() {
     const clock = new Simulation({ seed: 1 }).env('broker').clock
@@ -46,15 +42,19 @@ class Stage {
       ...{ inFlightMax: 100, sendHighWaterBytes: 1000, requestBudget: budget, responseBudget: budget },
       ...{ overlapOf: () => 1, onRequest: () => undefined, onClose: () => undefined },
     })
-    const services = {
+    this.services = {
       limits: { userOf: () => null },
       authorizer: { accessOf: () => null },
       ...{ clock, responseBudget: budget, counters: { forwardedCount: 0 } },
-    } as unknown as ForwardingPorts['services']
+    }
     this.client = new ForwardingClient(
       {
-        ...{ clock, services, apis: SERVICES.apis, answerRoom: new AnswerRoom(1_000_000) },
-        answererOf: () => this.answerer,
+        fetchBudget: new ForwardedFetchBudget(1_000_000),
+        serveLocally: ({ api }) => {
+          this.answeredHere.push(api.name)
+          return api.name === 'OffsetCommit' ? { topics: [] } : { responses: [] }
+        },
+        targetOf: () => this.answerer,
         outlivingBudget: this.outlivingBudget,
         partsOf: () => null,
         acquire: (nodeId, kind) => {
@@ -86,23 +86,20 @@ class Stage {
     )
   }
 
-  produce(sequence: number, acks = -1): Promise<Answer> {
+  produce(sequence: number, acks = -1): Promise<AnyResponse> {
     const batch = makeBatch({ producerId: 5, producerEpoch: 0, baseSequence: sequence })
     return this.#ask(
       encodeRequest('Produce', 9, sequence, 'c', produceRequest({ name: 'events' }, batch, { acks })),
-      {
-        responses: [],
-      },
     )
   }
 
-  commit(groupId: string): Promise<Answer> {
+  commit(groupId: string): Promise<AnyResponse> {
     const body = { groupId, generationIdOrMemberEpoch: 1, memberId: 'm', topics: [] }
-    return this.#ask(encodeRequest('OffsetCommit', 8, 1, 'c', body), { topics: [] })
+    return this.#ask(encodeRequest('OffsetCommit', 8, 1, 'c', body))
   }
 
-  fetch(): Promise<Answer> {
-    return this.#ask(encodeRequest('Fetch', 12, 1, 'c', fetchRequest({ name: 'events' })), { responses: [] })
+  fetch(): Promise<AnyResponse> {
+    return this.#ask(encodeRequest('Fetch', 12, 1, 'c', fetchRequest({ name: 'events' })))
   }
 
   /** Lets promises settle. */
@@ -110,19 +107,17 @@ class Stage {
     for (let turn = 0; turn < 20; turn++) await Promise.resolve()
   }
 
-  #ask(pieces: readonly Uint8Array[], hereBody: object): Promise<Answer> {
+  #ask(pieces: readonly Uint8Array[]): Promise<AnyResponse> {
     const frame = new Uint8Array(Buffer.concat(pieces))
-    const request = decodeRequest(frame) as ClientRequest
+    const { name, header, body } = decodeRequest(frame)
     const context = {
       principal: { name: 'alice' },
-      ...{ apiVersion: request.header.apiVersion, listenerName: 'any', transport: 'websocket' },
+      ...{ apiVersion: header.apiVersion, listenerName: 'any', transport: 'websocket' },
       ...{ isForwarded: false, connection: this.channel, clientHost: '/client' },
     } as unknown as RequestContext
-    const here = (): never => {
-      this.answeredHere.push(request.name)
-      return hereBody as never
-    }
-    return Promise.resolve(this.client.handle({ request, frame, context, here }))
+    const { services, channel } = this
+    const api = SERVICES.apis.get(name)
+    return Promise.resolve(this.client.handle({ services, api, body, context, header, frame, channel }))
   }
 }
 
@@ -136,7 +131,7 @@ describe('ForwardingClient', () => {
     await answers[0]
     expect(stage.leases).toEqual(['2 short'])
     stage.calls[1]!.answer(Uint8Array.of(2))
-    expect(((await answers[1]) as PassedAnswer).frame).toEqual(Uint8Array.of(2))
+    expect(((await answers[1]) as RawResponse).frame).toEqual(Uint8Array.of(2))
     expect(stage.leases).toEqual(['2 short', 'released 2'])
   })
 
@@ -163,7 +158,7 @@ describe('ForwardingClient', () => {
     await stage.settle()
     const frame = Uint8Array.of(9, 9)
     stage.calls[0]!.answer(frame)
-    expect(((await answer) as PassedAnswer).frame).toBe(frame)
+    expect(((await answer) as RawResponse).frame).toBe(frame)
     expect(decodeRequest(stage.calls[0]!.frame).name).toBe('Fetch')
   })
 
@@ -203,7 +198,7 @@ describe('ForwardingClient', () => {
     await stage.settle()
     expect(stage.leases).toEqual(['2 short', 'released 2', '3 short'])
     stage.calls[2]!.answer(Uint8Array.of(3))
-    expect(((await answers[2]) as PassedAnswer).frame).toEqual(Uint8Array.of(3))
+    expect(((await answers[2]) as RawResponse).frame).toEqual(Uint8Array.of(3))
   })
 
   it('answers here what did not get there', async () => {
@@ -249,7 +244,7 @@ describe('ForwardingClient', () => {
     const answer = stage.produce(0)
     await stage.settle()
     stage.calls[0]!.answer(null, { closeReason: 'Produce with acks=0 failed' })
-    expect(((await answer) as PassedAnswer).frame).toBeNull()
+    expect(((await answer) as RawResponse).frame).toBeNull()
     expect(stage.connection.isClosed).toBe(true)
   })
 })

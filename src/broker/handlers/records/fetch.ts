@@ -88,6 +88,7 @@ export const fetchApi: ApiDeclaration<'Fetch'> = {
   authorize: unrestricted,
   handle: handleFetch,
   quota: 'fetched-bytes',
+  releasesFrame: true,
   pipelining: 'none',
   limits: {
     response: 'records',
@@ -113,6 +114,7 @@ export const fetchApi: ApiDeclaration<'Fetch'> = {
     maxWaitMs: ({ maxWaitMs }) => maxWaitMs,
     isLongPoll: true,
     fanOut: null,
+    recordBytesMax: ({ maxBytes }) => maxBytes,
   },
 }
 

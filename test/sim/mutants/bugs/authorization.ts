@@ -89,8 +89,8 @@ export const AUTHORIZATION_BUGS: readonly PlantedBug[] = [
   {
     id: 'quota-not-forwarded',
     file: 'src/broker/forwarding/forwarding-client.ts',
-    find: 'if (answer.muteMs > 0)',
-    replace: 'if (answer.muteMs < 0)',
+    find: 'if (response.muteMs > 0)',
+    replace: 'if (response.muteMs < 0)',
     what: 'a client whose requests are forwarded is never muted',
     breaks: ['A6'],
     scenarios: [],

@@ -210,8 +210,8 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'produce-below-min-isr',
-    file: 'src/broker/handlers/records/produce.ts',
-    find: "if (acks === -1 && partition.isUnderMinIsr) return failed(data.index, 'NOT_ENOUGH_REPLICAS')",
+    file: 'src/broker/handlers/records/produce-batch.ts',
+    find: "if (acks === -1 && partition.isUnderMinIsr) return { error: 'NOT_ENOUGH_REPLICAS' }",
     replace: '',
     what: 'a record is appended, and then refused as if it had not been, while too few replicas are in sync',
     breaks: ['R13'],

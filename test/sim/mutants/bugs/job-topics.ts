@@ -78,7 +78,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'id-keeps-producer-time',
-    file: 'src/broker/handlers/records/produce.ts',
+    file: 'src/broker/handlers/records/produce-batch.ts',
     find: 'job.rules.usesAppendTime || appendChecks.needsAppendTime(data, records)',
     replace: 'job.rules.usesAppendTime',
     what: "the window of an ID counts from the producer's timestamp",

@@ -19,9 +19,9 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     id: 'acknowledged-one-too-early',
-    file: 'src/broker/handlers/records/produce.ts',
-    find: 'endOffset: result.lastOffset + 1,',
-    replace: 'endOffset: result.lastOffset,',
+    file: 'src/broker/handlers/records/produce-batch.ts',
+    find: 'result.lastOffset + 1,',
+    replace: 'result.lastOffset,',
     what: 'an acknowledgement waits for the offset of the last record to be the high watermark, not to be below it',
     breaks: ['R1', 'R2', 'R13'],
     scenarios: [],

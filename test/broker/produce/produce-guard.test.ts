@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { RequestOf, ResponseInputOf } from '../../../src/protocol/apis.ts'
 import { errorCode } from '../../../src/protocol/errors.ts'
 import type { ErrorName } from '../../../src/protocol/errors.ts'
-import { GUARDED_MAX, ProduceGuard } from '../../../src/broker/forwarding/produce-guard.ts'
+import { GUARDED_MAX, ProduceGuard } from '../../../src/broker/produce/produce-guard.ts'
 import { makeBatch, produceRequest } from '../support/batches.ts'
 
 interface Sent {
@@ -25,7 +25,7 @@ function failure({ partition = 0 }: Sent, error: ErrorName): ResponseInputOf<'Pr
 
 function guardAfter(sent: Sent, error: ErrorName = 'NOT_LEADER_OR_FOLLOWER'): ProduceGuard {
   const guard = new ProduceGuard()
-  guard.note(request(sent), failure(sent, error), 0)
+  guard.recordFailure(request(sent), failure(sent, error), 0)
   return guard
 }
 
@@ -42,7 +42,7 @@ describe('ProduceGuard', () => {
     const guard = guardAfter({ sequence: 3 })
     for (const sequence of [4, 5]) {
       expect(guard.admits(request({ sequence }), 1)).toBe(false)
-      guard.note(request({ sequence }), failure({ sequence }, 'NOT_LEADER_OR_FOLLOWER'), 1)
+      guard.recordFailure(request({ sequence }), failure({ sequence }, 'NOT_LEADER_OR_FOLLOWER'), 1)
     }
     expect(guard.admits(request({ sequence: 6 }), 2)).toBe(false)
     expect(guard.admits(request({ sequence: 4 }), 2)).toBe(true)
@@ -53,7 +53,7 @@ describe('ProduceGuard', () => {
     const guard = guardAfter({ sequence: 0 })
     for (let sequence = 1; sequence < 100; sequence++) {
       expect(guard.admits(request({ sequence }), sequence)).toBe(false)
-      guard.note(request({ sequence }), failure({ sequence }, 'NOT_LEADER_OR_FOLLOWER'), sequence)
+      guard.recordFailure(request({ sequence }), failure({ sequence }, 'NOT_LEADER_OR_FOLLOWER'), sequence)
     }
     expect(guard.admits(request({ sequence: 99 }), 100)).toBe(true)
     expect(guard.admits(request({ sequence: 100 }), 100)).toBe(true)
@@ -61,7 +61,7 @@ describe('ProduceGuard', () => {
 
   it('takes those that failed together in whatever order their failures were noted', () => {
     const guard = guardAfter({ sequence: 4 })
-    guard.note(request({ sequence: 3 }), failure({ sequence: 3 }, 'REQUEST_TIMED_OUT'), 0)
+    guard.recordFailure(request({ sequence: 3 }), failure({ sequence: 3 }, 'REQUEST_TIMED_OUT'), 0)
     expect(guard.admits(request({ sequence: 5 }), 1)).toBe(false)
     expect(guard.admits(request({ sequence: 3 }), 1)).toBe(true)
     expect(guard.admits(request({ sequence: 4 }), 1)).toBe(true)
@@ -91,11 +91,11 @@ describe('ProduceGuard', () => {
     const guard = new ProduceGuard()
     for (let partition = 0; partition < GUARDED_MAX; partition++) {
       const sent = { sequence: 3, partition }
-      guard.note(request(sent), failure(sent, 'NOT_LEADER_OR_FOLLOWER'), 0)
+      expect(guard.recordFailure(request(sent), failure(sent, 'NOT_LEADER_OR_FOLLOWER'), 0)).toBeNull()
     }
-    expect(guard.isOverrun).toBe(false)
     const sent = { sequence: 3, partition: GUARDED_MAX }
-    guard.note(request(sent), failure(sent, 'NOT_LEADER_OR_FOLLOWER'), 0)
-    expect(guard.isOverrun).toBe(true)
+    expect(guard.recordFailure(request(sent), failure(sent, 'NOT_LEADER_OR_FOLLOWER'), 0)).toBe(
+      'batches to more than 1000 partitions have failed',
+    )
   })
 })

@@ -35,13 +35,13 @@ import {
 type Request = RequestOf<'Produce'>
 type Response = ResponseInputOf<'Produce'>
 
-/** Entries of one connection, some 300 bytes each. One that would need more is closed: then nothing overtakes anything. */
+/** The maximum number of entries for one connection, at about 300 bytes each. A connection that needs more is closed. */
 export const GUARDED_MAX = 1_000
 /**
  * The age in ms after which an entry is ignored, because the client has stopped retrying its batch. Clients
  * retry for two minutes by default.
  */
-const GIVEN_UP_MS = 300_000
+const ENTRY_AGE_MS_MAX = 300_000
 
 /**
  * The number of most recent batches that an entry remembers. An idempotent producer has at most five in
@@ -51,18 +51,13 @@ const SEQUENCES_MAX = 16
 
 interface Failed {
   readonly producerEpoch: number
-  /** Of the batches that failed or were refused since. Never empty. */
+  /** The base sequences of the failed batch and of the batches that were rejected after it. Never empty. */
   readonly baseSequences: number[]
   readonly atMs: number
 }
 
 export class ProduceGuard {
   readonly #failed = new Map<string, Failed>()
-
-  /** More partitions failed than are kept track of: the connection has to be closed. */
-  get isOverrun(): boolean {
-    return this.#failed.size > GUARDED_MAX
-  }
 
   /** Whether a request may proceed, because it overtakes no failed batch. @param nowMs - Monotonic. */
   admits(request: Request, nowMs: number): boolean {
@@ -71,7 +66,7 @@ export class ProduceGuard {
     for (const batch of batchesOf(request)) {
       const failed = this.#failed.get(batch.key)
       if (failed === undefined) continue
-      const isPast = batch.producerEpoch !== failed.producerEpoch || nowMs - failed.atMs > GIVEN_UP_MS
+      const isPast = batch.producerEpoch !== failed.producerEpoch || nowMs - failed.atMs > ENTRY_AGE_MS_MAX
       if (!isPast && !failed.baseSequences.includes(batch.baseSequence)) return false
       again.push(batch.key)
     }
@@ -79,14 +74,14 @@ export class ProduceGuard {
     return true
   }
 
-  /** Notes the batches of a request that failed, or was not admitted, and may come again. */
-  note(request: Request, { responses }: Response, nowMs: number): void {
+  /** Records the batches that failed with a retriable error. @returns Why the connection must be closed, or null. */
+  recordFailure(request: Request, { responses }: Response, nowMs: number): string | null {
     const codes = new Map<string, number>()
     for (const { name, topicId, partitionResponses } of responses)
       for (const { index, errorCode } of partitionResponses)
-        if (errorCode !== 0) codes.set(placeOf(name ?? '', topicId ?? ZERO_UUID, index), errorCode)
-    for (const { key, place, producerEpoch, baseSequence } of batchesOf(request)) {
-      const code = codes.get(place)
+        if (errorCode !== 0) codes.set(partitionKeyOf(name ?? '', topicId ?? ZERO_UUID, index), errorCode)
+    for (const { key, partitionKey, producerEpoch, baseSequence } of batchesOf(request)) {
+      const code = codes.get(partitionKey)
       if (code === undefined || !errorByCode(code).retriable) continue
       const known = this.#failed.get(key)
       if (known === undefined || known.producerEpoch !== producerEpoch) {
@@ -96,20 +91,23 @@ export class ProduceGuard {
       known.baseSequences.push(baseSequence)
       if (known.baseSequences.length > SEQUENCES_MAX) known.baseSequences.shift()
     }
+    return this.#failed.size > GUARDED_MAX
+      ? `batches to more than ${GUARDED_MAX} partitions have failed`
+      : null
   }
 }
 
-/** Batches of idempotent producers; a batch that cannot be read is refused by who appends. */
+/** The batches of idempotent producers in a request. A malformed batch is skipped here, and rejected by its leader. */
 function* batchesOf({ topicData }: Request) {
   for (const { name, topicId, partitionData } of topicData) {
     for (const { index, records } of partitionData) {
       if (records === null || records.length < BATCH_HEADER_BYTES) continue
       const producerId = producerIdAt(records, 0)
       if (producerId < 0) continue
-      const place = placeOf(name, topicId, index)
+      const partitionKey = partitionKeyOf(name, topicId, index)
       yield {
-        place,
-        key: `${place} ${producerId}`,
+        partitionKey,
+        key: `${partitionKey} ${producerId}`,
         producerEpoch: producerEpochAt(records, 0),
         baseSequence: baseSequenceAt(records, 0),
       }
@@ -117,7 +115,7 @@ function* batchesOf({ topicData }: Request) {
   }
 }
 
-/** As the request named it: by name or by id. */
-function placeOf(name: string, topicId: string, index: number): string {
+/** A key for a partition, whether the request identifies its topic by name or by ID. */
+function partitionKeyOf(name: string, topicId: string, index: number): string {
   return `${topicId} ${name} ${index}`
 }
