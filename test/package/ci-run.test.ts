@@ -44,16 +44,16 @@ describe.skipIf(process.platform !== 'linux')('a shard of .ci/run', () => {
     })
   })
 
-  it('repeats a stale mutant in the summary of a commit, and counts no failure for it', async () => {
+  it('counts a stale mutant as a failure of the commit, and names it in the summary', async () => {
     const summaryOf = async (npm) => (await runCi('commit', npm)).out.split('==> summary')[1]
-    const verdictOf = (summary) => /^\d+ passed, \d+ failed/m.exec(summary)[0]
+    const failuresOf = (summary) => Number(/^\d+ passed, (\d+) failed/m.exec(summary)[1])
 
     const clean = await summaryOf('exit 0')
     const stale = await summaryOf('case $3 in check:mutants) echo Cannot apply mutant x; exit 1 ;; esac')
 
-    expect(clean).not.toContain('warning:')
-    expect(stale).toMatch(/warning: patterns and tests of the mutants\n +\| Cannot apply mutant x\n/)
-    expect(verdictOf(stale)).toBe(verdictOf(clean))
+    expect(clean).not.toContain('patterns and tests of the mutants\n      |')
+    expect(stale).toMatch(/failed: patterns and tests of the mutants\n +\| Cannot apply mutant x\n/)
+    expect(failuresOf(stale)).toBe(failuresOf(clean) + 1)
   })
 
   it("fails if the image's Node cannot be installed", async () => {

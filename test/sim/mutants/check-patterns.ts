@@ -1,4 +1,4 @@
-/** `npm run check:mutants`: prints each stale mutant, and exits with 1 if there is one. `.ci/run` shows that as a warning. */
+/** `npm run check:mutants`: prints each stale mutant, and exits with 1 if there is one. That fails `.ci/run`. */
 import { join } from 'node:path'
 import { PLANTED_BUGS } from './bugs/index.ts'
 import { findStaleMutants } from './stale-mutants.ts'
