@@ -30,8 +30,8 @@ const SIMULATED = [
 /** Slow tests that also run on every supported Node: see test/support/suites.ts. */
 const PORTABLE = [
   ...LONG_RUNNING,
-  ...readdirSync(new URL('test/sim/scenarios', import.meta.url))
-    .map((name) => `test/sim/scenarios/${name}`)
+  ...readdirSync(new URL('test/sim/scenarios', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .map((name) => `test/sim/scenarios/${name.replaceAll('\\', '/')}`)
     .filter((path) => /(?<!\.slow|\.long)\.test\.ts$/.test(path) && !QUICK_SCENARIOS.includes(path)),
 ]
 /** Slow tests that add network interfaces. Chromium then aborts its requests (ERR_NETWORK_CHANGED), so these run after all others. */

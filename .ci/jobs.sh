@@ -11,7 +11,7 @@ RELEASE=(commit extended compat-1 compat-2 compat-4 kafka-1 chaos-1 sweeps-10 pa
 DIFFERENTIAL=test/compat/differential/differential.test.ts
 OUTAGES=test/compat/outages/every-client.test.ts
 TEST_NODE=test/e2e/kubernetes/node
-STOPPED_SWEEP=test/sim/scenarios/stopped-cluster.long.test.ts
+STOPPED_SWEEP=test/sim/scenarios/log/stopped-cluster.long.test.ts
 
 # The slow tests that `commit` leaves to the job `extended`, so that it stays under 45 minutes. Each feature keeps other tests in `commit`.
 EXTENDED=(
@@ -26,7 +26,7 @@ EXTENDED=(
   test/e2e/{cluster-bad-input,conversations/conversations,deploy/helm-scripts,deploy/prometheus,service/shutdown}.slow.test.ts
   test/limits/{http-routes,small-heap,workloads}.slow.test.ts
   test/package/{client-package,install}.slow.test.ts
-  test/sim/scenarios/{backup,mirror-faults,stopped-cluster}.slow.test.ts
+  test/sim/scenarios/{transfer/backup,mirror/mirror-faults,log/stopped-cluster}.slow.test.ts
 )
 
 # shards_of <job...>
@@ -96,13 +96,13 @@ job_sweeps() {
   case $1 in
     [1-6]) SHARD="$1/6" vitest_step "sweeps-$1" 5400 "damage to a stopped cluster: $1 of 6" --project long "$STOPPED_SWEEP" ;;
     7) CRASH_STRIDE=1 vitest_step sweeps-7 5400 'every crash point of a log' "${SLOW[@]}" test/log ;;
-    8) SIM_STRIDE=1 vitest_step sweeps-8 5400 'every crash point of a broker' "${SLOW[@]}" test/sim/scenarios/broker-crash.slow.test.ts ;;
+    8) SIM_STRIDE=1 vitest_step sweeps-8 5400 'every crash point of a broker' "${SLOW[@]}" test/sim/scenarios/broker/broker-crash.slow.test.ts ;;
     13)
       SEEDS=300 vitest_step sweeps-13 5400 'one machine down, replaced or wrong' --project quick "${SLOW[@]}" \
-        test/sim/scenarios/{liveness.slow,wrong-machine.slow,volume-faults}.test.ts
+        test/sim/scenarios/{server/liveness.slow,services/retention/wrong-machine.slow,server/volume-faults}.test.ts
       ;;
     14) test_step sweeps-14 5400 "calm simulation: 300 seeds from $SEED" npm run --silent sim -- --calm --from "$SEED" --seeds 300 ;;
-    15) SEEDS=300 vitest_step sweeps-15 5400 'faults that mislead a client' "${SLOW[@]}" test/sim/scenarios/client-faults.slow.test.ts ;;
+    15) SEEDS=300 vitest_step sweeps-15 5400 'faults that mislead a client' "${SLOW[@]}" test/sim/scenarios/client/client-faults.slow.test.ts ;;
     *)
       local from=$((SEED + ($1 - 9) * 500))
       test_step "sweeps-$1" 5400 "simulation: 500 seeds from $from" npm run --silent sim -- --from "$from" --seeds 500

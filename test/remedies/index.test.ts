@@ -41,7 +41,7 @@ const ELSEWHERE: Readonly<Record<string, readonly Test[]>> = {
   'No controller is active': [QUORUM],
   'broker-down': [
     [
-      'sim/scenarios/restored-volumes.test.ts',
+      'sim/scenarios/raft/restored-volumes.test.ts',
       'M14: health explains a newer snapshot, and its remedy keeps the metadata of %s',
     ],
     ['e2e/secured-procedures.slow.test.ts', 'replaces a disk'],
@@ -52,7 +52,7 @@ const ELSEWHERE: Readonly<Record<string, readonly Test[]>> = {
 /** Why no test can follow it. */
 const UNTESTED: Readonly<Record<string, string>> = {
   'The promise':
-    'It states a guarantee, and has no steps. test/sim/scenarios/stopped-cluster.slow.test.ts checks it.',
+    'It states a guarantee, and has no steps. test/sim/scenarios/log/stopped-cluster.slow.test.ts checks it.',
   'The process runs out of memory':
     "The remedy is a container's memory limit, which needs root and cgroups. test/limits/small-heap.slow.test.ts checks the formula.",
 }

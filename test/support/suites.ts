@@ -6,16 +6,16 @@
 
 /** The scenarios that `npm test` runs. All others are slow tests. */
 export const QUICK_SCENARIOS: readonly string[] = [
-  'test/sim/scenarios/broker-disk-faults.test.ts',
-  'test/sim/scenarios/cut.test.ts',
-  'test/sim/scenarios/deduplication.test.ts',
-  'test/sim/scenarios/early-failover.test.ts',
-  'test/sim/scenarios/internal-configs.test.ts',
-  'test/sim/scenarios/schema-registry.test.ts',
-  'test/sim/scenarios/scrub.test.ts',
-  'test/sim/scenarios/share-delivery.test.ts',
-  'test/sim/scenarios/share-groups.test.ts',
-  'test/sim/scenarios/share-jobs.test.ts',
+  'test/sim/scenarios/broker/broker-disk-faults.test.ts',
+  'test/sim/scenarios/services/cuts/cut.test.ts',
+  'test/sim/scenarios/services/deduplication/deduplication.test.ts',
+  'test/sim/scenarios/controller/early-failover.test.ts',
+  'test/sim/scenarios/broker/internal-configs.test.ts',
+  'test/sim/scenarios/services/registry/schema-registry.test.ts',
+  'test/sim/scenarios/services/scrub/scrub.test.ts',
+  'test/sim/scenarios/services/queues/share-delivery.test.ts',
+  'test/sim/scenarios/services/queues/share-groups.test.ts',
+  'test/sim/scenarios/services/queues/share-jobs.test.ts',
 ]
 
 /** The long files of the other folders. */

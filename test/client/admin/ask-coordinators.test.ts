@@ -1,4 +1,4 @@
-/** When a listing may do without a broker that has not responded. Whole clusters: test/sim/scenarios/unreachable-broker.test.ts. */
+/** When a listing may do without a broker that has not responded. Whole clusters: test/sim/scenarios/services/groups/unreachable-broker.test.ts. */
 import { expect, it } from 'vitest'
 import { askCoordinators } from '../../../src/client/admin/ask-coordinators.ts'
 import { ClientError } from '../../../src/client/client-error.ts'

@@ -5,7 +5,7 @@ const GATE = 'src/broker/authentication/sasl-gate.ts'
 const SCRAM = 'src/broker/authentication/scram-server.ts'
 
 /** The test's name begins with the invariant that it checks. */
-function caughtBy(name: string, file = 'test/sim/scenarios/authentication.test.ts') {
+function caughtBy(name: string, file = 'test/sim/scenarios/broker/authentication.test.ts') {
   return { breaks: [name.slice(0, 2)], scenarios: [], catcher: { test: { file, name } } }
 }
 

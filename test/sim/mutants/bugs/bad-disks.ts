@@ -12,7 +12,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/log-comparison.test.ts',
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
         name: 'R20: does not count a replica that missed commits',
       },
     },
@@ -26,7 +26,10 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['R20'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/log-comparison.test.ts', name: 'R20: loses nothing when broker' },
+      test: {
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
+        name: 'R20: loses nothing when broker',
+      },
     },
   },
   {
@@ -38,7 +41,10 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['R20'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/log-comparison.test.ts', name: 'R20: never counts an empty disk' },
+      test: {
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
+        name: 'R20: never counts an empty disk',
+      },
     },
   },
   {
@@ -51,7 +57,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/log-comparison.test.ts',
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
         name: 'R20: does not commit without a removed replica',
       },
     },
@@ -92,7 +98,10 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['R21'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/log-comparison.test.ts', name: 'R21: a corrupt sole replica waits' },
+      test: {
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
+        name: 'R21: a corrupt sole replica waits',
+      },
     },
   },
   {
@@ -105,7 +114,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/log-comparison.test.ts',
+        file: 'test/sim/scenarios/controller/log-comparison.test.ts',
         name: 'sets aside what an unclean election removes',
       },
     },
@@ -119,7 +128,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['D12'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/stalled-disks.test.ts', name: 'D12: the others take over' },
+      test: { file: 'test/sim/scenarios/log/stalled-disks.test.ts', name: 'D12: the others take over' },
     },
   },
   {
@@ -131,7 +140,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['D12'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/stalled-disks.test.ts', name: 'leaves the ISR within 15 s' },
+      test: { file: 'test/sim/scenarios/log/stalled-disks.test.ts', name: 'leaves the ISR within 15 s' },
     },
   },
   {
@@ -154,7 +163,7 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/quorum-recovery.test.ts',
+        file: 'test/sim/scenarios/raft/quorum-recovery.test.ts',
         name: 'M4: a voter that lost synced metadata',
       },
     },
@@ -168,7 +177,10 @@ export const BAD_DISK_BUGS: readonly PlantedBug[] = [
     breaks: ['M10'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/quorum-recovery.test.ts', name: 'M10: a sole voter on an old copy' },
+      test: {
+        file: 'test/sim/scenarios/raft/quorum-recovery.test.ts',
+        name: 'M10: a sole voter on an old copy',
+      },
     },
   },
 ]

@@ -5,7 +5,7 @@ function caughtBy(invariant: string, name: string): Pick<PlantedBug, 'breaks' | 
   return {
     breaks: [invariant],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/balancer.test.ts', name } },
+    catcher: { test: { file: 'test/sim/scenarios/controller/balancer.test.ts', name } },
   }
 }
 

@@ -1,7 +1,7 @@
 /** Mistakes in the reuse of buffers, and in which partitions a consumer's session visits. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const reuse = { test: { file: 'test/sim/scenarios/buffer-reuse.test.ts', name: 'R9: every replica' } }
+const reuse = { test: { file: 'test/sim/scenarios/broker/buffer-reuse.test.ts', name: 'R9: every replica' } }
 const sessions = (name) => ({ test: { file: 'test/broker/handlers/fetch-sessions.test.ts', name } })
 
 export const BUFFER_BUGS: readonly PlantedBug[] = [

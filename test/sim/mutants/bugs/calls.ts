@@ -12,7 +12,12 @@ export const CALL_BUGS: readonly PlantedBug[] = [
     what: 'a caller that gives up closes the connection, and a dead letter on it is written again',
     breaks: ['Q1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/share-failover.test.ts', name: 'takes 3 s to commit' } },
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/services/queues/share-failover.test.ts',
+        name: 'takes 3 s to commit',
+      },
+    },
   },
   {
     id: 'lost-response-counts-as-not-sent',

@@ -2,7 +2,7 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const test = {
-  file: 'test/sim/scenarios/classic-group.test.ts',
+  file: 'test/sim/scenarios/client/classic-group.test.ts',
   name: 'G1: moves a partition only after its owner has finished a slow record',
 }
 

@@ -2,9 +2,9 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const inFile = (file) => (name) => ({ test: { file, name } })
-const faults = inFile('test/sim/scenarios/client-faults.slow.test.ts')
-const identity = inFile('test/sim/scenarios/cluster-identity.test.ts')
-const hints = inFile('test/sim/scenarios/replacement-hint.test.ts')
+const faults = inFile('test/sim/scenarios/client/client-faults.slow.test.ts')
+const identity = inFile('test/sim/scenarios/client/cluster-identity.test.ts')
+const hints = inFile('test/sim/scenarios/broker/replacement-hint.test.ts')
 
 export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
   {
@@ -45,7 +45,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'the client does not try a refusing broker again while it waits for a hung one',
     breaks: ['CL2'],
     scenarios: [],
-    catcher: inFile('test/sim/scenarios/one-broker-down.test.ts')('while it waits for a hung one'),
+    catcher: inFile('test/sim/scenarios/controller/one-broker-down.test.ts')('while it waits for a hung one'),
   },
   {
     id: 'producer-id-outlives-its-cluster',
@@ -106,7 +106,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'an update forgets the brokers that are stopped at that moment',
     breaks: ['S3'],
     scenarios: [],
-    catcher: inFile('test/sim/scenarios/cut-off-broker.test.ts')(
+    catcher: inFile('test/sim/scenarios/client/cut-off-broker.test.ts')(
       'fail over to brokers that were stopped for a while',
     ),
   },

@@ -1,7 +1,7 @@
 /** Mutants of the proofs that one log is complete. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const SCENARIOS = 'test/sim/scenarios/commit-points.test.ts'
+const SCENARIOS = 'test/sim/scenarios/controller/commit-points.test.ts'
 const CONTROLLER = 'test/controller/commit-points.test.ts'
 
 export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [

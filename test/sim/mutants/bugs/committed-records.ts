@@ -12,7 +12,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'log leads only when a second witness confirms it',
       },
     },
@@ -27,7 +27,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: followers keep what a lone candidate has lost',
       },
     },
@@ -42,7 +42,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: followers keep what a lone candidate has lost',
       },
     },
@@ -57,7 +57,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: a disputed lone candidate leads only',
       },
     },
@@ -72,7 +72,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: a follower drops committed records after an unclean election',
       },
     },
@@ -87,7 +87,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: a follower drops committed records after an unclean election',
       },
     },
@@ -102,7 +102,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: records the loss of a memory topic',
       },
     },
@@ -117,7 +117,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'R22: sets aside the tail of a follower whose high watermark is wrong',
       },
     },
@@ -147,7 +147,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'replicas takes over, and the old leader returns',
       },
     },
@@ -162,7 +162,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'a controller resigns again',
       },
     },
@@ -177,7 +177,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'a restarted replica takes over',
       },
     },
@@ -192,7 +192,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'one follower cannot reach it',
       },
     },
@@ -207,7 +207,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'no replica reaches another',
       },
     },
@@ -222,7 +222,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'does not hand back to the unreachable leader',
       },
     },
@@ -237,7 +237,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-broker.test.ts',
+        file: 'test/sim/scenarios/services/groups/unreachable-broker.test.ts',
         name: 'every broker responds',
       },
     },
@@ -264,7 +264,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/unreachable-leader.test.ts',
+        file: 'test/sim/scenarios/controller/unreachable-leader.test.ts',
         name: 'replicas takes over, and the old leader returns',
       },
     },
@@ -279,7 +279,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'in the ISR',
       },
     },
@@ -294,7 +294,7 @@ export const COMMITTED_RECORD_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/committed-records.test.ts',
+        file: 'test/sim/scenarios/replication/committed-records.test.ts',
         name: 'in the ELR',
       },
     },

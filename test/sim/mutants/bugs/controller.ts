@@ -72,7 +72,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-11'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/lossy-stops.test.ts',
+        file: 'test/sim/scenarios/replication/lossy-stops.test.ts',
         name: 'RP-11 R1: keeps everything through the one lossy stop',
       },
     },
@@ -86,7 +86,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     breaks: ['R2', 'R1'],
     scenarios: ['RP-11'],
     catcher: {
-      test: { file: 'test/sim/scenarios/lossy-stops.test.ts', name: 'RP-11' },
+      test: { file: 'test/sim/scenarios/replication/lossy-stops.test.ts', name: 'RP-11' },
     },
   },
   {
@@ -113,7 +113,10 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     breaks: ['R1', 'R2'],
     scenarios: ['RP-11', 'RP-12', 'ST-13'],
     catcher: {
-      test: { file: 'test/sim/scenarios/lossy-stops.test.ts', name: 'A topic acknowledged from memory' },
+      test: {
+        file: 'test/sim/scenarios/replication/lossy-stops.test.ts',
+        name: 'A topic acknowledged from memory',
+      },
     },
   },
   {
@@ -203,7 +206,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/cluster-versions.test.ts',
+        file: 'test/sim/scenarios/controller/cluster-versions.test.ts',
         name: 'F-CLK: wall clocks that jump by decades',
       },
     },
@@ -218,7 +221,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['RP-7'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/cluster.test.ts',
+        file: 'test/sim/scenarios/server/cluster.test.ts',
         name: 'R7, R13: refuses acks=all while fewer than min.insync.replicas are in sync',
       },
     },
@@ -248,7 +251,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.slow.test.ts',
+        file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
         name: 'ST-8: lets another lead, which takes what producers send, and leads again when it has room',
       },
     },
@@ -275,7 +278,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.slow.test.ts',
+        file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
         name: 'ST-8 S4: a broker that begins while the controller’s disk is full does not give up',
       },
     },

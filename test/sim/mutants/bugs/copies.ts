@@ -10,7 +10,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a restored topic takes the target’s retention',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'equals its source' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'equals its source' } },
   },
   {
     id: 'restore-point-lacks-defaults',
@@ -20,7 +20,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a bucket restore loses what a settings file set',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'of single topics' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'of single topics' } },
   },
   {
     id: 'old-point-keeps-retention',
@@ -30,7 +30,9 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'the target’s retention deletes restored records',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'a point without defaults' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'a point without defaults' },
+    },
   },
   {
     id: 'copy-sends-foreign-value',
@@ -50,7 +52,9 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'restored records read with another schema',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'stops beside another schema' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'stops beside another schema' },
+    },
   },
   {
     id: 'backup-drops-delivery-state',
@@ -60,7 +64,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'finished jobs run again after a restore',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'renumbers a queue' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'renumbers a queue' } },
   },
   {
     id: 'cut-precedes-its-schemas',
@@ -70,7 +74,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a failover keeps records without their schema',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'before its schema' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'before its schema' } },
   },
   {
     id: 'copy-has-one-replica',
@@ -80,7 +84,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a mirrored topic has a single replica',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'equals its source' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'equals its source' } },
   },
   {
     id: 'undelete-takes-the-stand-in',
@@ -90,7 +94,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'an undelete restores the topic that a producer recreated',
     breaks: ['CP1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'that was recreated' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'that was recreated' } },
   },
   {
     id: 'mirror-follows-new-source',
@@ -100,7 +104,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a source that restarts empty changes the copy',
     breaks: ['CP2'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'restarts empty' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'restarts empty' } },
   },
   {
     id: 'mirror-forgets-its-doubt',
@@ -120,7 +124,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a cleanup of the source removes what the new primary uses',
     breaks: ['CP2'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'leaves to the target' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'leaves to the target' } },
   },
   {
     id: 'copy-sets-super-user-password',
@@ -130,7 +134,7 @@ export const COPY_BUGS: readonly PlantedBug[] = [
     what: 'a login of the source gains the target’s super-user rights',
     breaks: ['CP3'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/copies.test.ts', name: 'only on request' } },
+    catcher: { test: { file: 'test/sim/scenarios/transfer/copies.test.ts', name: 'only on request' } },
   },
   {
     id: 'application-writes-mirror-keys',

@@ -2,8 +2,10 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const SHARD = 'src/services/transactions/state/transaction-shard.ts'
-const randomRuns = { test: { file: 'test/sim/scenarios/backup.slow.test.ts', name: 'every backup is exact' } }
-const scenario = (name: string) => ({ test: { file: 'test/sim/scenarios/cut.test.ts', name } })
+const randomRuns = {
+  test: { file: 'test/sim/scenarios/transfer/backup.slow.test.ts', name: 'every backup is exact' },
+}
+const scenario = (name: string) => ({ test: { file: 'test/sim/scenarios/services/cuts/cut.test.ts', name } })
 
 const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
   {

@@ -185,7 +185,7 @@ export const DISK_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-5'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/strays.test.ts',
+        file: 'test/sim/scenarios/broker/strays.test.ts',
         name: 'ST-5: a broker removes the topics that were deleted',
       },
     },

@@ -1,7 +1,7 @@
 /** Mistakes in early failover: evidence that is too weak, and false suspicion that does harm. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const TEST_FILE = 'test/sim/scenarios/early-failover.test.ts'
+const TEST_FILE = 'test/sim/scenarios/controller/early-failover.test.ts'
 
 export const FAILOVER_BUGS: readonly PlantedBug[] = [
   {

@@ -14,7 +14,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'if (message.epoch < 0) {',
     what: 'messages from another founding count like any others',
     breaks: ['M14'],
-    ...by('second-founding', 'M14: a forced founding'),
+    ...by('raft/second-founding', 'M14: a forced founding'),
   },
   {
     id: 'empty-voters-found-at-once',
@@ -23,7 +23,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'return []',
     what: 'empty voters found a cluster although a broker holds metadata',
     breaks: ['M14'],
-    ...by('second-founding', 'M14: empty voters wait'),
+    ...by('raft/second-founding', 'M14: empty voters wait'),
   },
   {
     id: 'committed-offset-forgotten',
@@ -32,7 +32,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '0',
     what: 'a restarted node no longer knows which of its metadata is committed',
     breaks: ['M14'],
-    ...by('second-founding', 'M14: a broker keeps committed metadata'),
+    ...by('raft/second-founding', 'M14: a broker keeps committed metadata'),
   },
   {
     id: 'unknown-leader-trusted',
@@ -41,7 +41,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'else if (records.length > 0) this.#trust()',
     what: 'without an identity, equal epochs count as proof that a log continues this one',
     breaks: ['M14'],
-    ...by('second-founding', 'keeps its metadata from a second founding'),
+    ...by('raft/second-founding', 'keeps its metadata from a second founding'),
   },
   {
     id: 'unrelated-snapshot-installed',
@@ -50,7 +50,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'without an identity, any snapshot that ends later replaces the log',
     breaks: ['M14'],
-    ...by('second-founding', 'keeps its metadata from a second founding'),
+    ...by('raft/second-founding', 'keeps its metadata from a second founding'),
   },
   {
     id: 'snapshot-without-founding',
@@ -59,7 +59,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'latest.offset < 0 ? latest : null',
     what: 'a snapshot leaves out the identity',
     breaks: ['M14', 'S3'],
-    ...by('second-founding', 'a cluster gets its identity at level 4'),
+    ...by('raft/second-founding', 'a cluster gets its identity at level 4'),
   },
   {
     id: 'survivor-not-announced',
@@ -68,7 +68,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'unawareIds.clear()',
     what: 'a survivor that was no voter waits for the others to find it',
     breaks: ['M13', 'S3'],
-    ...by('quorum-recovery', 'M13: the others join a survivor'),
+    ...by('raft/quorum-recovery', 'M13: the others join a survivor'),
   },
   {
     id: 'leader-epoch-reused-after-recovery',
@@ -77,7 +77,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'restoredEpoch ?? 0',
     what: 'a partition that is created again after a recovery starts in leader epoch 0',
     breaks: ['M13'],
-    ...by('quorum-recovery', 'M13: a partition that is created again'),
+    ...by('raft/quorum-recovery', 'M13: a partition that is created again'),
   },
   {
     id: 'producer-epoch-reused-after-recovery',
@@ -86,7 +86,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'a transactional ID continues from its stale epoch after a recovery',
     breaks: ['M13'],
-    ...by('quorum-recovery', 'M13: a transactional ID'),
+    ...by('raft/quorum-recovery', 'M13: a transactional ID'),
   },
   {
     id: 'foundings-share-producer-ids',
@@ -95,7 +95,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'image.nextProducerId',
     what: 'a second founding issues the same producer IDs as the first',
     breaks: ['P4'],
-    ...by('second-founding', 'P4: a producer that got its ID'),
+    ...by('raft/second-founding', 'P4: a producer that got its ID'),
   },
   {
     id: 'quorum-recovery-not-counted',
@@ -104,7 +104,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '0 +',
     what: 'the services do not count a quorum recovery',
     breaks: ['K2'],
-    ...by('key-recovery', 'K2: nothing that was issued repeats'),
+    ...by('services/keys/key-recovery', 'K2: nothing that was issued repeats'),
   },
   {
     id: 'internal-topic-follows-stored-policy',
@@ -113,7 +113,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'stored',
     what: 'harmful values are refused, but stored ones and defaults take effect',
     breaks: ['K7'],
-    ...by('internal-configs', 'K7: the defaults do not apply'),
+    ...by('broker/internal-configs', 'K7: the defaults do not apply'),
   },
   {
     id: 'renewal-intent-dropped',
@@ -122,7 +122,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'this.#host.votersLayout()',
     what: 'the old vote is removed without the intent to add the new one',
     breaks: ['M15'],
-    ...by('volume-faults', 'M15: volumes are replaced'),
+    ...by('server/volume-faults', 'M15: volumes are replaced'),
   },
   {
     id: 'renewal-lost-in-snapshot',
@@ -131,7 +131,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'layout',
     what: 'a snapshot omits the intent to renew a vote',
     breaks: ['M15'],
-    ...by('vote-renewal', 'M15: a snapshot keeps'),
+    ...by('raft/vote-renewal', 'M15: a snapshot keeps'),
   },
   {
     id: 'renewal-undoes-removal',
@@ -140,7 +140,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'described.renewal',
     what: 'a renewal continues after an operator has removed the node',
     breaks: ['M15'],
-    ...by('vote-renewal', 'M15: a removal'),
+    ...by('raft/vote-renewal', 'M15: a removal'),
   },
   {
     id: 'renewal-at-any-address',
@@ -149,7 +149,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: 'a node at another address gets the vote',
     breaks: ['M15'],
-    ...by('vote-renewal', 'M15: a node at another'),
+    ...by('raft/vote-renewal', 'M15: a node at another'),
   },
   {
     id: 'renewal-without-quorum',
@@ -158,7 +158,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'a renewal begins although the other voters have no quorum',
     breaks: ['M15'],
-    ...by('vote-renewal', 'M15: decides whether'),
+    ...by('raft/vote-renewal', 'M15: decides whether'),
   },
   {
     id: 'renewal-below-level',
@@ -167,7 +167,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: 'a vote is renewed below level 5',
     breaks: ['M12'],
-    ...by('vote-renewal', 'M12: below level 5'),
+    ...by('raft/vote-renewal', 'M12: below level 5'),
   },
   {
     id: 'probe-ignores-vote',
@@ -176,7 +176,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: '/syncz passes before the vote is renewed',
     breaks: ['M15'],
-    ...by('volume-faults', 'M15: volumes are replaced'),
+    ...by('server/volume-faults', 'M15: volumes are replaced'),
   },
   {
     id: 'copy-calls-home',
@@ -185,7 +185,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'return endpoints',
     what: 'a copy dials the stored addresses',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: a copy of'),
+    ...by('controller/copied-nodes', 'M16: a copy of'),
   },
   {
     id: 'copy-forgets-addresses',
@@ -194,7 +194,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'a copy dials the stored addresses after its restart',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: a copy of'),
+    ...by('controller/copied-nodes', 'M16: a copy of'),
   },
   {
     id: 'copy-forgets-original',
@@ -203,7 +203,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'a rejected copy joins when the original restarts',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: a copy with'),
+    ...by('controller/copied-nodes', 'M16: a copy with'),
   },
   {
     id: 'copy-supersedes-sessions',
@@ -212,7 +212,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     what: 'a copy closes the connections of the running node',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: a copy with'),
+    ...by('controller/copied-nodes', 'M16: a copy with'),
   },
   {
     id: 'first-connection-wins',
@@ -221,7 +221,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: 'a copy that connects first locks the original out',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: the running broker wins'),
+    ...by('controller/copied-nodes', 'M16: the running broker wins'),
   },
   {
     id: 'copy-registers',
@@ -230,7 +230,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'false',
     what: 'a copy registers during the session of the original',
     breaks: ['M16'],
-    ...by('copied-nodes', 'M16: the running broker wins'),
+    ...by('controller/copied-nodes', 'M16: the running broker wins'),
   },
   {
     id: 'refusal-unreported',
@@ -239,7 +239,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'health does not learn of a node with newer metadata',
     breaks: ['M14'],
-    ...by('restored-volumes', 'M14: health explains'),
+    ...by('raft/restored-volumes', 'M14: health explains'),
   },
   {
     id: 'recovered-leader-backs-off',
@@ -248,7 +248,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'a recovered leader reaches empty voters too late',
     breaks: ['M14'],
-    ...by('restored-volumes', 'M14: empty voters join'),
+    ...by('raft/restored-volumes', 'M14: empty voters join'),
   },
   {
     id: 'used-founding-yields',
@@ -257,6 +257,6 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: 'a cluster with topics yields to the recovery of another',
     breaks: ['M14'],
-    ...by('restored-volumes', 'M14: a cluster founded out of reach'),
+    ...by('raft/restored-volumes', 'M14: a cluster founded out of reach'),
   },
 ]

@@ -8,7 +8,7 @@ function mutant(
   what: string,
   name: string,
 ): PlantedBug {
-  const catcher = { test: { file: 'test/sim/scenarios/event-streams.test.ts', name } }
+  const catcher = { test: { file: 'test/sim/scenarios/services/gateway/event-streams.test.ts', name } }
   return {
     id,
     file: `src/services/gateway/${file}.ts`,

@@ -1,7 +1,7 @@
 /** Mutants of a group's `run`. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const MIX = { file: 'test/sim/scenarios/run-mix.test.ts', name: 'run keeps order, pauses and turns' }
+const MIX = { file: 'test/sim/scenarios/client/run-mix.test.ts', name: 'run keeps order, pauses and turns' }
 
 export const GROUP_RUN_BUGS: readonly PlantedBug[] = [
   {

@@ -108,7 +108,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/sim/scenarios/group-members.slow.test.ts',
+        file: 'test/sim/scenarios/services/groups/group-members.slow.test.ts',
         name: 'CG-4, G3: refuses what one that stood still past its session commits when it goes on',
       },
     },
@@ -157,7 +157,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/sim/scenarios/group-members.slow.test.ts',
+        file: 'test/sim/scenarios/services/groups/group-members.slow.test.ts',
         name: 'G2, G8: finds out the dead although their coordinator died with them',
       },
     },
@@ -203,7 +203,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     catcher: {
       hasGroup: true,
       test: {
-        file: 'test/sim/scenarios/group-consumer.test.ts',
+        file: 'test/sim/scenarios/client/group-consumer.test.ts',
         name: 'G4: neither loses nor counts a record that it was about to hand out when it was closed',
       },
     },

@@ -14,7 +14,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a new leader starts with no IDs',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('job-topics', 'J1: racing senders'),
+    catcher: scenario('services/queues/job-topics', 'J1: racing senders'),
   },
   {
     id: 'duplicate-of-uncommitted-record',
@@ -24,7 +24,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a duplicate is reported before its original is committed',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('job-topics', 'J1: reports no duplicate'),
+    catcher: scenario('services/queues/job-topics', 'J1: reports no duplicate'),
   },
   {
     id: 'id-repeats-within-batch',
@@ -34,7 +34,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'two records of one batch may have the same ID',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('deduplication', 'J1: names the original'),
+    catcher: scenario('services/deduplication/deduplication', 'J1: names the original'),
   },
   {
     id: 'fingerprint-decides',
@@ -44,7 +44,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'an ID with the fingerprint of another counts as its duplicate',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('id-memory', 'J1: tells IDs with one fingerprint apart'),
+    catcher: scenario('services/deduplication/id-memory', 'J1: tells IDs with one fingerprint apart'),
   },
   {
     id: 'unread-id-counts-as-new',
@@ -54,7 +54,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a duplicate is written if its original cannot be read',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('id-memory', 'J1: writes nothing while'),
+    catcher: scenario('services/deduplication/id-memory', 'J1: writes nothing while'),
   },
   {
     id: 'misplaced-key-is-written',
@@ -64,7 +64,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a topic that refuses misplaced keys takes a duplicate in another partition',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('key-placement', 'J1: is refused'),
+    catcher: scenario('broker/key-placement', 'J1: is refused'),
   },
   {
     id: 'id-table-misses-append',
@@ -74,7 +74,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a table of IDs stays in use after it has missed an append',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('deduplication', 'sees the IDs'),
+    catcher: scenario('services/deduplication/deduplication', 'sees the IDs'),
   },
   {
     id: 'id-keeps-producer-time',
@@ -84,7 +84,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: "the window of an ID counts from the producer's timestamp",
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('job-topics', 'J1: outlasts failover'),
+    catcher: scenario('services/queues/job-topics', 'J1: outlasts failover'),
   },
   {
     id: 'retention-ignores-hold',
@@ -94,7 +94,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'retention by time deletes unfinished jobs',
     breaks: ['J2'],
     scenarios: [],
-    catcher: scenario('job-topics', 'lets go of a deleted queue'),
+    catcher: scenario('services/queues/job-topics', 'lets go of a deleted queue'),
   },
   {
     id: 'silent-coordinator-holds-nothing',
@@ -104,7 +104,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'a queue whose coordinator is down counts as finished',
     breaks: ['J2'],
     scenarios: [],
-    catcher: scenario('job-topics', 'J2: deletes nothing'),
+    catcher: scenario('services/queues/job-topics', 'J2: deletes nothing'),
   },
   {
     id: 'bucket-ignores-hold',
@@ -114,7 +114,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: "the bucket's retention deletes unfinished jobs",
     breaks: ['J2'],
     scenarios: [],
-    catcher: scenario('job-topics', 'J2: spares a delayed job'),
+    catcher: scenario('services/queues/job-topics', 'J2: spares a delayed job'),
   },
   {
     id: 'tick-without-id',
@@ -124,7 +124,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'each instance sends a tick under its own ID',
     breaks: ['J3'],
     scenarios: [],
-    catcher: scenario('schedules', 'J3: sends one job'),
+    catcher: scenario('client/schedules', 'J3: sends one job'),
   },
   {
     id: 'earlier-tick-wins',
@@ -134,7 +134,7 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: "a mirror sets a schedule back, which then repeats the old primary's last tick",
     breaks: ['J3'],
     scenarios: [],
-    catcher: scenario('copies', 'J3: does not block the switch back'),
+    catcher: scenario('transfer/copies', 'J3: does not block the switch back'),
   },
   {
     id: 'tick-ignores-stored-time',
@@ -144,6 +144,6 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'an instance knows only the ticks that it has sent itself',
     breaks: ['J3'],
     scenarios: [],
-    catcher: scenario('schedules', 'J3: repeats no tick'),
+    catcher: scenario('client/schedules', 'J3: repeats no tick'),
   },
 ]

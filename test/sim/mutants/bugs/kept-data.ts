@@ -12,7 +12,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-17'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/missed-tombstones.test.ts',
+        file: 'test/sim/scenarios/replication/missed-tombstones.test.ts',
         name: 'a replica that missed a tombstone',
       },
     },
@@ -26,7 +26,10 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     breaks: ['R9'],
     scenarios: ['ST-17'],
     catcher: {
-      test: { file: 'test/sim/scenarios/missed-tombstones.test.ts', name: 'a leader keeps a tombstone' },
+      test: {
+        file: 'test/sim/scenarios/replication/missed-tombstones.test.ts',
+        name: 'a leader keeps a tombstone',
+      },
     },
   },
   {
@@ -38,7 +41,9 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     what: 'a follower refetches although it has fetched every removed tombstone',
     breaks: ['S3'],
     scenarios: ['ST-17'],
-    catcher: { test: { file: 'test/sim/scenarios/missed-tombstones.test.ts', name: 'does not refetch' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/replication/missed-tombstones.test.ts', name: 'does not refetch' },
+    },
   },
   {
     id: 'restored-mark-refetches',
@@ -48,7 +53,12 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     what: 'in-sync followers empty their logs during a restore',
     breaks: ['R2'],
     scenarios: ['ST-17'],
-    catcher: { test: { file: 'test/sim/scenarios/missed-tombstones.test.ts', name: 'for a restored batch' } },
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/replication/missed-tombstones.test.ts',
+        name: 'for a restored batch',
+      },
+    },
   },
   {
     id: 'lost-stray-removed',
@@ -60,7 +70,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-5'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/kept-data.test.ts',
+        file: 'test/sim/scenarios/broker/kept-data.test.ts',
         name: 'a stray stays if the leader lacks its records',
       },
     },
@@ -74,7 +84,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     breaks: ['D1'],
     scenarios: ['ST-5'],
     catcher: {
-      test: { file: 'test/sim/scenarios/kept-data.test.ts', name: 'once two replicas are in sync' },
+      test: { file: 'test/sim/scenarios/broker/kept-data.test.ts', name: 'once two replicas are in sync' },
     },
   },
   {
@@ -86,7 +96,10 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     breaks: ['D1'],
     scenarios: ['ST-5'],
     catcher: {
-      test: { file: 'test/sim/scenarios/kept-data.test.ts', name: 'a set-aside file with lost records' },
+      test: {
+        file: 'test/sim/scenarios/broker/kept-data.test.ts',
+        name: 'a set-aside file with lost records',
+      },
     },
   },
   {
@@ -98,7 +111,10 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     breaks: ['D1'],
     scenarios: ['ST-5'],
     catcher: {
-      test: { file: 'test/sim/scenarios/kept-data.test.ts', name: 'a set-aside file with lost records' },
+      test: {
+        file: 'test/sim/scenarios/broker/kept-data.test.ts',
+        name: 'a set-aside file with lost records',
+      },
     },
   },
   {
@@ -110,7 +126,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     breaks: ['R12'],
     scenarios: ['ST-5'],
     catcher: {
-      test: { file: 'test/sim/scenarios/missing-files.test.ts', name: 'followers keep the segment' },
+      test: { file: 'test/sim/scenarios/log/missing-files.test.ts', name: 'followers keep the segment' },
     },
   },
   {
@@ -123,7 +139,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-5'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/missing-files.test.ts',
+        file: 'test/sim/scenarios/log/missing-files.test.ts',
         name: 'ignores a log start offset past the end',
       },
     },
@@ -136,7 +152,9 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     what: 'an empty log replaces one with a damaged topic ID while the cluster counts on it',
     breaks: ['R1'],
     scenarios: ['RP-21'],
-    catcher: { test: { file: 'test/sim/scenarios/missing-files.test.ts', name: 'with a damaged topic ID' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/log/missing-files.test.ts', name: 'with a damaged topic ID' },
+    },
   },
   {
     id: 'segments-not-renamed',

@@ -2,7 +2,7 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const histories = {
-  test: { file: 'test/sim/scenarios/coordination.slow.test.ts', name: 'accepts the histories' },
+  test: { file: 'test/sim/scenarios/services/keys/coordination.slow.test.ts', name: 'accepts the histories' },
 }
 const conditions = (name: string) => ({ test: { file: 'test/client/keys/key-condition.test.ts', name } })
 

@@ -2,9 +2,11 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const histories = {
-  test: { file: 'test/sim/scenarios/coordination.slow.test.ts', name: 'accepts the histories' },
+  test: { file: 'test/sim/scenarios/services/keys/coordination.slow.test.ts', name: 'accepts the histories' },
 }
-const groups = (name: string) => ({ test: { file: 'test/sim/scenarios/group-coordination.test.ts', name } })
+const groups = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/groups/group-coordination.test.ts', name },
+})
 const keys = (name: string) => ({ test: { file: 'test/client/keys/keys.test.ts', name } })
 
 export const KEY_BUGS: readonly PlantedBug[] = [

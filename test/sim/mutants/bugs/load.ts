@@ -5,7 +5,7 @@ function mutant(bug: Omit<PlantedBug, 'scenarios' | 'catcher'>, name: string): P
   return {
     ...bug,
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/busy-cluster.test.ts', name } },
+    catcher: { test: { file: 'test/sim/scenarios/server/busy-cluster.test.ts', name } },
   }
 }
 

@@ -11,7 +11,10 @@ export const LOG_TRANSACTION_BUGS: readonly PlantedBug[] = [
     breaks: ['T6'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/read-committed.test.ts', name: 'T6: Fetch and ListOffsets stop' },
+      test: {
+        file: 'test/sim/scenarios/services/transactions/read-committed.test.ts',
+        name: 'T6: Fetch and ListOffsets stop',
+      },
     },
   },
   {
@@ -161,7 +164,10 @@ export const LOG_TRANSACTION_BUGS: readonly PlantedBug[] = [
     breaks: ['T6'],
     scenarios: ['TX-16'],
     catcher: {
-      test: { file: 'test/sim/scenarios/read-committed.test.ts', name: 'TX-16: a follower that missed' },
+      test: {
+        file: 'test/sim/scenarios/services/transactions/read-committed.test.ts',
+        name: 'TX-16: a follower that missed',
+      },
     },
   },
   {

@@ -1,7 +1,7 @@
 /** Mutants of `run` with `orderByKey`, and of `runBatches`. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const FILE = 'test/sim/scenarios/look-ahead-mix.test.ts'
+const FILE = 'test/sim/scenarios/client/look-ahead-mix.test.ts'
 const KEYS = { file: FILE, name: 'orderByKey keeps the order of keys' }
 const BATCHES = { file: FILE, name: 'runBatches keeps the order of keys' }
 

@@ -1,7 +1,7 @@
 /** Mistakes in mirrors. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const scenario = (name: string, file = 'mirror') => ({
+const scenario = (name: string, file = 'mirror/mirror') => ({
   test: { file: `test/sim/scenarios/${file}.test.ts`, name },
 })
 
@@ -184,7 +184,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'the offsets of aborted records have no source epoch',
     breaks: ['MR4'],
     scenarios: [],
-    catcher: scenario('many aborted transactions', 'mirror-histories'),
+    catcher: scenario('many aborted transactions', 'mirror/mirror-histories'),
   },
   {
     id: 'mirror-misses-tombstone',
@@ -194,7 +194,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a copy that may lack tombstones is not reported',
     breaks: ['MR4'],
     scenarios: [],
-    catcher: scenario('missed a tombstone', 'mirror-histories'),
+    catcher: scenario('missed a tombstone', 'mirror/mirror-histories'),
   },
   {
     id: 'mirror-trusts-target-leader',
@@ -204,7 +204,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'records that the target has lost are not copied again',
     breaks: ['MR4'],
     scenarios: [],
-    catcher: scenario('the target has lost', 'mirror-histories'),
+    catcher: scenario('the target has lost', 'mirror/mirror-histories'),
   },
   {
     id: 'resync-reuses-short-tail-topic',
@@ -214,7 +214,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a repeated resync leaves out the start of the tail',
     breaks: ['MR7'],
     scenarios: [],
-    catcher: scenario('a resync that was declined', 'mirror-histories'),
+    catcher: scenario('a resync that was declined', 'mirror/mirror-histories'),
   },
   {
     id: 'fence-hides-records',
@@ -224,7 +224,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a fenced primary shows only the last cut of its time as a copy',
     breaks: ['MR7'],
     scenarios: [],
-    catcher: scenario('once a consistent copy', 'mirror-takeovers'),
+    catcher: scenario('once a consistent copy', 'mirror/mirror-takeovers'),
   },
   {
     id: 'switch-stores-no-cut',
@@ -234,7 +234,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a failover goes back behind the positions of a switch',
     breaks: ['MR5'],
     scenarios: [],
-    catcher: scenario('an interrupted switch', 'mirror-takeovers'),
+    catcher: scenario('an interrupted switch', 'mirror/mirror-takeovers'),
   },
   {
     id: 'producer-ids-collide',
@@ -244,7 +244,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'both clusters issue the same producer IDs',
     breaks: ['MR8'],
     scenarios: [],
-    catcher: scenario('different producer IDs', 'mirror-takeovers'),
+    catcher: scenario('different producer IDs', 'mirror/mirror-takeovers'),
   },
   {
     id: 'resync-keeps-open-transaction',
@@ -254,7 +254,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a transaction whose marker expired stays open in the copy',
     breaks: ['MR3'],
     scenarios: [],
-    catcher: scenario('whose marker expired', 'mirror-histories'),
+    catcher: scenario('whose marker expired', 'mirror/mirror-histories'),
   },
   {
     id: 'return-takes-aborted-for-compacted',
@@ -264,7 +264,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a compacted topic’s tail lacks a transaction that was open at the cut',
     breaks: ['MR7'],
     scenarios: [],
-    catcher: scenario('that was open at the cut', 'mirror-takeovers'),
+    catcher: scenario('that was open at the cut', 'mirror/mirror-takeovers'),
   },
   {
     id: 'queue-keeps-truncated-acknowledgements',
@@ -274,7 +274,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a queue skips the records that replace a tail',
     breaks: ['MR5'],
     scenarios: [],
-    catcher: scenario('a queue forgets', 'mirror-takeovers'),
+    catcher: scenario('a queue forgets', 'mirror/mirror-takeovers'),
   },
   {
     id: 'copy-keeps-low-epochs',
@@ -284,7 +284,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a copy opens below the epochs of its source',
     breaks: ['MR9'],
     scenarios: [],
-    catcher: scenario('continue after a switch', 'mirror-continuity'),
+    catcher: scenario('continue after a switch', 'mirror/mirror-continuity'),
   },
   {
     id: 'copy-takes-source-epoch-for-own',
@@ -294,7 +294,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a source’s epoch is looked up in the copy’s log',
     breaks: ['MR9'],
     scenarios: [],
-    catcher: scenario('continue after a failover', 'mirror-continuity'),
+    catcher: scenario('continue after a failover', 'mirror/mirror-continuity'),
   },
   {
     id: 'copy-hides-lost-records',
@@ -304,7 +304,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a consumer skips the records that replace lost ones',
     breaks: ['MR9'],
     scenarios: [],
-    catcher: scenario('tells a consumer of lost records', 'mirror-continuity'),
+    catcher: scenario('tells a consumer of lost records', 'mirror/mirror-continuity'),
   },
   {
     id: 'copy-ends-without-marker',
@@ -314,7 +314,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a copy ends with an empty batch',
     breaks: ['MR10'],
     scenarios: [],
-    catcher: scenario('continue after a switch', 'mirror-continuity'),
+    catcher: scenario('continue after a switch', 'mirror/mirror-continuity'),
   },
   {
     id: 'mirror-rewinds-moved-group',
@@ -324,7 +324,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a group that moved first is rewound',
     breaks: ['MR11'],
     scenarios: [],
-    catcher: scenario('keeps a group that moved first', 'mirror-continuity'),
+    catcher: scenario('keeps a group that moved first', 'mirror/mirror-continuity'),
   },
   {
     id: 'mirror-ignores-rewind',
@@ -334,7 +334,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a rewind at the source passes for a move',
     breaks: ['MR11'],
     scenarios: [],
-    catcher: scenario('keeps a group that moved first', 'mirror-continuity'),
+    catcher: scenario('keeps a group that moved first', 'mirror/mirror-continuity'),
   },
   {
     id: 'unread-gap-passes',
@@ -344,7 +344,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a gap that a group lacks is accepted',
     breaks: ['MR4'],
     scenarios: [],
-    catcher: scenario('a dry run agrees', 'mirror-continuity'),
+    catcher: scenario('a dry run agrees', 'mirror/mirror-continuity'),
   },
   {
     id: 'cut-splits-entangled-topics',
@@ -354,6 +354,6 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a cut splits a transaction with a topic that waits',
     breaks: ['MR5'],
     scenarios: [],
-    catcher: scenario('holds back only those', 'mirror-continuity'),
+    catcher: scenario('holds back only those', 'mirror/mirror-continuity'),
   },
 ]

@@ -14,7 +14,10 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a job is cancelled before its replacement is committed',
     breaks: ['J8'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J8: runs a job whose replacement is never committed'),
+    catcher: scenario(
+      'services/queues/named-invariants',
+      'J8: runs a job whose replacement is never committed',
+    ),
   },
   {
     id: 'duplicate-name-unconfirmed',
@@ -24,7 +27,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a duplicate is reported from a state that may be stale',
     breaks: ['J8'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J8: reports no duplicate of a job'),
+    catcher: scenario('services/queues/named-invariants', 'J8: reports no duplicate of a job'),
   },
   {
     id: 'names-outlast-rollback',
@@ -34,7 +37,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the names of records that a full disk has rolled back stay in the table',
     breaks: ['J8'],
     scenarios: [],
-    catcher: scenario('named-limits', 'J8: forgets the names and replacements'),
+    catcher: scenario('services/queues/named-limits', 'J8: forgets the names and replacements'),
   },
   {
     id: 'locks-before-names',
@@ -44,7 +47,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'named records are locked while the names are being read',
     breaks: ['J9'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J9: a new leader delivers no replaced job'),
+    catcher: scenario('services/queues/named-invariants', 'J9: a new leader delivers no replaced job'),
   },
   {
     id: 'replaced-lock-unmarked',
@@ -54,7 +57,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: "only the leader's memory knows that a running job was replaced",
     breaks: ['J9'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J9: a new leader does not retry a running job'),
+    catcher: scenario('services/queues/named-invariants', 'J9: a new leader does not retry a running job'),
   },
   {
     id: 'replaced-lock-copied',
@@ -64,7 +67,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a backup makes a running job that was replaced available',
     breaks: ['J9'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J9: a restore does not bring back'),
+    catcher: scenario('services/queues/named-invariants', 'J9: a restore does not bring back'),
   },
   {
     id: 'replaced-while-locked',
@@ -74,7 +77,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a replaced job is cancelled while it is locked',
     breaks: ['J10'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J10: withholds the replacement'),
+    catcher: scenario('services/queues/named-invariants', 'J10: withholds the replacement'),
   },
   {
     id: 'replacement-not-withheld',
@@ -84,7 +87,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a replacement is delivered while the job that it replaces is running',
     breaks: ['J10'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J10: withholds the replacement'),
+    catcher: scenario('services/queues/named-invariants', 'J10: withholds the replacement'),
   },
   {
     id: 'result-ignores-first-offset',
@@ -94,7 +97,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'any later job of the name counts as a replacement',
     breaks: ['J11'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J11: does not wait for a later job'),
+    catcher: scenario('services/queues/named-invariants', 'J11: does not wait for a later job'),
   },
   {
     id: 'every-name-may-replace',
@@ -104,7 +107,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a new leader takes every job for a replacement of the earlier jobs of its name',
     breaks: ['J11'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J11: does not wait for a later job'),
+    catcher: scenario('services/queues/named-invariants', 'J11: does not wait for a later job'),
   },
   {
     id: 'result-of-unfinished-replacement',
@@ -114,7 +117,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the result of a replacement is returned while that job has the name',
     breaks: ['J11'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J11: returns the result of a replacement only'),
+    catcher: scenario('services/queues/named-invariants', 'J11: returns the result of a replacement only'),
   },
   {
     id: 'retry-delay-as-backoff',
@@ -124,7 +127,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the delay of a RetryError is stored as a backoff, which a new leader shortens',
     breaks: ['J12'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J12: a new leader keeps the time'),
+    catcher: scenario('services/queues/named-invariants', 'J12: a new leader keeps the time'),
   },
   {
     id: 'slots-ignore-urgency',
@@ -134,7 +137,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a worker shares its slots among its brokers whatever their priorities',
     breaks: ['J13'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J13: urgent jobs overtake a backlog'),
+    catcher: scenario('services/queues/named-invariants', 'J13: urgent jobs overtake a backlog'),
   },
   {
     id: 'fetch-ignores-priorities',
@@ -144,7 +147,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'a broker serves the topics of all priorities in turn',
     breaks: ['J13'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J13: urgent jobs overtake a backlog'),
+    catcher: scenario('services/queues/named-invariants', 'J13: urgent jobs overtake a backlog'),
   },
   {
     id: 'urgency-never-expires',
@@ -154,7 +157,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the last report of a broker that hangs holds back the other brokers',
     breaks: ['J13'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J13: a broker that hangs'),
+    catcher: scenario('services/queues/named-invariants', 'J13: a broker that hangs'),
   },
   {
     id: 'equal-urgency-outranks',
@@ -164,7 +167,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'sessions of equal priority hold each other back',
     breaks: ['J13'],
     scenarios: [],
-    catcher: scenario('named-invariants', 'J13: three brokers with jobs of priority'),
+    catcher: scenario('services/queues/named-invariants', 'J13: three brokers with jobs of priority'),
   },
   {
     id: 'names-never-swept',
@@ -174,7 +177,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the names of finished jobs stay in memory',
     breaks: ['J7'],
     scenarios: [],
-    catcher: scenario('named-limits', 'refuses only new names while it is full'),
+    catcher: scenario('services/queues/named-limits', 'refuses only new names while it is full'),
   },
   {
     id: 'outcome-index-keeps-deleted',
@@ -184,7 +187,7 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'the index keeps the outcomes that retention has deleted',
     breaks: ['J7'],
     scenarios: [],
-    catcher: scenario('queue-year', 'J7: with names, replacements, priorities and outcomes'),
+    catcher: scenario('services/queues/queue-year', 'J7: with names, replacements, priorities and outcomes'),
   },
   {
     id: 'keep-replaces',
@@ -194,6 +197,6 @@ export const NAMED_JOB_BUGS: readonly PlantedBug[] = [
     what: 'an add that should keep the job of its name replaces it',
     breaks: ['J8'],
     scenarios: [],
-    catcher: scenario('named-faults.slow', 'named jobs keep their invariants under faults'),
+    catcher: scenario('services/queues/named-faults.slow', 'named jobs keep their invariants under faults'),
   },
 ]

@@ -14,7 +14,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'the progress of redrives expires like other offsets',
     breaks: ['J4', 'J7'],
     scenarios: [],
-    catcher: scenario('queue-year', 'J7: runs every job'),
+    catcher: scenario('services/queues/queue-year', 'J7: runs every job'),
   },
   {
     id: 'marks-split-without-bound',
@@ -24,7 +24,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'the cancelled jobs of one batch make any number of ranges',
     breaks: ['Q9'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q9: leaves a bounded state'),
+    catcher: scenario('services/queues/queue-controls', 'Q9: leaves a bounded state'),
   },
   {
     id: 'turn-ignores-distance',
@@ -34,7 +34,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a distant worker gets a fraction of the rate limit',
     breaks: ['Q12'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'a second is reached in'),
+    catcher: scenario('services/queues/queue-controls', 'a second is reached in'),
   },
   {
     id: 'redrive-trusts-offset',
@@ -44,7 +44,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a redrive sends whichever record has the offset of the original',
     breaks: ['J5'],
     scenarios: [],
-    catcher: scenario('queue-upkeep', 'J5: refuses a reference'),
+    catcher: scenario('services/queues/queue-upkeep', 'J5: refuses a reference'),
   },
   {
     id: 'restore-keeps-stale-reference',
@@ -54,7 +54,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a restore that renumbers leaves old references as they are',
     breaks: ['J5'],
     scenarios: [],
-    catcher: scenario('queue-upkeep', 'J5: refuses a reference'),
+    catcher: scenario('services/queues/queue-upkeep', 'J5: refuses a reference'),
   },
   {
     id: 'queue-default-replaces-setting',
@@ -64,7 +64,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a default of createQueue replaces a setting',
     breaks: ['J6'],
     scenarios: [],
-    catcher: scenario('queue-upkeep', 'J6: lets no default'),
+    catcher: scenario('services/queues/queue-upkeep', 'J6: lets no default'),
   },
   {
     id: 'packed-marks-not-loaded',
@@ -74,7 +74,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a new leader ignores packed cancellations',
     breaks: ['Q9'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q9: holds for 9,600'),
+    catcher: scenario('services/queues/queue-controls', 'Q9: holds for 9,600'),
   },
   {
     id: 'copy-lacks-marks',
@@ -84,7 +84,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a copy of a queue lacks its cancellations',
     breaks: ['Q9'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q9: holds for 9,600'),
+    catcher: scenario('services/queues/queue-controls', 'Q9: holds for 9,600'),
   },
   {
     id: 'cancel-stops-at-open-transaction',
@@ -94,7 +94,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a job behind an open transaction is reported as missing',
     breaks: ['Q9'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q9: reaches jobs'),
+    catcher: scenario('services/queues/queue-controls', 'Q9: reaches jobs'),
   },
   {
     id: 'cancel-stops-at-high-watermark',
@@ -104,7 +104,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a job that is not yet replicated is reported as missing',
     breaks: ['Q9'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q9: waits for a job'),
+    catcher: scenario('services/queues/queue-controls', 'Q9: waits for a job'),
   },
   {
     id: 'moved-job-stays-in-span',
@@ -114,7 +114,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a moved job also runs at its first time',
     breaks: ['Q10'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q10: runs it once'),
+    catcher: scenario('services/queues/queue-controls', 'Q10: runs it once'),
   },
   {
     id: 'moved-retry-keeps-backoff',
@@ -124,7 +124,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a postponed retry is taken for a backoff',
     breaks: ['Q10'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q10: postpones'),
+    catcher: scenario('services/queues/queue-controls', 'Q10: postpones'),
   },
   {
     id: 'pause-ignored',
@@ -134,7 +134,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a paused queue delivers',
     breaks: ['Q11'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q11: stops'),
+    catcher: scenario('services/queues/queue-controls', 'Q11: stops'),
   },
   {
     id: 'rate-limit-per-partition',
@@ -144,7 +144,7 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'the coordinator forgets the turns that it has granted',
     breaks: ['Q12'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q12: cuts the whole batch'),
+    catcher: scenario('services/queues/queue-controls', 'Q12: cuts the whole batch'),
   },
   {
     id: 'permit-spent-twice',
@@ -154,6 +154,6 @@ export const QUEUE_CONTROL_BUGS: readonly PlantedBug[] = [
     what: 'a lock spends no permit',
     breaks: ['Q12'],
     scenarios: [],
-    catcher: scenario('queue-controls', 'Q12: cuts the whole batch'),
+    catcher: scenario('services/queues/queue-controls', 'Q12: cuts the whole batch'),
   },
 ]

@@ -12,7 +12,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/feature-levels.test.ts',
+        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
         name: 'racing a rollback and a controller failure',
       },
     },
@@ -27,7 +27,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/feature-levels.test.ts',
+        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
         name: 'is rejected while a stopped broker is old',
       },
     },
@@ -42,7 +42,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/feature-levels.test.ts',
+        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
         name: 'is rejected while a voter that is not a broker',
       },
     },
@@ -55,7 +55,9 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     what: 'a finalized level can be lowered',
     breaks: ['M12'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/feature-levels.test.ts', name: 'cannot be undone' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/controller/feature-levels.test.ts', name: 'cannot be undone' },
+    },
   },
   {
     id: 'new-cluster-ignores-old-voters',
@@ -67,7 +69,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/feature-levels.test.ts',
+        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
         name: 'starts at the level of its oldest voter',
       },
     },
@@ -82,7 +84,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/feature-levels.test.ts',
+        file: 'test/sim/scenarios/controller/feature-levels.test.ts',
         name: 'writes no new format before it succeeds',
       },
     },
@@ -107,7 +109,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/readiness.test.ts',
+        file: 'test/sim/scenarios/broker/readiness.test.ts',
         name: 'reaches the controller but not its leader',
       },
     },
@@ -120,6 +122,6 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     what: 'one crash takes every broker out of the load balancer',
     breaks: ['S3'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/readiness.test.ts', name: 'followers stay ready' } },
+    catcher: { test: { file: 'test/sim/scenarios/broker/readiness.test.ts', name: 'followers stay ready' } },
   },
 ]

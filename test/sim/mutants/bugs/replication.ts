@@ -292,7 +292,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: ['ST-8'],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/full-disk.slow.test.ts',
+        file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
         name: 'ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch',
       },
     },
@@ -307,7 +307,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/strays.test.ts',
+        file: 'test/sim/scenarios/broker/strays.test.ts',
         name: 'R2: a replica that comes back while strays are set aside has a log of its own',
       },
     },
@@ -322,7 +322,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/replication-throttles.test.ts',
+        file: 'test/sim/scenarios/replication/replication-throttles.test.ts',
         name: 'never delays in-sync replicas',
       },
     },
@@ -337,7 +337,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/replication-throttles.test.ts',
+        file: 'test/sim/scenarios/replication/replication-throttles.test.ts',
         name: 'the rate is removed',
       },
     },

@@ -5,7 +5,7 @@ const UNIT = 'test/services/retention/retention-witnesses.test.ts'
 
 function caughtBy(
   name: string,
-  file = 'test/sim/scenarios/retention-witness.test.ts',
+  file = 'test/sim/scenarios/services/retention/retention-witness.test.ts',
 ): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
   return { breaks: ['W1'], scenarios: [], catcher: { test: { file, name } } }
 }

@@ -6,7 +6,7 @@ const VALIDATION = 'src/services/registry/schema-validation.ts'
 
 function caughtBy(
   name: string,
-  file = 'schema-registry',
+  file = 'services/registry/schema-registry',
 ): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catcher'> {
   return {
     breaks: [name.slice(0, 3)],
@@ -30,7 +30,7 @@ export const SCHEMA_BUGS: readonly PlantedBug[] = [
     find: 'id + skipped',
     replace: 'id',
     what: 'a restored registry issues the IDs that the lost cluster issued after its restore point',
-    ...caughtBy('SR1: schemas survive', 'schema-recovery.slow'),
+    ...caughtBy('SR1: schemas survive', 'services/registry/schema-recovery.slow'),
   },
   {
     id: 'schema-id-before-its-commit',

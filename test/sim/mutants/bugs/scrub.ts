@@ -9,7 +9,7 @@ function caughtBy(name: string): Pick<PlantedBug, 'breaks' | 'scenarios' | 'catc
   return {
     breaks: ['D11'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/scrub.test.ts', name } },
+    catcher: { test: { file: 'test/sim/scenarios/services/scrub/scrub.test.ts', name } },
   }
 }
 

@@ -2,14 +2,17 @@
 import type { PlantedBug } from '../planted-bug.ts'
 
 const WINDOW = 'src/services/groups/state/delivery/delivery-window.ts'
-const FAILOVER = 'test/sim/scenarios/share-failover.test.ts'
-const COPIES = 'test/sim/scenarios/share-copies.test.ts'
+const FAILOVER = 'test/sim/scenarios/services/queues/share-failover.test.ts'
+const COPIES = 'test/sim/scenarios/services/queues/share-copies.test.ts'
 const randomRuns = {
-  test: { file: 'test/sim/scenarios/share-faults.slow.test.ts', name: 'keeps its invariants' },
+  test: {
+    file: 'test/sim/scenarios/services/queues/share-faults.slow.test.ts',
+    name: 'keeps its invariants',
+  },
 }
 const orderedRuns = { test: { ...randomRuns.test, name: 'accounts for every job' } }
 const ORDER = 'src/services/groups/state/delivery/key-order.ts'
-const JOBS = 'test/sim/scenarios/share-jobs.test.ts'
+const JOBS = 'test/sim/scenarios/services/queues/share-jobs.test.ts'
 
 export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
   {
@@ -52,7 +55,7 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     scenarios: [],
     catcher: {
       test: {
-        file: 'test/sim/scenarios/share-delivery.test.ts',
+        file: 'test/sim/scenarios/services/queues/share-delivery.test.ts',
         name: 'Q1: keeps a record that the topic rejects',
       },
     },
@@ -96,7 +99,10 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     breaks: ['Q2'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/share-delivery.test.ts', name: 'Q2: keeps a renewed lock' },
+      test: {
+        file: 'test/sim/scenarios/services/queues/share-delivery.test.ts',
+        name: 'Q2: keeps a renewed lock',
+      },
     },
   },
   {
@@ -108,7 +114,10 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     breaks: ['Q2'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/share-delivery.test.ts', name: 'gives each record to one member' },
+      test: {
+        file: 'test/sim/scenarios/services/queues/share-delivery.test.ts',
+        name: 'gives each record to one member',
+      },
     },
   },
   {
@@ -181,7 +190,9 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: 'the end of a delay is not stored, so a new leader delivers the record early',
     breaks: ['Q5'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/share-delivery.test.ts', name: 'Q5: holds a record' } },
+    catcher: {
+      test: { file: 'test/sim/scenarios/services/queues/share-delivery.test.ts', name: 'Q5: holds a record' },
+    },
   },
   {
     id: 'share-span-cut-not-moved',
@@ -191,7 +202,12 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: 'a delay span hands over the same records again',
     breaks: ['Q3'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/share-delays.test.ts', name: 'Q5: delivers each of many' } },
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/services/queues/share-delays.test.ts',
+        name: 'Q5: delivers each of many',
+      },
+    },
   },
   {
     id: 'share-spans-not-loaded',
@@ -201,7 +217,12 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     what: 'a new leader forgets the records that wait in delay spans',
     breaks: ['Q1'],
     scenarios: [],
-    catcher: { test: { file: 'test/sim/scenarios/share-delays.test.ts', name: 'Q5: delivers each of many' } },
+    catcher: {
+      test: {
+        file: 'test/sim/scenarios/services/queues/share-delays.test.ts',
+        name: 'Q5: delivers each of many',
+      },
+    },
   },
   {
     id: 'share-suspect-not-isolated',
@@ -222,7 +243,10 @@ export const SHARE_GROUP_BUGS: readonly PlantedBug[] = [
     breaks: ['Q6'],
     scenarios: [],
     catcher: {
-      test: { file: 'test/sim/scenarios/queue-workers.test.ts', name: 'a job that crashes its worker' },
+      test: {
+        file: 'test/sim/scenarios/client/queue-workers.test.ts',
+        name: 'a job that crashes its worker',
+      },
     },
   },
   {

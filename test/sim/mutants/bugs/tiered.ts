@@ -1,14 +1,20 @@
 /** Mistakes in tiered storage and in the restore from a bucket. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const storage = (name: string) => ({ test: { file: 'test/sim/scenarios/tiered-storage.slow.test.ts', name } })
-const restore = (name: string) => ({ test: { file: 'test/sim/scenarios/bucket-restore.slow.test.ts', name } })
-const ownership = (name: string) => ({
-  test: { file: 'test/sim/scenarios/bucket-ownership.slow.test.ts', name },
+const storage = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/tiered/tiered-storage.slow.test.ts', name },
 })
-const points = (name: string) => ({ test: { file: 'test/sim/scenarios/restore-points.slow.test.ts', name } })
+const restore = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/tiered/bucket-restore.slow.test.ts', name },
+})
+const ownership = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/tiered/bucket-ownership.slow.test.ts', name },
+})
+const points = (name: string) => ({
+  test: { file: 'test/sim/scenarios/services/tiered/restore-points.slow.test.ts', name },
+})
 const rebuild = (name: string) => ({
-  test: { file: 'test/sim/scenarios/manifest-rebuild.slow.test.ts', name },
+  test: { file: 'test/sim/scenarios/services/tiered/manifest-rebuild.slow.test.ts', name },
 })
 
 export const TIERED_BUGS: readonly PlantedBug[] = [

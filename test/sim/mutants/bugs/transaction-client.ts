@@ -1,7 +1,7 @@
 /** Mutants of the transactional producer and the exactly-once loop. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const SCENARIOS = 'test/sim/scenarios/transaction-client.test.ts'
+const SCENARIOS = 'test/sim/scenarios/client/transaction-client.test.ts'
 
 export const TRANSACTION_CLIENT_BUGS: readonly PlantedBug[] = [
   {

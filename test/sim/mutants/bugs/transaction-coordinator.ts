@@ -1,7 +1,7 @@
 /** Mistakes in the transaction coordinator, in partition verification and in transactional offsets. */
 import type { PlantedBug } from '../planted-bug.ts'
 
-const file = 'test/sim/scenarios/transaction-coordinator.test.ts'
+const file = 'test/sim/scenarios/services/transactions/transaction-coordinator.test.ts'
 
 export const TRANSACTION_COORDINATOR_BUGS: readonly PlantedBug[] = [
   {
