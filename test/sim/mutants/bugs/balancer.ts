@@ -49,7 +49,7 @@ export const BALANCER_BUGS: readonly PlantedBug[] = [
     find: 'isDue && run.moves.length > 0',
     replace: 'false',
     what: 'a run goes on although its target has filled up',
-    ...caughtBy('B5', 'gives up when a target fills'),
+    ...caughtBy('B5', "stops when a target's disk fills during the run"),
   },
   {
     id: 'internal-min-isr-without-spare',

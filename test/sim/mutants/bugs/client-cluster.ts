@@ -86,7 +86,7 @@ export const CLIENT_CLUSTER_BUGS: readonly PlantedBug[] = [
     what: 'a client renews the lease of another holder that has the same ID in another cluster',
     breaks: ['K3'],
     scenarios: [],
-    catcher: identity('gives up a lock of the old cluster after'),
+    catcher: identity('releases a lock of the old cluster after'),
   },
   {
     id: 'suspects-come-first',

@@ -13,7 +13,12 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
     what: 'A new leader reports its own high watermark, which lags.',
     breaks: ['R25'],
     scenarios: [],
-    catcher: { test: { file: SCENARIOS, name: 'covers what the previous leader committed' } },
+    catcher: {
+      test: {
+        file: SCENARIOS,
+        name: "R25: covers records that the previous leader committed without this leader's knowledge",
+      },
+    },
   },
   {
     id: 'unconfirmed-leader-reports',
@@ -113,7 +118,12 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
     what: 'A clean shutdown vouches for logs that changed afterwards.',
     breaks: ['R26'],
     scenarios: [],
-    catcher: { test: { file: SCENARIOS, name: 'does not vouch for a log that changed afterwards' } },
+    catcher: {
+      test: {
+        file: SCENARIOS,
+        name: 'R26: does not verify a log that changed afterwards, even after another clean stop',
+      },
+    },
   },
   {
     id: 'old-copy-is-verified',
@@ -123,7 +133,9 @@ export const COMMIT_POINT_BUGS: readonly PlantedBug[] = [
     what: 'The marker of an earlier incarnation verifies an old copy.',
     breaks: ['R26'],
     scenarios: [],
-    catcher: { test: { file: SCENARIOS, name: 'does not vouch for a copy of the whole disk' } },
+    catcher: {
+      test: { file: SCENARIOS, name: 'R26: does not verify a copy of the whole disk from an earlier stop' },
+    },
   },
   {
     id: 'second-stop-verifies',

@@ -73,7 +73,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/replication/lossy-stops.test.ts',
-        name: 'RP-11 R1: keeps everything through the one lossy stop',
+        name: 'RP-11 R1: loses nothing in the one lossy stop that min.insync.replicas=2 allows, because the eligible replica leads',
       },
     },
   },
@@ -222,7 +222,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/server/cluster.test.ts',
-        name: 'R7, R13: refuses acks=all while fewer than min.insync.replicas are in sync',
+        name: 'R7, R13: rejects acks=all below min.insync.replicas, and accepts records again when the replicas return',
       },
     },
   },
@@ -252,7 +252,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
-        name: 'ST-8: lets another lead, which takes what producers send, and leads again when it has room',
+        name: 'ST-8: hands over to another leader, which accepts writes, and leads again when it has space',
       },
     },
   },
@@ -279,7 +279,7 @@ export const CONTROLLER_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
-        name: 'ST-8 S4: a broker that begins while the controller’s disk is full does not give up',
+        name: "ST-8 S4: a broker that starts while the controller's disk is full keeps retrying",
       },
     },
   },

@@ -42,7 +42,7 @@ const BUGS: readonly Omit<PlantedBug, 'scenarios'>[] = [
     replace: 'return false ?',
     what: 'a leader that was replaced marks its old high watermark',
     breaks: ['T7'],
-    catcher: scenario('takes no mark from a leader that may have been replaced'),
+    catcher: scenario('T7: takes no offset from a leader that may have been replaced'),
   },
   {
     id: 'cut-ends-at-stable-offset',

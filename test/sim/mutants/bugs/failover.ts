@@ -12,7 +12,7 @@ export const FAILOVER_BUGS: readonly PlantedBug[] = [
     what: 'a probe that times out counts as evidence',
     breaks: ['R19'],
     scenarios: [],
-    catcher: { test: { file: TEST_FILE, name: 'R19: a silent leader keeps its session' } },
+    catcher: { test: { file: TEST_FILE, name: 'R19: an unresponsive leader keeps its session' } },
   },
   {
     id: 'lost-connection-counts-as-exit',

@@ -14,7 +14,10 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'if (message.epoch < 0) {',
     what: 'messages from another founding count like any others',
     breaks: ['M14'],
-    ...by('raft/second-founding', 'M14: a forced founding'),
+    ...by(
+      'raft/second-founding',
+      'M14: a forced bootstrap deletes nothing on a running broker, which serves again when the volumes return',
+    ),
   },
   {
     id: 'empty-voters-found-at-once',
@@ -41,7 +44,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'else if (records.length > 0) this.#trust()',
     what: 'without an identity, equal epochs count as proof that a log continues this one',
     breaks: ['M14'],
-    ...by('raft/second-founding', 'keeps its metadata from a second founding'),
+    ...by('raft/second-founding', 'keeps its metadata after a second bootstrap'),
   },
   {
     id: 'unrelated-snapshot-installed',
@@ -50,7 +53,7 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: '',
     what: 'without an identity, any snapshot that ends later replaces the log',
     breaks: ['M14'],
-    ...by('raft/second-founding', 'keeps its metadata from a second founding'),
+    ...by('raft/second-founding', 'keeps its metadata after a second bootstrap'),
   },
   {
     id: 'snapshot-without-founding',
@@ -257,6 +260,9 @@ export const FOUNDING_BUGS: readonly PlantedBug[] = [
     replace: 'true',
     what: 'a cluster with topics yields to the recovery of another',
     breaks: ['M14'],
-    ...by('raft/restored-volumes', 'M14: a cluster founded out of reach'),
+    ...by(
+      'raft/restored-volumes',
+      'M14: a cluster that was bootstrapped without the recovered broker yields only if it is unused',
+    ),
   },
 ]

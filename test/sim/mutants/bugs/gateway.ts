@@ -85,7 +85,7 @@ export const GATEWAY_BUGS: readonly PlantedBug[] = [
     'partition-feed',
     ['offset < this.#ports.source.startOffsetOf(this.topicPartition)', 'offset < 0'],
     'a stream passes deleted records without a reset',
-    'HG2: skip no deleted records',
+    'HG2: never skip deleted records without a notice',
   ),
   mutant(
     'key-index-skips-own-record',

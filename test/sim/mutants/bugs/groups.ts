@@ -109,7 +109,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
       hasGroup: true,
       test: {
         file: 'test/sim/scenarios/services/groups/group-members.slow.test.ts',
-        name: 'CG-4, G3: refuses what one that stood still past its session commits when it goes on',
+        name: 'CG-4, G3: rejects the commit of a member that paused for longer than its session',
       },
     },
   },
@@ -158,7 +158,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
       hasGroup: true,
       test: {
         file: 'test/sim/scenarios/services/groups/group-members.slow.test.ts',
-        name: 'G2, G8: finds out the dead although their coordinator died with them',
+        name: 'G2, G8: removes dead members although their coordinator died with them',
       },
     },
   },
@@ -204,7 +204,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
       hasGroup: true,
       test: {
         file: 'test/sim/scenarios/client/group-consumer.test.ts',
-        name: 'G4: neither loses nor counts a record that it was about to hand out when it was closed',
+        name: 'G4: neither loses nor commits a record that it was about to deliver when it was closed',
       },
     },
   },

@@ -44,7 +44,10 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'an ID with the fingerprint of another counts as its duplicate',
     breaks: ['J1'],
     scenarios: [],
-    catcher: scenario('services/deduplication/id-memory', 'J1: tells IDs with one fingerprint apart'),
+    catcher: scenario(
+      'services/deduplication/id-memory',
+      'J1: distinguishes IDs with the same fingerprint, in memory and in the log',
+    ),
   },
   {
     id: 'unread-id-counts-as-new',
@@ -94,7 +97,10 @@ export const JOB_TOPIC_BUGS: readonly PlantedBug[] = [
     what: 'retention by time deletes unfinished jobs',
     breaks: ['J2'],
     scenarios: [],
-    catcher: scenario('services/queues/job-topics', 'lets go of a deleted queue'),
+    catcher: scenario(
+      'services/queues/job-topics',
+      'ignores a deleted queue, and reports a listed queue that does not exist',
+    ),
   },
   {
     id: 'silent-coordinator-holds-nothing',

@@ -71,7 +71,7 @@ export const KEPT_DATA_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/broker/kept-data.test.ts',
-        name: 'a stray stays if the leader lacks its records',
+        name: 'ST-5: a stray log is kept if the leader lacks its records, although no loss was accepted',
       },
     },
   },

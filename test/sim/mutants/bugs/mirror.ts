@@ -304,7 +304,10 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a consumer skips the records that replace lost ones',
     breaks: ['MR9'],
     scenarios: [],
-    catcher: scenario('tells a consumer of lost records', 'mirror/mirror-continuity'),
+    catcher: scenario(
+      'MR9: notifies a consumer of lost records, and of an unrelated topic',
+      'mirror/mirror-continuity',
+    ),
   },
   {
     id: 'copy-ends-without-marker',
@@ -354,6 +357,9 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     what: 'a cut splits a transaction with a topic that waits',
     breaks: ['MR5'],
     scenarios: [],
-    catcher: scenario('holds back only those', 'mirror/mirror-continuity'),
+    catcher: scenario(
+      'MR5: a recreated topic delays only the topics that share its transactions',
+      'mirror/mirror-continuity',
+    ),
   },
 ]

@@ -293,7 +293,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/log/full-disk.slow.test.ts',
-        name: 'ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch',
+        name: 'ST-8 S3: accepts records soon after space is freed, even if the controller had no space to record its new epoch',
       },
     },
   },
@@ -308,7 +308,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     catcher: {
       test: {
         file: 'test/sim/scenarios/broker/strays.test.ts',
-        name: 'R2: a replica that comes back while strays are set aside has a log of its own',
+        name: 'R2: a replica that is reassigned while stray logs are set aside gets its own log, which the next start finds',
       },
     },
   },

@@ -257,7 +257,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'a restore from an earlier point deletes what only a later one has',
     breaks: ['O5'],
     scenarios: [],
-    catcher: points('O5: gives way to an earlier one'),
+    catcher: points('O5: is replaced by an earlier intact point, and keeps its own objects'),
   },
   {
     id: 'gap-loses-its-objects',

@@ -179,7 +179,7 @@ describe('A broker that dies before any one disk operation', () => {
     TEST_MS_MAX,
   )
 
-  it('ST-12: comes back after power cuts during recovery, one before each few of its operations', async () => {
+  it('ST-12: restarts after power cuts at several points of its recovery', async () => {
     for (const operation of [60, 150, 240, 330]) {
       const world = build(`recovery ${operation}`)
       if (!(await dieAt(world, operation, cutPower()))) break
@@ -201,7 +201,7 @@ describe('A broker that dies before any one disk operation', () => {
     }
   })
 
-  it('S7: does the same with the same seed', async () => {
+  it('S7: is deterministic for a seed', async () => {
     const run = async () => {
       const world = build('twice')
       await dieAt(world, 200, cutPower())

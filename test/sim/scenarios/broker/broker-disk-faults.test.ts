@@ -26,7 +26,7 @@ async function read(host: SimBroker, topic: string, partition = 0) {
 }
 
 describe('ST-7: a sync that fails once', () => {
-  it('D4: takes the data directory and with it the broker out of service, and nobody was lied to', async () => {
+  it('D4: takes the data directory and the broker out of service, and acknowledges no lost write', async () => {
     const host = await SimBroker.start({ seed: `${SEED} sync` })
     await host.createTopic('t', 2)
     expect(await produce(host, 't', 0, 'safe')).toBe('NONE')
@@ -84,7 +84,7 @@ const NO_RESERVE = { 'log.disk.reserve.bytes': '0' }
 
 describe('ST-8: a full disk', () => {
   it.each([0, 1, 40, 70, 100, 150, 200, 300, 400, 500, 700, 900, 1200])(
-    'that had room for %i bytes more refuses for certain, serves reads, and takes writes again when there is room',
+    'with %i free bytes rejects writes, serves reads, and accepts writes again when space is freed',
     async (freeBytes) => {
       const settings = {
         ...NO_RESERVE,
@@ -127,7 +127,7 @@ describe('ST-8: a full disk', () => {
     },
   )
 
-  it('has a new topic made whose log it has no room for: without a leader in Metadata until there is some', async () => {
+  it('creates a topic without space for its log, and reports no leader until space is freed', async () => {
     const host = await SimBroker.start({ seed: `${SEED} no room for a log` })
     await host.createTopic('old')
     const volume = host.node.disk.freeBytes
@@ -162,7 +162,7 @@ describe('ST-8: a full disk', () => {
     expect(await produce(host, 'new')).toBe('NONE')
   })
 
-  it('gives a partition that undid what a follower had read a new leader epoch, and producers go on', async () => {
+  it('gives a new leader epoch to a partition that rolled back records that a follower had fetched, and producers continue', async () => {
     const host = await SimBroker.start({ seed: `${SEED} epoch`, settings: NO_RESERVE })
     await host.createTopic('t')
     expect(await produce(host, 't', 0, 'kept')).toBe('NONE')
@@ -198,7 +198,7 @@ describe('ST-8: a full disk', () => {
     expect((await read(host, 't')).values).toEqual(['kept', 'goes on'])
   })
 
-  it('does not keep a broker from closing: it tells what was not saved, and starts again when there is room', async () => {
+  it('lets the broker close, report what was not saved, and start again when space is freed', async () => {
     const host = await SimBroker.start({ seed: `${SEED} close`, settings: NO_RESERVE })
     await host.createTopic('t')
     expect(await produce(host, 't', 0, 'safe')).toBe('NONE')
@@ -232,7 +232,7 @@ describe('ST-8: a full disk', () => {
     expect(await produce(host, 'small')).toBe('NONE')
   })
 
-  it('gets its space back by the deletion of a topic', async () => {
+  it('regains space when a topic is deleted', async () => {
     const host = await SimBroker.start({ seed: `${SEED} delete` })
     await host.createTopic('big', 1, { 'file.delete.delay.ms': '100' })
     await host.createTopic('small')
@@ -251,7 +251,7 @@ function sentValue(value: string) {
   return { values: [value], producer: null, bytes: new Uint8Array(0), offset: null, isRefused: false }
 }
 
-it('ST-11: a sync of half a minute times producers out and holds up nobody else', async () => {
+it('ST-11: a sync of 30 s times out producers, and delays no other client', async () => {
   const host = await SimBroker.start({ seed: `${SEED} slow` })
   await host.createTopic('t')
   await produce(host, 't', 0, 'old')

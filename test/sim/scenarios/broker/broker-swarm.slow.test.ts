@@ -206,12 +206,12 @@ async function end(host: SimBroker, weather: Weather, random: Prng): Promise<voi
   node.restart()
 }
 
-describe('A broker in any weather', () => {
-  it(`keeps its promises: ${SEED_COUNT} seeds`, async () => {
+describe('A broker under random faults', () => {
+  it(`keeps its invariants: ${SEED_COUNT} seeds`, async () => {
     for (let index = 0; index < SEED_COUNT; index++) await runSeed(FIRST_SEED + index)
   }, 3_600_000)
 
-  it('S7: does the same with the same seed', async () => {
+  it('S7: is deterministic for a seed', async () => {
     for (let index = 0; index < 3; index++)
       expect(await runSeed(FIRST_SEED + index)).toBe(await runSeed(FIRST_SEED + index))
   })

@@ -7,7 +7,7 @@ import { SimCluster } from '../../support/sim-cluster.ts'
 /** Longer than a broker tries to say that it leaves. */
 const STUCK_MS = 10_000
 
-it('S1: a broker that is closed while it puts metadata into effect holds nothing, when its disk goes on', async () => {
+it('S1: a broker that is closed while it applies metadata leaks nothing when its disk resumes', async () => {
   const cluster = await SimCluster.start({ seed: 'closed while it creates logs' })
   const client = cluster.client('creator')
   for (const host of cluster.hosts) {

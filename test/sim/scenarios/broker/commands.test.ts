@@ -10,7 +10,7 @@ import { SimCluster } from '../../support/sim-cluster.ts'
 const SEED = seedFromEnv('commands')
 const ROUNDS = 8
 
-it('R13 M11: a command is carried out once, though its answer is lost on the way between brokers', async () => {
+it('R13 M11: a command is applied once, although its response is lost between brokers', async () => {
   const cluster = await SimCluster.start({ seed: SEED })
   const random = cluster.simulation.stream('resets')
   const outcomes: string[] = []

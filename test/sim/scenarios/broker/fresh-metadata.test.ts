@@ -7,7 +7,7 @@ import { makeBatch, produceRequest } from '../../../broker/support/batches.ts'
 import type { RawClient } from '../../../support/raw-client.ts'
 import { SimCluster } from '../../support/sim-cluster.ts'
 
-it('S3: who was kept waiting by a dead broker is not sent back to it', async () => {
+it('S3: a client that waited for a dead broker is not sent back to that broker', async () => {
   const cluster = await SimCluster.start({
     seed: 'asked while it waited',
     settings: { 'replica.lag.time.max.ms': '5000' },

@@ -39,7 +39,7 @@ async function untilTaken(cluster: GatewayCluster, load: ClusterLoad, host: Host
 }
 
 describe('A cluster behind one WebSocket address', () => {
-  it('takes records and gives them back, whichever broker connections come to', async () => {
+  it('produces and fetches records through any broker', async () => {
     const { cluster, load } = await underLoad(SEED)
     await load.progress(300)
     await load.finish()
@@ -50,7 +50,7 @@ describe('A cluster behind one WebSocket address', () => {
   })
 
   it.each(['crash', 'power cut', 'close'] as const)(
-    'R1: loses, doubles and reorders nothing by the %s of each broker in turn',
+    'R1: loses, duplicates and reorders nothing after the %s of each broker in turn',
     async (how) => {
       const { cluster, load } = await underLoad(`${SEED} ${how}`)
       for (const host of cluster.hosts) {
@@ -64,7 +64,7 @@ describe('A cluster behind one WebSocket address', () => {
     },
   )
 
-  it('R6: loses nothing by a leader that stands still, or is cut off from the brokers that pass on to it', async () => {
+  it('R6: loses nothing when a leader pauses, or is cut off from the brokers that forward to it', async () => {
     const { cluster, load } = await underLoad(`${SEED} still`)
     const { network } = cluster.simulation
     const host = cluster.leader(TOPIC)!

@@ -62,7 +62,7 @@ it('K7: refuses the settings that would damage an internal topic', async () => {
     )
 })
 
-it('K7: lets compaction be timed, and other settings lose nothing', async () => {
+it('K7: allows the timing of compaction to change, and loses nothing to other settings', async () => {
   const { alter, survives, configOf } = await start('accepted')
   const set = {
     ...{ 'segment.ms': 1, 'min.compaction.lag.ms': 0, 'max.compaction.lag.ms': 1, 'delete.retention.ms': 0 },
@@ -92,7 +92,7 @@ it('K7: the defaults do not apply when AlterConfigs removes the settings', async
 it.each([
   { 'cleanup.policy': 'delete', 'retention.ms': '1', durability: 'os', 'max.message.bytes': '1' },
   { 'cleanup.policy': 'delete', 'remote.storage.enable': 'true', 'local.retention.ms': '1' },
-])('K7: what an earlier release stored loses nothing: %j', async (stored) => {
+])('K7: settings that an earlier release stored lose no data: %j', async (stored) => {
   const { cluster, host, survives } = await start('stored')
   const { quorum } = host.broker.view
   const records = Object.entries(stored).map(([name, value]) =>

@@ -55,7 +55,7 @@ it('ST-5: lost records stay set aside after retention has passed their offsets',
   expect(await keptOverBound(cluster.host(1))).toMatchObject([{ startOffset: 10, isRestored: false }])
 })
 
-it('ST-5: a stray stays if the leader lacks its records, although no loss was accepted', async () => {
+it('ST-5: a stray log is kept if the leader lacks its records, although no loss was accepted', async () => {
   const { cluster, move, keptOverBound } = await start('unrecorded', [2, 3], { 'min.insync.replicas': '1' })
   const backup = cluster.host(2).node.disk.backUp()
   await sendEach(cluster, 'orders', ['b'])
@@ -78,7 +78,7 @@ it('R22: a sole replica that returns with an empty disk is an accepted loss', as
   expect(cluster.partition('orders')).toMatchObject({ leader: 2, lossEpoch: 2 })
 })
 
-it('ST-5: the old copy of a log that is fetched again makes way before the new one is complete', async () => {
+it('ST-5: the old copy of a refetched log is removed before the new copy is complete', async () => {
   const { cluster, keptOverBound } = await start('refetch', [1, 2, 3])
   const host = cluster.host(3)
   cluster.simulation.network.partition(['b3'], ['b1'])
@@ -91,7 +91,7 @@ it('ST-5: the old copy of a log that is fetched again makes way before the new o
   expect(host.broker.view.logs.get('orders', 0).logEndOffset).toBe(0)
 })
 
-it('ST-5: a stray is named in a health note, and goes with its topic', async () => {
+it('ST-5: a stray log is named in a health note, and is deleted with its topic', async () => {
   const { cluster, admin, move } = await start('named', [1, 2, 3])
   const host = cluster.host(3)
   await cluster.run(cluster.end(host, 'close'))

@@ -35,7 +35,7 @@ async function start(queue = {}, { brokers = 1, level = undefined } = {}) {
 }
 
 describe('a misplaced key', () => {
-  it('with an ID is written, and named once for all brokers', async () => {
+  it('with an ID is written, and reported once for all brokers', async () => {
     const { cluster, send, notes, set } = await start({}, { brokers: 3 })
     for (const key of ['a', 'customer-1', 'customer-22']) await send({ key }, key)
     await send({}, 'no key')
@@ -54,7 +54,7 @@ describe('a misplaced key', () => {
     expect(await notes()).toEqual([])
   })
 
-  it('without an ID is named if the queue is ordered, for a day', async () => {
+  it('without an ID is reported for a day if the queue is ordered', async () => {
     const { cluster, send, notes } = await start({ orderByKey: true, deduplicationWindowMs: 0 })
     await send({ key: 'a' })
     expect(await notes()).toEqual([])
@@ -83,7 +83,7 @@ describe('a misplaced key', () => {
     expect([(await send({ key: 'a' })).offset, await notes()]).toEqual([3, []])
   })
 
-  it('is named at level 5, where it cannot be refused', async () => {
+  it('is reported at level 5, where it cannot be rejected', async () => {
     const { send, notes, set } = await start({}, { level: 5 })
     await expect(set('refuse')).rejects.toThrow('millrace.version 6')
     await send(elsewhere('a'), 'id')

@@ -42,7 +42,7 @@ it('fails over an unrelated partition while the logs are being created', async (
   expect(logCount()).toBeLessThan(PARTITIONS / 2)
 })
 
-it('leaves nothing of a topic that is deleted and created again while its logs are being created', async () => {
+it('leaves no files of a topic that is deleted and recreated while its logs are being created', async () => {
   const { cluster, slow, logCount } = await createLarge('recreated')
   await cluster.run(() => logCount() > 0)
   cluster

@@ -6,7 +6,7 @@ import { SimCluster } from '../../support/sim-cluster.ts'
 
 const MIB = 2 ** 20
 
-it('A follower catches up with megabytes, however much connection.send.buffer.max.bytes allows', async () => {
+it('a follower catches up with megabytes of records for any connection.send.buffer.max.bytes', async () => {
   const cluster = await SimCluster.start({
     settings: { 'connection.send.buffer.max.bytes': String(64 * MIB) },
   })

@@ -27,7 +27,7 @@ it('ST-5: a broker removes the topics that were deleted while it was down, even 
   await cluster.run(client.close())
 })
 
-it('R2: a replica that comes back while strays are set aside has a log of its own, which the next start finds', async () => {
+it('R2: a replica that is reassigned while stray logs are set aside gets its own log, which the next start finds', async () => {
   const cluster = await SimCluster.start({ seed: 'a stray that is wanted again', brokers: 4 })
   const client = cluster.client('operator')
   const admin = client.admin()

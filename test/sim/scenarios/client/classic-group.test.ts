@@ -79,7 +79,7 @@ it('shares a group with a member of the consumer protocol', async () => {
   await world.end()
 })
 
-it('a member hears of a rebalance within a handlerTimeoutMs below the usual heartbeat interval', async () => {
+it('a member learns of a rebalance within a handlerTimeoutMs below the usual heartbeat interval', async () => {
   const world = await begin('short timeout', 'cooperative-sticky')
   for (const name of ['m1', 'm2', 'm3']) {
     world.join(name, { mode: 'run', handlingMs: [0, 1], handlerTimeoutMs: 400 })

@@ -35,7 +35,7 @@ it.each([
 })
 
 it.each(Array.from({ length: SEEDS }, (_, index) => FIRST_SEED + index))(
-  'CL1, CL2: a running client outlasts random faults (seed %i)',
+  'CL1, CL2: a running client survives random faults (seed %i)',
   async (seed) => {
     const brokers = seed % 4 === 0 ? 1 : 3
     const hasSeeds = seed % 4 !== 1

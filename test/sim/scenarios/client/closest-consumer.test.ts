@@ -79,7 +79,7 @@ class Bench {
 }
 
 describe('A consumer with a rack', () => {
-  it.each([null, 'group'])('KIP-392: reads from the replica in it (%s)', async (group) => {
+  it.each([null, 'group'])('KIP-392: reads from the replica in its rack (%s)', async (group) => {
     const bench = await start('closest')
     await bench.reads('r2', group)
     bench.reachesOnly(2)
@@ -87,7 +87,7 @@ describe('A consumer with a rack', () => {
     expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
   })
 
-  it('reads from the leader where no rack is named: a replica that it reaches is of no use to it', async () => {
+  it('reads from the leader if it names no rack, even if it can reach another replica', async () => {
     const bench = await start('no rack')
     await bench.reads(null)
     bench.reachesOnly(2)
@@ -98,16 +98,19 @@ describe('A consumer with a rack', () => {
     await bench.hasAll(10_000)
   })
 
-  it.each(['r1', 'r9'])('reads from the leader where that is closest, or nobody is (%s)', async (rack) => {
-    const bench = await start('leader')
-    await bench.reads(rack)
-    bench.reachesOnly(1)
-    await bench.write()
-    expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
-  })
+  it.each(['r1', 'r9'])(
+    'reads from the leader if the leader is closest, or no replica is in its rack (%s)',
+    async (rack) => {
+      const bench = await start('leader')
+      await bench.reads(rack)
+      bench.reachesOnly(1)
+      await bench.write()
+      expect(await bench.hasAll(SOON_MS)).toBeLessThan(SOON_MS)
+    },
+  )
 
   it.each([1, 2, 3, 4, 5])(
-    'goes on at the leader at once when the replica dies, and returns to it some time after it has (%i)',
+    'switches to the leader at once when the replica dies, and returns after the replica restarts (%i)',
     async (seed) => {
       const bench = await start(`dies${seed}`)
       const { cluster } = bench
@@ -126,7 +129,7 @@ describe('A consumer with a rack', () => {
     },
   )
 
-  it('goes on at the leader when the replica is silent, as soon as that is noticed', async () => {
+  it('switches to the leader as soon as it notices that the replica is unresponsive', async () => {
     const bench = await start('silent')
     const { cluster } = bench
     await bench.reads('r2')
@@ -135,7 +138,7 @@ describe('A consumer with a rack', () => {
     expect(await bench.hasAll(10_000)).toBeLessThan(5_000)
   })
 
-  it('goes on at the leader when the replica is cut off from the others and does not know it', async () => {
+  it('switches to the leader when the replica is cut off from the cluster without knowing it', async () => {
     const bench = await start('cut off')
     const { cluster } = bench
     await bench.reads('r2')
@@ -146,7 +149,7 @@ describe('A consumer with a rack', () => {
   })
 
   it.each(['r1', 'r2', 'r3'])(
-    'loses and repeats nothing when the leader goes and comes back (%s)',
+    'loses and repeats nothing when the leader stops and returns (%s)',
     async (rack) => {
       const bench = await start('moves')
       const { cluster } = bench
@@ -163,7 +166,7 @@ describe('A consumer with a rack', () => {
     },
   )
 
-  it('reads all there is through one URL for the cluster, where it cannot choose', async () => {
+  it('reads all records through one URL for the cluster, where it cannot choose a replica', async () => {
     const cluster = await GatewayCluster.start({ seed: 'one url', settings: SETTINGS })
     await cluster.createTopic(TOPIC, { assignments: [[1, 2, 3]] })
     const bench = new Bench(cluster)

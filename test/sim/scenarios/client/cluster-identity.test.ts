@@ -95,7 +95,7 @@ describe('a producer', () => {
     expect(changes()).toEqual([])
   })
 
-  it('stays if its broker has started again while a silent address was being tried', async () => {
+  it('stays if its broker restarted while an unresponsive address was being tried', async () => {
     const { world, connect, changes } = await start()
     const bootstrap = [`b1:${PORT}`, `w1:${PORT}`, `lost:${PORT}`]
     const producer = connect('app', { bootstrap, connectTimeoutMs: 10_000 }).producer()
@@ -110,7 +110,7 @@ describe('a producer', () => {
     expect(changes()).toEqual([])
   })
 
-  it('leaves a silent cluster after connectTimeoutMs', async () => {
+  it('leaves an unresponsive cluster after connectTimeoutMs', async () => {
     const { world, routes, connect } = await start()
     const producer = connect('app').producer()
     await world.run(producer.send(record('east')))
@@ -168,7 +168,7 @@ describe('a transactional producer', () => {
     },
   )
 
-  it('cannot learn the outcome of a commit that the old cluster may have got, and continues', async () => {
+  it('cannot learn the outcome of a commit that the old cluster may have received, and continues', async () => {
     const { world, connect, moveTo } = await start()
     const producer = connect('app').producer({ transactionalId: 'job' })
     const open = await world.run(producer.beginTransaction())
@@ -205,7 +205,7 @@ describe('a transactional producer', () => {
 })
 
 it.each(['a renewal', 'another call'])(
-  'gives up a lock of the old cluster after %s, and leaves alone the lease with the same ID in the new one',
+  'releases a lock of the old cluster after %s, and does not touch the lease with the same ID in the new cluster',
   async (finder) => {
     const { world, connect, moveTo } = await start()
     const hold = (client) =>

@@ -178,7 +178,7 @@ it('does not move to another cluster in the bootstrap list, and rarely connects 
   expect(client.stats().connections).toMatchObject({ open: 1, opened: 1, failed: 2 })
 })
 
-it('waits for silent bootstrap addresses only briefly, and only when it connects', async () => {
+it('waits for unresponsive bootstrap addresses only briefly, and only when it connects', async () => {
   const { cluster, others } = await isolateMinority()
   const { simulation } = cluster
   const client = cluster.client('monitor')

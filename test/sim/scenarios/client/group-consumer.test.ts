@@ -12,7 +12,7 @@ const owned = ({ consumer }: GroupMember): string[] => consumer.assignment.map(l
 const countOf = ({ history }: GroupWorld, what: string): number => history.counts.get(what) ?? 0
 
 describe('A member of a group', () => {
-  it('CG-7, G1: names what it has just been given although its listener is not done, so that nobody else gets it', async () => {
+  it('CG-7, G1: reports a new assignment while its listener still runs, so that no other member gets the partition', async () => {
     const world = await GroupWorld.begin('slow listener', { partitions: 2 })
     const { clock } = world.cluster.simulation.env('m1')
     const first = world.join('m1', {
@@ -31,7 +31,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('does not begin a record anew while the handler of its former life is at it, and goes on in order', async () => {
+  it('does not restart a record while the handler of its previous membership still runs, and continues in order', async () => {
     const world = await GroupWorld.begin('two lives', { partitions: 1 })
     let most = 0
     const member = world.join('m1', { mode: 'run', handlingMs: [1, 1] })
@@ -52,7 +52,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('S2: closes within its time-outs although no broker answers, and keeps nothing', async () => {
+  it('S2: closes within its timeouts although no broker responds, and leaks nothing', async () => {
     const world = await GroupWorld.begin('no way home', { partitions: 2 })
     const member = world.join('m1')
     await world.settled()
@@ -66,7 +66,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('is not kept by the group when it goes while it joins: the others need not wait for its session', async () => {
+  it('is removed from the group if it closes while it joins, so that other members need not wait for its session', async () => {
     const world = await GroupWorld.begin('in and out', { partitions: 2 })
     const stays = world.join('m1')
     await world.settled()
@@ -82,7 +82,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('stays a member when a commit is given up that was looking for the coordinator, as its heartbeat was', async () => {
+  it('stays a member when a commit is aborted while that commit and a heartbeat look for the coordinator', async () => {
     const world = await GroupWorld.begin('shared search', { partitions: 2 })
     const member = world.join('m1', { commit: 'manual', commitEvery: 1e9 })
     await world.settled()
@@ -100,7 +100,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('may be paused and resumed by its listeners while partitions come and go', async () => {
+  it('may be paused and resumed by its listeners during rebalances', async () => {
     const world = await GroupWorld.begin('pausing')
     const first: GroupMember = world.join('m1', {
       onAssigned: () => {
@@ -130,7 +130,7 @@ describe('A member of a group', () => {
     await world.end()
   })
 
-  it('G4: neither loses nor counts a record that it was about to hand out when it was closed', async () => {
+  it('G4: neither loses nor commits a record that it was about to deliver when it was closed', async () => {
     const world = await GroupWorld.begin('about to', { partitions: 1 })
     await world.cluster.pass(500)
     for (let count = 0; count < 5; count++) {
@@ -156,7 +156,7 @@ describe('A topic of a group', () => {
     [5000, 5000],
     [5000, 0],
   ])(
-    'CG-9: that was deleted and made anew is read from its beginning, with heartbeats every %i ms, after %i ms',
+    'CG-9: that was deleted and recreated is read from its beginning, with heartbeats every %i ms, after %i ms',
     async (heartbeatMs, pauseMs) => {
       const world = await GroupWorld.begin(`recreated ${heartbeatMs} ${pauseMs}`, {
         partitions: 2,

@@ -52,7 +52,7 @@ describe('A consumer', () => {
       ['old 0', 'old 1', 'old 2', 'new 0', 'new 1', 'new 2', 'new 3', 'new 4'],
     ],
   ] as const)(
-    'RP-21: of a topic that was made anew and has outgrown its position %s',
+    'RP-21: of a recreated topic whose log has grown past its position %s',
     async (_what, options, wanted) => {
       const bench = await Bench.start('made anew')
       const { cluster } = bench
@@ -67,7 +67,7 @@ describe('A consumer', () => {
     },
   )
 
-  it('RP-3: is not told that committed records are not there by a leader that was replaced and does not know', async () => {
+  it('RP-3: gets no out-of-range error for committed records from a replaced leader', async () => {
     const bench = await Bench.start('replaced')
     const { cluster } = bench
     await bench.write('before', 2)
@@ -78,7 +78,7 @@ describe('A consumer', () => {
     expect(reads).toEqual(reads.map(() => ['after 2', 'after 3']))
   })
 
-  it('RP-3: is not kept from what is new by such a leader for longer than metadata may be old', async () => {
+  it('RP-3: waits at a replaced leader for no longer than the maximum age of metadata', async () => {
     const bench = await Bench.start('kept')
     const { cluster } = bench
     await bench.write('before', 1)
@@ -89,7 +89,7 @@ describe('A consumer', () => {
     await cluster.run(() => reads.every(({ length }) => length === 2), 10_000)
   })
 
-  it('is told of a position that no leader has, once all have had time to say who leads', async () => {
+  it('gets an error for a position that no leader has, after leadership has had time to settle', async () => {
     const bench = await Bench.start('nowhere')
     await bench.write('record', 2)
     const read = bench.read('reader', 9)

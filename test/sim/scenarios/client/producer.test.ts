@@ -14,7 +14,7 @@ const APP = 'app'
 const TOPIC = 'orders'
 
 describe('An idempotent producer', () => {
-  it('TX-1: keeps the order when the first batch to a partition is refused and the second would be taken', async () => {
+  it('TX-1: keeps the order when the first batch to a partition is rejected and the second would be accepted', async () => {
     const cluster = await SimCluster.start({ seed: `${SEED} first batches` })
     await cluster.createTopic(TOPIC, { assignments: [[1, 2], [1, 3]] }) // prettier-ignore
     const [leader, follower] = cluster.hosts as [Host, Host]
@@ -45,7 +45,7 @@ describe('Records without a key', () => {
   const SEND_EVERY_MS = 50
 
   it.each(['silence', 'a crash'] as const)(
-    'NW-1: leave a broker after %s for those that answer, and come back when it does',
+    'NW-1: move to responsive brokers after %s of one broker, and return when it responds again',
     async (fault) => {
       // The broker is not replaced while the test runs: what waits for it waits long.
       const settings = { 'broker.session.timeout.ms': '300000' }

@@ -156,7 +156,7 @@ describe('workers', () => {
     expect(waitMsMax).toBeLessThan(200)
   })
 
-  it.each([50, 1000])('keep their pace at the other brokers when one is %i ms away', async (delayMs) => {
+  it.each([50, 1000])('keep their rate at the other brokers when one is %i ms away', async (delayMs) => {
     const { world, send, work } = await start()
     await send(numbered(3000))
     let doneCount = 0
@@ -317,7 +317,7 @@ describe('dead letters', () => {
     { compression: 'none', size: 1_048_500, topicConfigs: {} },
     { compression: 'none', size: 1_500_000, topicConfigs: { 'max.message.bytes': '2000000' } },
   ])(
-    'take whatever the source accepted, and can be redriven: %j',
+    'accept every record that the source accepted, and can be redriven: %j',
     async ({ compression, size, topicConfigs }) => {
       const { world, client, admin, work, deadLetters } = await start({ partitions: 1, topicConfigs })
       await world.run(client.producer({ compression }).send({ topic: 'jobs', value: 'x'.repeat(size) }))
@@ -332,7 +332,7 @@ describe('dead letters', () => {
     },
   )
 
-  it('are redriven and discarded by choice', async () => {
+  it('can be selected for a redrive or for discarding', async () => {
     const { world, admin, send, work, deadLetters, describeQueue } = await start({
       brokers: 1,
       partitions: 1,
@@ -505,7 +505,7 @@ describe('a worker', () => {
     ['dead', { depth: 0, deadLettered: 1 }],
     [null, { depth: 1, dropped: 0 }],
   ])(
-    'gives up a job that hangs every worker only to a dead-letter topic: %s',
+    'abandons a job that hangs every worker only if there is a dead-letter topic: %s',
     async (deadLetterTopic, counts) => {
       const { world, send, work, describeQueue } = await start({ ...ONE, deadLetterTopic })
       let count = 0
@@ -537,7 +537,7 @@ describe('a worker', () => {
     },
   )
 
-  it.each([1, 3])('alternates suspects with other jobs, on %i brokers', async (brokers) => {
+  it.each([1, 3])('alternates suspected jobs with other jobs, on %i brokers', async (brokers) => {
     const { world, send, work } = await start({ brokers, deliveryLimit: 2 })
     await send(numbered(6, 'long'))
     work('first', () => NEVER, { reconnectGraceMs: 0 })

@@ -121,7 +121,7 @@ describe('a schedule', () => {
     expect(await ticks()).toEqual([60, 120])
   })
 
-  it('reports an outage, outlasts it, and ends with its client', async () => {
+  it('reports an outage, continues after it, and ends with its client', async () => {
     const { world, ticks } = await start()
     const errors = []
     const client = world.client('a')
@@ -138,7 +138,7 @@ describe('a schedule', () => {
     expect([await ticks(), errors]).toEqual([[60], []])
   })
 
-  it('is listed until it is removed, which stops its instances, and can be started anew', async () => {
+  it('is listed until it is removed, which stops its instances, and can be started again', async () => {
     const { world, client, schedule, ticks } = await start()
     const list = (options) => world.run(client.listSchedules(options))
     const remove = () => world.run(client.removeSchedule('jobs', 'report'))

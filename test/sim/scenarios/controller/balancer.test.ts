@@ -87,7 +87,7 @@ function startLoad(cluster: SimCluster): ClusterLoad {
 }
 
 describe('the balancer', () => {
-  it('resumes after its controller dies, loses no record, and is then quiet', async () => {
+  it('resumes after its controller dies, loses no record, and then moves nothing more', async () => {
     const { cluster, admin, untilEnded } = await start()
     const load = startLoad(cluster)
     const weakened = watchMinIsr(cluster)
@@ -247,7 +247,7 @@ describe('the balancer', () => {
     expect(cluster.image.balanceRun).toBeNull()
   })
 
-  it('gives up when a target fills during the run', async () => {
+  it("stops when a target's disk fills during the run", async () => {
     const { cluster, admin, status } = await start()
     await cluster.run(admin.startBalance({ exclude: [1], throttleBytesPerSecond: 1024 }))
     cluster.host(4).broker!.view.logs.space = async () => ({ totalBytes: 1e6, usableBytes: 1, state: 'full' })
@@ -323,7 +323,7 @@ describe('dedicated controllers', () => {
     await cluster.untilWhole()
   })
 
-  it('cannot be made of a broker that holds replicas, but of a drained one', async () => {
+  it('can be converted from a drained broker, but not from one that holds replicas', async () => {
     const { cluster, admin, untilEnded } = await start()
     const dedicated = { 'process.roles': 'controller' }
     await expect(cluster.restart(cluster.host(1), 'close', dedicated)).rejects.toThrow(/it holds replicas/)
@@ -335,7 +335,7 @@ describe('dedicated controllers', () => {
   })
 })
 
-it('a cleaner rate that is set at run time slows a pass, and releases it', async () => {
+it('a cleaner rate that is set at run time slows a pass, and can be lifted', async () => {
   const cluster = await SimCluster.start({
     brokers: 1,
     settings: {

@@ -53,7 +53,7 @@ describe('a node that does not belong to the cluster', () => {
     )
   })
 
-  it('NW-2: gives up when the others say that it is of another cluster, and its new directory is not bound to that one', async () => {
+  it('NW-2: stops when the other nodes report another cluster ID, and does not bind its new directory to that cluster', async () => {
     const cluster = await SimCluster.start()
     const host = cluster.host(3)
     cluster.kill(host, 'crash')
@@ -68,7 +68,7 @@ describe('a node that does not belong to the cluster', () => {
     await cluster.untilWhole()
   })
 
-  it('X12: gives up when its secret is not that of the others', async () => {
+  it('X12: stops when its cluster secret differs from that of the other nodes', async () => {
     const cluster = await SimCluster.start()
     const outcome = startOn(cluster, machine(cluster, 'b4'), 4, {
       'cluster.secret': 'what nobody else knows',
@@ -80,7 +80,7 @@ describe('a node that does not belong to the cluster', () => {
     expect(cluster.isWhole, cluster.describe()).toBe(true)
   })
 
-  it('MQ-12: gives up when another process has its number, and is heard at both ends, now and then', async () => {
+  it('MQ-12: stops when another process has its node ID, and both sides log that at intervals', async () => {
     const cluster = await SimCluster.start()
     const fromMs = cluster.simulation.nowMs
 
@@ -94,7 +94,7 @@ describe('a node that does not belong to the cluster', () => {
     await cluster.untilWhole()
   })
 
-  it('M10: is not taken for its twin when it comes back on a new disk while its old connections are not known to be dead', async () => {
+  it('M10: is not mistaken for a duplicate when it returns on a new disk while its old connections still look open', async () => {
     const cluster = await SimCluster.start()
     const host = cluster.host(2)
     cluster.simulation.network.cut('b2', '*')
@@ -106,7 +106,7 @@ describe('a node that does not belong to the cluster', () => {
     await cluster.untilWhole()
   })
 
-  it('waits on while others are only not there, and is served by whoever comes back', async () => {
+  it('keeps waiting while the other nodes are only down, and joins through the first that returns', async () => {
     const cluster = await SimCluster.start()
     for (const host of cluster.hosts) cluster.kill(host, 'crash')
     const fromMs = cluster.simulation.nowMs
@@ -119,7 +119,7 @@ describe('a node that does not belong to the cluster', () => {
     expect(await cluster.run(Promise.all([first, second]))).toEqual(['it serves', 'it serves'])
   })
 
-  it('ST-14: finds its directory in use by another process', async () => {
+  it('ST-14: does not start if another process uses its directory', async () => {
     const cluster = await SimCluster.start()
     const settings = { ...cluster.settings, listeners: 'any://b1:9999' }
     const starting = startBroker(cluster.host(1).node.env, 1, settings)
@@ -128,7 +128,7 @@ describe('a node that does not belong to the cluster', () => {
 })
 
 describe('lists of voters that disagree', () => {
-  it('MQ-7: do not count once there is a cluster: it goes by its own, and says when a setting names others', async () => {
+  it('MQ-7: are ignored by an existing cluster, which logs a setting that names other voters', async () => {
     const cluster = await SimCluster.start()
     const host = cluster.host(3)
     expect(await cluster.run(begin(cluster, host, OTHER_VOTERS))).toBe('it serves')
@@ -138,7 +138,7 @@ describe('lists of voters that disagree', () => {
     )
   })
 
-  it('make no cluster: each node says whose list is another, and they begin when it is corrected', async () => {
+  it('bootstrap no cluster until they are corrected, and each node logs whose list differs', async () => {
     const cluster = new SimCluster()
     const [one, two, three] = cluster.hosts
     const starts = [cluster.begin(one!), cluster.begin(two!)]
@@ -161,7 +161,7 @@ describe('lists of voters that disagree', () => {
     expect((await cluster.describeQuorum()).voters).toEqual([1, 2, 3])
   })
 
-  it('make one cluster when one node says that it is alone: the others join it, and say so', async () => {
+  it('bootstrap one cluster if one node lists only itself, and the other nodes log that they join it', async () => {
     const cluster = new SimCluster()
     const [one, ...rest] = cluster.hosts
     const starts = [cluster.begin(one!, { 'controller.quorum.voters': '1@b1:9092' })]
@@ -174,7 +174,7 @@ describe('lists of voters that disagree', () => {
     )
   })
 
-  it('MQ-6, M10: two voters that lost their disks make no cluster behind the back of the third', async () => {
+  it('MQ-6, M10: two voters that lost their disks do not bootstrap a new cluster without the third', async () => {
     const cluster = await SimCluster.start()
     await cluster.createTopic('kept', { replicationFactor: 3 })
     for (const host of cluster.hosts) cluster.kill(host, 'power cut')
@@ -191,7 +191,7 @@ describe('lists of voters that disagree', () => {
     expect(told(cluster)).toMatch(/ b1 warn Waiting for /)
   })
 
-  it('S3: a list without the node that leads is enough: the others say where that is', async () => {
+  it('S3: a list without the quorum leader is enough, because the other voters name the leader', async () => {
     const cluster = await SimCluster.start()
     const controller = cluster.controller!
     const rest = cluster.hosts.filter((host) => host !== controller).map(({ id }) => `${id}@b${id}:9092`)

@@ -70,7 +70,7 @@ async function answerTo(cluster: SimCluster, changes: Partial<PeerHello>): Promi
 }
 
 describe('F-UPG: a node of another version', () => {
-  it('is refused by name of the versions when none is in common, older or newer, and no record is lost', async () => {
+  it('is rejected with both version ranges if they do not overlap, and no record is lost', async () => {
     const { cluster, load } = await underLoad()
     for (const [versionMin, versionMax] of [
       [0, 0],
@@ -87,7 +87,7 @@ describe('F-UPG: a node of another version', () => {
     await load.finish()
   })
 
-  it('that knows more agrees on what both know, and no record is lost', async () => {
+  it('that is newer uses a version that both support, and no record is lost', async () => {
     const { cluster, load } = await underLoad()
     expect(await answerTo(cluster, { versionMin: 1, versionMax: 9 })).toMatchObject({
       ...{ kind: 'PeerChallenge', version: 1 },
@@ -96,7 +96,7 @@ describe('F-UPG: a node of another version', () => {
     await load.finish()
   })
 
-  it('that wants a connection for what is not known here is told so, and no record is lost', async () => {
+  it('that opens a connection for an unknown purpose gets an error, and no record is lost', async () => {
     const { cluster, load } = await underLoad()
     expect(await answerTo(cluster, { purpose: 99 })).toMatchObject({
       ...{ kind: 'PeerRefusal', reason: 'unknown connection purpose 99' },
@@ -105,7 +105,7 @@ describe('F-UPG: a node of another version', () => {
     await load.finish()
   })
 
-  it('that asks in a version of a request that is not known here loses its connection, and nobody a record', async () => {
+  it('that sends an unknown version of a request is disconnected, and no record is lost', async () => {
     const { cluster, load } = await underLoad()
     const { connection, frames, ends } = await dial(cluster, cluster.simulation.env('b4'))
     const self = { clusterId: CLUSTER_ID, nodeId: 4, directoryId: id('disk4'), incarnationId: id('life4') }
@@ -133,7 +133,7 @@ describe('F-UPG: a node of another version', () => {
     await load.finish()
   })
 
-  it('whose cluster has moved on gives up, and says so', async () => {
+  it('stops with an error if its cluster has finalized a newer level', async () => {
     const cluster = new SimCluster()
     const limits = {
       ...{ acceptsPerTurnMax: 10, connectionsMax: 100, connectionsPerAddressMax: 100, handshakeMs: 1000 },
@@ -168,7 +168,7 @@ describe('F-UPG: a node of another version', () => {
   })
 })
 
-it('F-CLK: wall clocks that jump by decades, ahead and back, change no leader, fence nobody and let no record go', async () => {
+it('F-CLK: wall clocks that jump by decades in either direction change no leader, fence no broker and delete no record', async () => {
   const cluster = await SimCluster.start({ settings: { 'log.retention.check.interval.ms': '1000' } })
   await cluster.createTopic(TOPIC, {
     assignments: ASSIGNMENTS,

@@ -257,7 +257,7 @@ describe('A commit point', () => {
     expect(cluster.partition('orders').commitPoint).toBeUndefined()
   })
 
-  it('R25: covers what the previous leader committed unknown to this one', async () => {
+  it("R25: covers records that the previous leader committed without this leader's knowledge", async () => {
     const { cluster } = await start('inherited', { replicas: [3, 2] })
     const [leader, follower] = [3, 2].map((id) =>
       cluster.host(id).broker.view.partitions.lookupReplica('orders', 0),
@@ -306,7 +306,7 @@ describe('A clean stop without a quorum', () => {
     await expectServed(cluster, [...SENT, 'b'])
   })
 
-  it('R26: does not vouch for a log that changed afterwards, even after another clean stop', async () => {
+  it('R26: does not verify a log that changed afterwards, even after another clean stop', async () => {
     const { cluster, rollBack } = await stopAlone('changed')
     rollBack()
     await revive(cluster, 1, 2)
@@ -317,7 +317,7 @@ describe('A clean stop without a quorum', () => {
     await expectServed(cluster, [...SENT, 'b'])
   })
 
-  it('R26: does not vouch for a copy of the whole disk from an earlier stop', async () => {
+  it('R26: does not verify a copy of the whole disk from an earlier stop', async () => {
     const { cluster } = await start('cold copy', { replicas: [3, 2], brokers: 5 })
     await stop(cluster, 2)
     const backup = cluster.host(2).node.disk.backUp()

@@ -153,7 +153,7 @@ describe('A killed leader', () => {
 })
 
 describe('Without evidence', () => {
-  it('R19: a silent leader keeps its session', async () => {
+  it('R19: an unresponsive leader keeps its session', async () => {
     const { cluster, victim } = await start('silent', 'broker')
     expect(await pauseAfter(cluster, () => cluster.kill(victim, 'power cut'))).toBeGreaterThan(7000)
     expect(countOf(cluster, 'peer.exited')).toBe(0)

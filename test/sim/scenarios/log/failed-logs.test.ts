@@ -72,7 +72,7 @@ function useUpHandles({ node }: Host): () => void {
 }
 
 describe('A log that fails while its broker lives', () => {
-  it('ST-2 D3: is not led any more, and is fetched anew; what was damaged is kept aside', async () => {
+  it('ST-2 D3: loses leadership and is refetched, and the damaged files are set aside', async () => {
     for (const id of [1, 2]) {
       const { cluster, load } = await underLoad([1, 2])
       await damageAtRest(cluster, id)
@@ -87,7 +87,7 @@ describe('A log that fails while its broker lives', () => {
     }
   })
 
-  it('ST-10: keeps no broker from its start if a block of it cannot be read; others lead, and it is fetched anew', async () => {
+  it('ST-10: does not keep the broker from starting if a block is unreadable; another replica leads, and the log is refetched', async () => {
     const { cluster, load } = await underLoad([1, 2])
     await cluster.run(Promise.all(cluster.hosts.map(({ broker }) => broker!.close({ handsOver: false }))))
     for (const host of cluster.hosts) cluster.kill(host, 'crash')
@@ -104,7 +104,7 @@ describe('A log that fails while its broker lives', () => {
     await load.finish()
   })
 
-  it('ST-2 S3: is led by another that has its own, also if it was the last hope after a power cut of all', async () => {
+  it('ST-2 S3: is replaced by another replica as leader, even if it was the last candidate after a power cut of all brokers', async () => {
     const cluster = await SimCluster.start({
       seed: 'last hope',
       settings: { 'log.flush.offset.checkpoint.interval.ms': '1000' },
@@ -127,7 +127,7 @@ describe('A log that fails while its broker lives', () => {
     await load.finish()
   })
 
-  it('R1 ST-5: leads nobody if its directory was removed after a power cut of all, and who was in sync leads before who lagged', async () => {
+  it('R1 ST-5: does not lead if its directory was removed after a power cut of all brokers, and in-sync replicas are preferred', async () => {
     const cluster = await SimCluster.start({
       seed: 'removed',
       settings: { 'log.flush.offset.checkpoint.interval.ms': '1000' },
@@ -148,7 +148,7 @@ describe('A log that fails while its broker lives', () => {
     await load.finish()
   })
 
-  it('ST-5: is offline, and no empty one, if its directory is gone from all replicas; the topic can be made anew', async () => {
+  it('ST-5: is offline rather than empty if its directory is missing on all replicas, and the topic can be recreated', async () => {
     const cluster = await SimCluster.start({ seed: 'gone everywhere' })
     await cluster.createTopic(TOPIC, { assignments: [[1, 2, 3]] })
     const client = cluster.client('sender')
@@ -166,7 +166,7 @@ describe('A log that fails while its broker lives', () => {
     await cluster.run(client.close())
   })
 
-  it('RP-21: is in nobody’s way if it could not be made, and its topic was deleted and made anew', async () => {
+  it('RP-21: does not block a recreated topic if its own creation failed', async () => {
     const cluster = await SimCluster.start({ seed: 'half made' })
     const { disk } = cluster.host(1).node
     const heal = disk.fail({ kind: 'list', isSticky: true, path: (path) => path.includes(`/${TOPIC}-0`) })
@@ -179,7 +179,7 @@ describe('A log that fails while its broker lives', () => {
     await cluster.run(client.close())
   })
 
-  it('ST-5: begins anew if its directory is gone and there is no other replica', async () => {
+  it('ST-5: starts empty if its directory is missing and there is no other replica', async () => {
     const cluster = await SimCluster.start({ seed: 'gone' })
     await cluster.createTopic(TOPIC, { assignments: [[2]] })
     const client = cluster.client('sender')
@@ -195,7 +195,7 @@ describe('A log that fails while its broker lives', () => {
     await cluster.run(client.close())
   })
 
-  it('ST-2: the last replica that has everything stays, is offline, and says so', async () => {
+  it('ST-2: the last complete replica is kept offline, and reported', async () => {
     const { cluster } = await underLoad([2])
     await damageAtRest(cluster, 2)
     await cluster.run(() => cluster.hosts.every(({ broker }) => broker !== null))
@@ -220,7 +220,7 @@ describe('A log that fails while its broker lives', () => {
     await load.finish()
   })
 
-  it('ST-9: a topic whose leader has no handle left for its log is led by another, and the replica joins as soon as it can', async () => {
+  it('ST-9: another replica leads if the leader has no file handle for the log, and the first rejoins as soon as it can', async () => {
     const cluster = await SimCluster.start({ seed: 'in the way' })
     const freeHandles = useUpHandles(cluster.host(1))
     await cluster.createTopic(TOPIC, { assignments: [[1, 2, 3]] })
@@ -235,8 +235,8 @@ describe('A log that fails while its broker lives', () => {
   })
 })
 
-describe('A replica that cannot be had', () => {
-  it('ST-9: is no concern of its broker any more once it was moved away', async () => {
+describe('A replica that cannot be opened', () => {
+  it('ST-9: is forgotten by its broker after it is reassigned', async () => {
     const cluster = await SimCluster.start({ seed: 'moved out of the way', brokers: 4 })
     useUpHandles(cluster.host(1))
     const unreadiness = () => cluster.host(1).broker!.unreadiness()
@@ -256,7 +256,7 @@ describe('A replica that cannot be had', () => {
 })
 
 describe('A disk that fails', () => {
-  it('ST-7 D4: what the broker led is led by others before its session could have ended', async () => {
+  it("ST-7 D4: its partitions get new leaders before the broker's session expires", async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.leader(TOPIC)!
     const atMs = cluster.simulation.nowMs

@@ -7,7 +7,7 @@ const CHECKPOINT = '__cluster_metadata-0/recovery-point-offset-checkpoint'
 
 describe('D4: the recovery point of the metadata log', () => {
   it.each(['create', 'append', 'sync', 'rename'] as const)(
-    'that fails to be written at a %s stops the broker, and the next start believes nothing that it reads',
+    'that cannot be written at a %s stops the broker, and the next start verifies the whole log',
     async (kind) => {
       const host = await SimBroker.start({ seed: `recovery point ${kind}` })
       const { disk } = host.node

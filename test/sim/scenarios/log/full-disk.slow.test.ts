@@ -38,7 +38,7 @@ async function underLoad(
 }
 
 describe('A follower whose disk stays full', () => {
-  it('ST-8: says so and is out of sync within seconds, once, and back when it has had room for a while', async () => {
+  it('ST-8: reports that once, leaves the ISR within seconds, and rejoins after it has had space for a while', async () => {
     const lagMs = 30_000
     const { cluster, load, leader } = await underLoad(5, 3, { 'replica.lag.time.max.ms': String(lagMs) })
     const { isr } = cluster.partition(TOPIC)
@@ -63,7 +63,7 @@ describe('A follower whose disk stays full', () => {
     await load.finish()
   })
 
-  it('ST-8 R2: stays in sync where the others do not suffice', async () => {
+  it('ST-8 R2: stays in the ISR if the other replicas are too few', async () => {
     const { cluster, leader } = await underLoad(5, 2, {
       ...{ 'min.insync.replicas': '2', 'replica.lag.time.max.ms': '30000' },
     })
@@ -78,7 +78,7 @@ describe('A follower whose disk stays full', () => {
 describe('A leader whose disk stays full', () => {
   // Without a reserve the broker cannot write metadata either, so only the controller can move its leaderships.
   it.each([{}, NO_RESERVE])(
-    'ST-8: lets another lead, which takes what producers send, and leads again when it has room: %j',
+    'ST-8: hands over to another leader, which accepts writes, and leads again when it has space: %j',
     async (settings) => {
       const { cluster, load, leader } = await underLoad(3, 3, settings)
       leader.node.disk.freeBytes = 0
@@ -92,7 +92,7 @@ describe('A leader whose disk stays full', () => {
     },
   )
 
-  it('ST-8: lets another lead when it reaches its reserve, before any write fails', async () => {
+  it('ST-8: hands over to another leader when it reaches its reserve, before any write fails', async () => {
     const { cluster, load, leader } = await underLoad(3, 3, { 'log.disk.reserve.bytes': String(2 ** 22) })
     leader.node.disk.freeBytes = 2 ** 22 - 1
     await cluster.run(() => ![null, leader].includes(cluster.leader(TOPIC)), GIVING_UP_MS)
@@ -103,7 +103,7 @@ describe('A leader whose disk stays full', () => {
     await load.finish()
   })
 
-  it('ST-8 S3: takes records again soon after there is room, also if the controller had none to write down its new epoch', async () => {
+  it('ST-8 S3: accepts records soon after space is freed, even if the controller had no space to record its new epoch', async () => {
     const { cluster, load, leader } = await underLoad(3, 3, NO_RESERVE)
     const wasRefused = (): boolean =>
       cluster.said.some(
@@ -121,7 +121,7 @@ describe('A leader whose disk stays full', () => {
     await load.finish()
   })
 
-  it('ST-8 S4: a broker that begins while the controller’s disk is full does not give up', async () => {
+  it("ST-8 S4: a broker that starts while the controller's disk is full keeps retrying", async () => {
     const { cluster, load } = await underLoad(3, 3, NO_RESERVE)
     const controller = cluster.controller!
     const other = cluster.hosts.find((host) => host !== controller)!
@@ -136,7 +136,7 @@ describe('A leader whose disk stays full', () => {
     await load.finish()
   })
 
-  it('ST-8: a disk that is full again and again loses nothing', async () => {
+  it('ST-8: a disk that fills repeatedly loses nothing', async () => {
     const { cluster, load, leader } = await underLoad()
     for (let round = 0; round < 30; round++) {
       leader.node.disk.freeBytes = 0
@@ -149,7 +149,7 @@ describe('A leader whose disk stays full', () => {
     await load.finish()
   })
 
-  it('ST-8: when all replicas are full one leads on, and the first to have room takes records', async () => {
+  it('ST-8: one replica keeps leading when all are full, and the first with free space accepts records', async () => {
     // Five, so that the metadata go on without those that are full.
     for (const isFirst of [true, false]) {
       const { cluster, load, leader } = await underLoad(5, 2)
@@ -172,7 +172,7 @@ describe('A leader whose disk stays full', () => {
     }
   })
 
-  it('ST-8: the last that is in sync leads on', async () => {
+  it('ST-8: the last in-sync replica keeps leading', async () => {
     const { cluster, load, leader } = await underLoad(5, 2)
     const other = cluster.hosts.find(
       ({ id }) => id !== leader.id && cluster.partition(TOPIC).isr.includes(id),

@@ -51,8 +51,8 @@ function said(cluster: SimCluster, event: string): readonly string[] {
   return cluster.said.filter(({ fields }) => String(fields['event']).endsWith(event)).map(({ node }) => node)
 }
 
-describe('Rot that a read meets', () => {
-  it('ST-2 D3: on the leader: another in-sync replica leads within a session, and the log is fetched anew', async () => {
+describe('Corruption that a read finds', () => {
+  it('ST-2 D3: on the leader: another in-sync replica leads within a session, and the log is refetched', async () => {
     const { cluster, load } = await underLoad([2, 1, 3])
     const host = cluster.leader(TOPIC)!
     rotFirstSegment(host)
@@ -70,7 +70,7 @@ describe('Rot that a read meets', () => {
     await load.finish()
   })
 
-  it('ST-2 D3: on a follower: it is out of the in-sync set, in a new epoch, before its log is fetched anew', async () => {
+  it('ST-2 D3: on a follower: the follower leaves the ISR in a new epoch before its log is refetched', async () => {
     const { cluster, load } = await underLoad([2, 1, 3])
     const host = cluster.host(3)
     const { leaderEpoch } = cluster.partition(TOPIC)
@@ -89,7 +89,7 @@ describe('Rot that a read meets', () => {
     await load.finish()
   })
 
-  it('ST-2: on a follower that is catching up: it is fetched anew as well', async () => {
+  it('ST-2: on a follower that is catching up: the log is refetched too', async () => {
     const { cluster, load } = await underLoad([2, 1, 3])
     const host = cluster.host(3)
     await cluster.run(host.broker!.close())
@@ -106,7 +106,7 @@ describe('Rot that a read meets', () => {
     await load.finish()
   })
 
-  it('ST-2: on the last in-sync replica: it leads on, takes records, and says so once', async () => {
+  it('ST-2: on the last in-sync replica: the replica keeps leading, accepts records, and logs the corruption once', async () => {
     const { cluster, load } = await underLoad([2], 1)
     const host = cluster.leader(TOPIC)!
     rotFirstSegment(host)

@@ -106,7 +106,7 @@ it('keeps working, and survives a failover, when every disk needs 2 s per sync',
   expect(await readIds(cluster, 'orders')).toEqual(sent())
 })
 
-it('takes no pause of the process for a stall', async () => {
+it('does not mistake a pause of the process for a disk stall', async () => {
   const { cluster, victim, write } = await start('paused', 'follower')
   slowDown(victim, 100)
   await write()

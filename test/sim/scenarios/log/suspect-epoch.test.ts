@@ -107,7 +107,7 @@ it('ST-3: a candidate sets the batch aside when its leader replaces it', async (
   expect(segmentBytes(cluster)).toEqual(segmentBytes(cluster, 2))
 })
 
-it('ST-3: an unclean election loses nothing after the only candidate has believed a wrong epoch', async () => {
+it('ST-3: an unclean election loses nothing after the only candidate has accepted a wrong epoch', async () => {
   const cluster = await start([1, 2, 3], 1)
   await sendEach(cluster, 'orders', ['a'])
   await stop(cluster, 3, 2, 1)

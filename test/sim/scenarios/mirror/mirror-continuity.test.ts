@@ -95,7 +95,7 @@ const PATHS = {
   },
 }
 
-describe('a log reads the same', () => {
+describe('a copy continues for its readers', () => {
   const check = async (path) => {
     const world = await CopyWorld.filled({ hasBucket: path === 'bucket', settings: GATEWAY })
     const { east, west } = world
@@ -145,7 +145,7 @@ describe('a log reads the same', () => {
   it('MR9, MR10: running consumers continue after a restore', () => check('backup'))
   it('MR9, MR10: running consumers continue after a bucket restore', () => check('bucket'))
 
-  it('MR9: tells a page of lost records, of a lost partition, and of an unrelated topic', async () => {
+  it('MR9: notifies a page of lost records, of a lost partition, and of an unrelated topic', async () => {
     const world = await CopyWorld.filled({ settings: GATEWAY })
     const { east, west } = world
     await followAwhile(world, only('jobs'))
@@ -172,7 +172,7 @@ describe('a log reads the same', () => {
     ])
   })
 
-  it('MR9: tells a consumer of lost records, and of an unrelated topic', async () => {
+  it('MR9: notifies a consumer of lost records, and of an unrelated topic', async () => {
     const world = await start(topicsOf('t', 'u'))
     const { east, west } = world
     const readers = ['t', 'u'].map((name) => consume(world, name, { topics: [name] }))
@@ -187,7 +187,7 @@ describe('a log reads the same', () => {
   })
 })
 
-describe('every procedure has a way on', () => {
+describe('every procedure can be continued', () => {
   it('MR11: keeps a group that moved first, and follows a rewind that no instance saw', async () => {
     const world = await start()
     const { east, west } = world
@@ -207,7 +207,7 @@ describe('every procedure has a way on', () => {
   it.each([
     ['switch', false],
     ['failover', true],
-  ])('MR6, MR7: follows again after a %s that is called off', async (command, isConsistent) => {
+  ])('MR6, MR7: follows again after a %s that is cancelled', async (command, isConsistent) => {
     const world = await start(topicsOf('t', 'u'))
     const { east, west } = world
     await world.send(east, 't', ['a'])
@@ -281,7 +281,7 @@ describe('every procedure has a way on', () => {
         expect(await world.refusal('failover', east, west, { ...only(name), isDryRun })).toEqual(codes)
   })
 
-  it('MR5: a recreated topic holds back only those that share its transactions', async () => {
+  it('MR5: a recreated topic delays only the topics that share its transactions', async () => {
     const world = await start(topicsOf('scratch', 'near', 'far', 'free'))
     const { east, west } = world
     world.follow(east, west, { isConsistent: true })

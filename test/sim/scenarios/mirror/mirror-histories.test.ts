@@ -189,7 +189,7 @@ it('MR7: reports the hidden records that a resync of a consistent copy cannot pu
   expect(codesOf(await world.command('resync'))).toEqual(['hidden-tail'])
 })
 
-it('does not verify a copy that has stopped short', async () => {
+it('does not verify a copy that is incomplete', async () => {
   const world = await start()
   const mirror = world.follow()
   await world.pass(3000)

@@ -269,7 +269,7 @@ describe('After a takeover', () => {
 })
 
 describe('A switch', () => {
-  it('leaves no topic behind unasked', async () => {
+  it('leaves no topic behind unless asked to', async () => {
     const world = await start()
     await followAwhile(world)
     await world.run(world.admin(world.east).createTopics([{ name: 'new', partitions: 1 }]))
@@ -448,7 +448,7 @@ describe('A failover', () => {
     expect(await world.refusal('failover')).toEqual([])
   })
 
-  it('gives up on a transaction that stays open', async () => {
+  it('aborts if a transaction stays open', async () => {
     const world = await start()
     await begin(world, world.east, 'x', [['t', 'a']])
     await followAwhile(world, world.east, world.west, CONSISTENT)

@@ -269,7 +269,7 @@ describe('Bad input to a mirror', () => {
     expect(await world.values(west, 'used')).toEqual(['0:own'])
   })
 
-  it('outlasts an unreachable source, and a new instance still knows how much it had', async () => {
+  it("survives an unreachable source, and a new instance still knows the source's end offsets", async () => {
     const world = await start()
     const { east, west } = world
     await world.send(east, 't', ['a'])
@@ -334,7 +334,7 @@ describe('A switch', () => {
     expect(await world.values(east, 't')).toEqual(['0:a', '1:b', '2:c', '4:d', '5:e'])
   })
 
-  it('can be taken back at the source if the target is lost', async () => {
+  it('can be reverted at the source if the target is lost', async () => {
     const world = await start()
     const { east, west } = world
     const mirror = world.follow()

@@ -18,8 +18,8 @@ async function live(settings: Readonly<Record<string, string>>) {
   return { cluster, away, has: (event: string) => said.filter((line) => line.fields['event'] === event) }
 }
 
-describe('Snapshots of the metadata', () => {
-  it('M6: are written after so many bytes, and take the place of the log at a broker that was away', async () => {
+describe('Metadata snapshots', () => {
+  it('M6: are written after the configured number of bytes, and replace the log of a broker that was down', async () => {
     const { cluster, away, has } = await live({ 'metadata.log.max.record.bytes.between.snapshots': '1000' })
     expect(has(WRITTEN).length).toBeGreaterThan(2)
     expect(has(INSTALLED).map(({ node }) => node)).toEqual([away.name])
@@ -27,7 +27,7 @@ describe('Snapshots of the metadata', () => {
     expect(new Set(hashes).size).toBe(1)
   })
 
-  it('are not needed by a broker that was away for less than they stand for', async () => {
+  it('are not needed by a broker that missed only records after the snapshot', async () => {
     const { has } = await live({})
     expect([...has(WRITTEN), ...has(INSTALLED)]).toEqual([])
   })

@@ -8,7 +8,7 @@ import type { Host } from '../../support/sim-cluster.ts'
 
 const METADATA = '__cluster_metadata-0'
 
-it('M11: the others keep the metadata when the only voter comes back without, and it goes on with a copy of theirs', async () => {
+it('M11: the other nodes keep the metadata when the only voter returns empty, and the voter continues with their copy', async () => {
   const cluster = await SimCluster.start({
     seed: 'one voter',
     settings: { 'controller.quorum.voters': `1@b1:${PORT}` },

@@ -87,7 +87,7 @@ async function recoveredOnBroker(seed) {
 }
 
 it.each([1, 2, 3, 4])(
-  'M14: empty voters join a recovered broker without founding a cluster, seed %i',
+  'M14: empty voters join a recovered broker without bootstrapping a cluster, seed %i',
   async (seed) => {
     const { cluster, voters } = await recoveredOnBroker(seed)
     // The machines are up, and refuse connections.
@@ -116,7 +116,7 @@ it.each([
   ['used', 'new'],
   ['forced', undefined],
 ])(
-  'M14: a cluster founded out of reach of the recovered broker yields only if unused: %s',
+  'M14: a cluster that was bootstrapped without the recovered broker yields only if it is unused: %s',
   async (kind, topic) => {
     const { cluster, voters } = await recoveredOnBroker('late')
     cluster.restartMs = 200

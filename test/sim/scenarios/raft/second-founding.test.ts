@@ -85,7 +85,7 @@ it.each([3, 4])(
   },
 )
 
-it('M14: a forced founding takes nothing from a running broker, which serves again when the volumes return', async () => {
+it('M14: a forced bootstrap deletes nothing on a running broker, which serves again when the volumes return', async () => {
   const { cluster, voters, broker } = await start('forced')
   const [founding, epoch, before] = [
     foundingOf(broker),
@@ -114,7 +114,7 @@ it.each(
     [4, 4],
   ].flatMap((levels) => Object.keys(LOGS).map((log) => [...levels, log])),
 )(
-  'M14: a broker of level %i keeps its metadata from a second founding of level %i whose log is %s',
+  'M14: a broker of level %i keeps its metadata after a second bootstrap of level %i whose log is %s',
   async (level, secondLevel, log) => {
     const { cluster, voters, broker } = await start('second', level)
     cluster.kill(broker, 'crash')
@@ -196,7 +196,7 @@ it('M14: without an identity, a node follows a new voter whose log continues its
   expect(cluster.host(4).broker.view.quorum.leaderId).toBe(3)
 })
 
-it('P4: a producer that got its ID from a second founding is not mistaken for one of the first', async () => {
+it('P4: a producer that got its ID after a second bootstrap is not mistaken for a producer of the first cluster', async () => {
   const cluster = await SimCluster.start({ seed: 'producer IDs' })
   const initProducerId = async () => {
     const request = { transactionalId: null, transactionTimeoutMs: 0 }

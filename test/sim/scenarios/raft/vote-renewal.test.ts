@@ -121,7 +121,7 @@ it.each([
   expect(findRenewalStep({ leaderId: 1, voters, replicas }, 10_000, activeMs) !== null, 'M15').toBe(begins)
 })
 
-it('M15: a snapshot keeps the intent', () => {
+it('M15: a snapshot keeps a pending renewal', () => {
   const [a, b, c] = ['B', 'C', 'D'].map((letter) => letter.padEnd(22, 'A'))
   const set = new VoterSet([{ id: 1, directoryId: a }], 'kafka', {
     id: 3,

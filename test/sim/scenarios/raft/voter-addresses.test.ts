@@ -23,8 +23,8 @@ async function startAnew(cluster: SimCluster): Promise<void> {
   expect(await cluster.describeQuorum()).toEqual({ voters: [4, 5] })
 }
 
-describe('Voters that no settings name', () => {
-  it('S3: find each other, and are found, when all nodes are started anew', async () => {
+describe("Voters that are in no node's settings", () => {
+  it('S3: find each other, and are found by other nodes, after all nodes restart', async () => {
     const { cluster } = await start('all anew')
     await startAnew(cluster)
   })
@@ -39,7 +39,7 @@ describe('Voters that no settings name', () => {
     await startAnew(cluster)
   })
 
-  it('S3: are found by a new node that knows one other, which has no vote itself', async () => {
+  it('S3: are found by a new node that knows only one observer', async () => {
     const { cluster } = await start('one known')
     const host = cluster.addHost()
     host.settings = { 'controller.quorum.voters': `1@b1:${PORT}` }

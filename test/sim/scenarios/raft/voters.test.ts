@@ -38,7 +38,7 @@ function outcome(cluster: SimCluster, change: Promise<void>): Promise<string> {
 }
 
 describe('The voters of a cluster', () => {
-  it('MQ-7 M8: are removed and added one by one under load, the one that decides among them', async () => {
+  it('MQ-7 M8: are removed and added one by one under load, including the quorum leader', async () => {
     const { cluster, client, load } = await start(4, true)
     const admin = client.admin()
     for (const id of [4, 3, 2, 1]) {
@@ -53,7 +53,7 @@ describe('The voters of a cluster', () => {
     await load!.finish()
   })
 
-  it('MQ-7: give one its vote back at once, though a leader that has just been elected does not know it yet', async () => {
+  it('MQ-7: add a removed voter again at once, although a new leader does not know that node yet', async () => {
     const { cluster, client } = await start(3)
     const admin = client.admin()
     const { id } = cluster.controller!
@@ -62,7 +62,7 @@ describe('The voters of a cluster', () => {
     expect(await voters(cluster, client)).toEqual([1, 2, 3])
   })
 
-  it('MQ-7: a cluster of one broker grows to five voters, one right after the other', async () => {
+  it('MQ-7: a cluster of one broker grows to five voters without pauses', async () => {
     const { cluster, client } = await start(1)
     const admin = client.admin()
     for (const id of [2, 3, 4, 5]) await cluster.run(cluster.begin(cluster.addHost()), id * SESSION_MS)
@@ -74,7 +74,7 @@ describe('The voters of a cluster', () => {
     await cluster.createTopic('without-the-first', { replicationFactor: 3 })
   })
 
-  it('M10: the first voter loses its disk, its settings name nobody else, and the cluster that it begins anew takes nothing from the others', async () => {
+  it('M10: if the first voter loses its disk and lists only itself, its new cluster deletes nothing on the other nodes', async () => {
     const ofOne = { 'controller.quorum.voters': `1@b1:${PORT}` }
     const cluster = await SimCluster.start({ seed: 'first voter', settings: ofOne })
     const admin = cluster.client('operator').admin()
@@ -104,7 +104,7 @@ describe('The voters of a cluster', () => {
     await cluster.untilWhole()
   })
 
-  it('MQ-7: a vote that is gone counts no more: of three, two are left, and of them one may not stop', async () => {
+  it('MQ-7: a removed voter no longer counts, so both remaining voters are needed', async () => {
     const { cluster, client } = await start(3)
     const admin = client.admin()
     expect(await outcome(cluster, admin.removeVoter(3))).toBe('NONE')
@@ -119,7 +119,7 @@ describe('The voters of a cluster', () => {
     await cluster.createTopic('with-three', { replicationFactor: 2 })
   })
 
-  it('MQ-7: refuses to take a vote when too few of those that are left run', async () => {
+  it('MQ-7: refuses to remove a voter if too few of the remaining voters are running', async () => {
     const { cluster, client } = await start(3)
     const admin = client.admin()
     const rest = cluster.hosts.filter((host) => host !== cluster.controller)
@@ -136,7 +136,7 @@ describe('The voters of a cluster', () => {
     expect(await outcome(cluster, admin.removeVoter(rest[0]!.id))).toBe('VOTER_NOT_FOUND')
   })
 
-  it('MQ-7: the last vote is not taken', async () => {
+  it('MQ-7: the last voter cannot be removed', async () => {
     const { cluster, client } = await start(3)
     const admin = client.admin()
     const last = cluster.controller!.id
@@ -146,7 +146,7 @@ describe('The voters of a cluster', () => {
     expect(await voters(cluster, client)).toEqual([last])
   })
 
-  it('MQ-6: adds nobody who does not run, votes already, or has lost the disk that its vote belongs to', async () => {
+  it('MQ-6: adds no node that is down, is already a voter, or has lost the disk of its vote', async () => {
     const { cluster, client } = await start(4)
     const admin = client.admin()
     expect(await outcome(cluster, admin.addVoter(2))).toBe('DUPLICATE_VOTER')

@@ -94,7 +94,7 @@ function cutOff(cluster: SimCluster, id: number): void {
 }
 
 describe('A consumer that names its rack', () => {
-  it('KIP-392: is sent by the leader to the in-sync replica in its rack, which gives it what is committed', async () => {
+  it('KIP-392: is redirected to the in-sync replica in its rack, which returns committed records', async () => {
     const cluster = await start('sent')
     await produce(cluster, 3)
     expect(await fetch(cluster, 1, 'r2', 0)).toMatchObject({ error: 'NONE', preferred: 2, bytes: 0 })
@@ -110,7 +110,7 @@ describe('A consumer that names its rack', () => {
     expect(found.bytes).toBeGreaterThan(0)
   })
 
-  it('KIP-392: waits at the follower, and is answered when the high watermark there has moved', async () => {
+  it("KIP-392: waits at the follower, and gets a response when the follower's high watermark advances", async () => {
     const cluster = await start('waits')
     await produce(cluster, 1)
     await cluster.pass(100)
@@ -124,7 +124,7 @@ describe('A consumer that names its rack', () => {
     expect(cluster.simulation.nowMs - startMs).toBeLessThan(500)
   })
 
-  it('R8 KIP-392: is given nothing by a follower that the leader has not told is committed', async () => {
+  it('R8 KIP-392: gets no record from a follower that does not know the record to be committed', async () => {
     const cluster = await start('committed only')
     await produce(cluster, 2)
     await cluster.pass(100)
@@ -136,7 +136,7 @@ describe('A consumer that names its rack', () => {
     expect(await fetch(cluster, 2, 'r2', 2)).toMatchObject({ bytes: 0, highWatermark: 2 })
   })
 
-  it('KIP-392: is sent back by a follower that is behind, and kept by the leader until that one is in sync again', async () => {
+  it('KIP-392: is sent back by a lagging follower, and stays at the leader until the follower is in sync', async () => {
     const cluster = await start('behind')
     await produce(cluster, 2)
     cutOff(cluster, 2)
@@ -153,7 +153,7 @@ describe('A consumer that names its rack', () => {
     expect([found.error, found.bytes > 0]).toEqual(['NONE', true])
   })
 
-  it('KIP-392: is kept by the leader while the broker in its rack is down, and sent there again when that is back', async () => {
+  it('KIP-392: stays at the leader while the broker in its rack is down, and is redirected when that broker returns', async () => {
     const cluster = await start('down')
     await produce(cluster, 2)
     expect((await fetch(cluster, 1, 'r3', 0)).preferred).toBe(3)
@@ -166,7 +166,7 @@ describe('A consumer that names its rack', () => {
     expect((await fetch(cluster, 1, 'r3', 0)).preferred).toBe(3)
   })
 
-  it('KIP-392: is never sent in a circle: a replica in its rack that leads by now serves it itself', async () => {
+  it('KIP-392: is never redirected in a loop: a replica in its rack that has become leader serves the fetch', async () => {
     const cluster = await start('circle')
     await produce(cluster, 2)
     await cluster.run(cluster.end(cluster.host(1), 'close'))
@@ -177,8 +177,8 @@ describe('A consumer that names its rack', () => {
   })
 })
 
-describe('A client that asks who led before', () => {
-  it('KIP-951: is told who leads now, in which epoch, and where that is, by Fetch and by Produce', async () => {
+describe('A client that calls the former leader', () => {
+  it('KIP-951: gets the current leader, its epoch and its address from Fetch and from Produce', async () => {
     const cluster = await start('hints')
     await produce(cluster, 1)
     const { leaderEpoch } = cluster.partition(TOPIC)

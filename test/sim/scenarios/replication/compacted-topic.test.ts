@@ -45,47 +45,50 @@ async function table(cluster: SimCluster): Promise<{ held: Map<string, string>; 
 }
 
 describe('A compacted topic', () => {
-  it.each([0, 1, 2])('ST-17: holds the newest of each key, whoever leads: life %i', async (life) => {
-    const cluster = await SimCluster.start({ seed: `compacted ${SEED} ${life}`, settings: SETTINGS })
-    const random = cluster.simulation.stream('life')
-    await cluster.createTopic(TOPIC, { partitions: 1, replicationFactor: 3, configs: CONFIGS })
-    const client = cluster.client('writer')
-    const producer = client.producer()
-    const wanted = new Map<string, string>()
-    let count = 0
-    for (let round = 0; round < ROUNDS; round++) {
-      for (let write = 0; write < WRITES; write++) {
-        const key = `key ${random.below(KEYS)}`
-        const value = random.chance(0.1) ? null : `${count++} ${'x'.repeat(random.below(60))}`
-        await cluster.run(producer.send({ topic: TOPIC, key, value }))
-        if (value === null) wanted.delete(key)
-        else wanted.set(key, value)
+  it.each([0, 1, 2])(
+    'ST-17: keeps the newest record of each key under every leader: run %i',
+    async (life) => {
+      const cluster = await SimCluster.start({ seed: `compacted ${SEED} ${life}`, settings: SETTINGS })
+      const random = cluster.simulation.stream('life')
+      await cluster.createTopic(TOPIC, { partitions: 1, replicationFactor: 3, configs: CONFIGS })
+      const client = cluster.client('writer')
+      const producer = client.producer()
+      const wanted = new Map<string, string>()
+      let count = 0
+      for (let round = 0; round < ROUNDS; round++) {
+        for (let write = 0; write < WRITES; write++) {
+          const key = `key ${random.below(KEYS)}`
+          const value = random.chance(0.1) ? null : `${count++} ${'x'.repeat(random.below(60))}`
+          await cluster.run(producer.send({ topic: TOPIC, key, value }))
+          if (value === null) wanted.delete(key)
+          else wanted.set(key, value)
+        }
+        const host = cluster.leader(TOPIC)!
+        cluster.kill(host, random.chance(0.5) ? 'power cut' : 'crash')
+        await cluster.pass(random.between(100, 2 * SESSION_MS))
+        void cluster.revive(host)
       }
-      const host = cluster.leader(TOPIC)!
-      cluster.kill(host, random.chance(0.5) ? 'power cut' : 'crash')
-      await cluster.pass(random.between(100, 2 * SESSION_MS))
-      void cluster.revive(host)
-    }
-    await cluster.untilWhole()
-    await cluster.pass(3000)
-    // Each of them in turn, so that each one's own compaction is judged.
-    for (const host of cluster.hosts) {
-      const others = cluster.hosts.filter((other) => other !== host).map(({ id }) => id)
-      const admin = client.admin()
-      const replicas = [host.id, ...others]
-      await cluster.run(admin.alterPartitionReassignments([{ topic: TOPIC, partition: 0, replicas }]))
-      await cluster.run(() => cluster.partition(TOPIC).replicas[0] === host.id)
-      await cluster.run(admin.electLeaders([{ topic: TOPIC, partition: 0 }]))
-      await cluster.run(() => cluster.leader(TOPIC) === host)
-      const { held, count: read } = await table(cluster)
-      expect([...held].sort(), `as ${host.name} has it`).toEqual([...wanted].sort())
-      expect(read, 'it is compacted').toBeLessThan((ROUNDS * WRITES) / 2)
-    }
-    await cluster.run(client.close())
-  })
+      await cluster.untilWhole()
+      await cluster.pass(3000)
+      // Each of them in turn, so that each one's own compaction is judged.
+      for (const host of cluster.hosts) {
+        const others = cluster.hosts.filter((other) => other !== host).map(({ id }) => id)
+        const admin = client.admin()
+        const replicas = [host.id, ...others]
+        await cluster.run(admin.alterPartitionReassignments([{ topic: TOPIC, partition: 0, replicas }]))
+        await cluster.run(() => cluster.partition(TOPIC).replicas[0] === host.id)
+        await cluster.run(admin.electLeaders([{ topic: TOPIC, partition: 0 }]))
+        await cluster.run(() => cluster.leader(TOPIC) === host)
+        const { held, count: read } = await table(cluster)
+        expect([...held].sort(), `as ${host.name} has it`).toEqual([...wanted].sort())
+        expect(read, 'it is compacted').toBeLessThan((ROUNDS * WRITES) / 2)
+      }
+      await cluster.run(client.close())
+    },
+  )
 
   it.each(['300', '600000'])(
-    'ST-17 R16: a replica has what its leader has, though it had compacted by records that an unclean election took: checkpoints every %s ms',
+    'ST-17 R16: a replica matches its leader, although it compacted with records that an unclean election lost: checkpoints every %s ms',
     async (checkpointMs) => {
       const cluster = await SimCluster.start({
         seed: `unclean ${checkpointMs}`,

@@ -19,7 +19,7 @@ async function readToEnd(client: Client): Promise<string[]> {
   return values
 }
 
-it('who reads until the end reads to the end of the leader that is, also if the one that was is asked first', async () => {
+it("a consumer that reads to the end reaches the current leader's end, even if it asks the former leader first", async () => {
   const cluster = await start('cut off')
   const producer = cluster.client('sender').producer()
   await cluster.run(producer.send({ ...PLACE, value: 'before' }))
@@ -37,7 +37,7 @@ it('who reads until the end reads to the end of the leader that is, also if the 
   expect(await cluster.run(readToEnd(reader), 20 * SESSION_MS)).toEqual(['before', 'after'])
 })
 
-it('ends are told while the cluster has no controller, as long as all replicas follow', async () => {
+it('end offsets are reported without a controller, as long as all replicas follow', async () => {
   const cluster = await SimCluster.start({ seed: 'no controller', brokers: 5 })
   const [first, second] = cluster.hosts
   await cluster.createTopic(TOPIC, { assignments: [[first!.id, second!.id]] })

@@ -6,7 +6,7 @@ import { SimCluster } from '../../support/sim-cluster.ts'
 const PLACE = { topic: 'orders', partition: 0 }
 const BEFORE = 5
 
-it('R12, RP-11: a deletion is not acknowledged while a replica that may lead next has not heard of it', async () => {
+it('R12, RP-11: a deletion is not acknowledged until every replica that may lead next has applied it', async () => {
   const cluster = await SimCluster.start({ seed: 'deleted', brokers: 5 })
   await cluster.createTopic(PLACE.topic, { assignments: [[1, 2, 3]] })
   const client = cluster.client('administrator')

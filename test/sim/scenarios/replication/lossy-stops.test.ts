@@ -58,7 +58,7 @@ async function isolate(cluster: SimCluster, host: Host): Promise<void> {
 }
 
 describe('A topic acknowledged from memory', () => {
-  it('RP-11 R1: keeps everything through the one lossy stop that min.insync.replicas=2 allows: the eligible replica leads, not the last in sync', async () => {
+  it('RP-11 R1: loses nothing in the one lossy stop that min.insync.replicas=2 allows, because the eligible replica leads', async () => {
     const { cluster, states } = await start('rp-11', [1, 2], { durability: 'os', 'min.insync.replicas': '2' })
     await send(cluster, numbered('a', 20))
     await isolate(cluster, cluster.host(2))
@@ -79,7 +79,7 @@ describe('A topic acknowledged from memory', () => {
     [3, 1, 2],
     [2, 3, 1],
   ])(
-    'RP-13: has a beginning of what it took after all have lost power at once, and says that it was led by one who may lack some; back in the order %i, %i, %i',
+    'RP-13: keeps a prefix of its records after all brokers lose power, and reports the possible loss; restart order %i, %i, %i',
     async (...order) => {
       const { cluster, states } = await start(`rp-13 ${order.join('')}`, [1, 2, 3], {
         durability: 'os',
@@ -125,7 +125,7 @@ describe('A topic acknowledged from memory', () => {
     },
   )
 
-  it('RP-13: a topic acknowledged from disks loses nothing, whoever is back first', async () => {
+  it('RP-13: a topic acknowledged from disk loses nothing, whichever broker returns first', async () => {
     for (const order of [
       [1, 2, 3],
       [3, 2, 1],
@@ -160,7 +160,7 @@ describe('A topic acknowledged from memory', () => {
 })
 
 describe('An election that is unclean because the topic allows it', () => {
-  it('RP-4: tells a consumer where its log was left; it is given no other records in the place of those it knows', async () => {
+  it('RP-4: reports the truncation to a consumer, which gets no different records at offsets that it has read', async () => {
     const { cluster, states } = await start('rp-4', [1, 2], {
       'min.insync.replicas': '1',
       'unclean.leader.election.enable': 'true',
@@ -206,7 +206,7 @@ describe('An election that is unclean because the topic allows it', () => {
     ['in a later one', 1, true],
     ['in a later one', 5, true],
   ])(
-    'S3 R1: a replica whose records were all deleted, %s, lacks none of the %i that its successor took',
+    'S3 R1: a replica whose records were all deleted, %s, gets all %i records of its successor',
     async (_when, count, leadsAgain) => {
       const { cluster } = await start(`all deleted ${count}`, [1, 2], {
         'min.insync.replicas': '1',
@@ -237,7 +237,7 @@ describe('An election that is unclean because the topic allows it', () => {
     },
   )
 
-  it('RP-4: a consumer that asks for its position by epoch is told the end of the last one that both have', async () => {
+  it('RP-4: OffsetForLeaderEpoch returns the end of the last epoch that the consumer and the leader share', async () => {
     const { cluster } = await start('rp-4 by epoch', [1, 2], {
       'min.insync.replicas': '1',
       'unclean.leader.election.enable': 'true',

@@ -8,11 +8,11 @@ import { SimCluster } from '../../support/sim-cluster.ts'
 
 const LIMIT = String(200 * 2 ** 20)
 
-it('the limit on batches leaves room in a message between brokers', () => {
+it('the largest allowed batch fits in a message between brokers', () => {
   expect(REPLICATED_BATCH_BYTES_MAX).toBeLessThan(PEER_LIMITS.messageBytesMax)
 })
 
-it('such a batch is refused with followers, and once stored stops only its partition, until it is trimmed', async () => {
+it('an oversized batch is rejected if there are followers; a stored one stops only its partition, until it is trimmed', async () => {
   const settings = {
     'min.insync.replicas': '1',
     'socket.request.max.bytes': LIMIT,

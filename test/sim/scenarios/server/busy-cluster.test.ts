@@ -44,7 +44,7 @@ function sendBulk(cluster, topic, partitions, bytes) {
 
 const eventsOf = (cluster, event) => cluster.said.filter(({ fields }) => fields.event === event)
 
-it.each([3, 61])('S10, S11: calm run %d', async (seed) => {
+it.each([3, 61])('S10, S11: run %d without faults', async (seed) => {
   const report = await runLife(seed, { isCalm: true })
   if (report.failure !== null) expect.fail(formatFailure(report))
   expect(report.ackedCount).toBeGreaterThan(100)

@@ -17,8 +17,8 @@ let firstHash: string | null = null
 /** A long run goes on after a failure, to tell whether it is one or many. */
 const FAILURES_MAX = 5
 
-describe('A cluster in any weather', () => {
-  it(`keeps its promises: ${SEED_COUNT} seeds`, async () => {
+describe('A cluster under random faults', () => {
+  it(`keeps its invariants: ${SEED_COUNT} seeds`, async () => {
     const failures: string[] = []
     const marks = new MarkCounts()
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEED_COUNT && failures.length < FAILURES_MAX; seed++) {
@@ -32,7 +32,7 @@ describe('A cluster in any weather', () => {
     expect(marks.missing(), marks.format()).toEqual([])
   }, 3_600_000)
 
-  it('S7: does the same with the same seed', async () => {
+  it('S7: is deterministic for a seed', async () => {
     firstHash ??= (await runLife(FIRST_SEED, OPTIONS)).hash
     expect((await runLife(FIRST_SEED, OPTIONS)).hash).toBe(firstHash)
   })

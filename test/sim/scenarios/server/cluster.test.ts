@@ -43,7 +43,7 @@ function others(cluster: SimCluster, host: Host): string[] {
 }
 
 describe('A cluster', () => {
-  it('is of brokers that know, as soon as they serve, that they live', async () => {
+  it('has brokers that see themselves as live as soon as they serve', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new SimCluster({ seed })
       const knowing = cluster.hosts.map(async (host) => {
@@ -54,7 +54,7 @@ describe('A cluster', () => {
     }
   })
 
-  it('starts, elects, creates a topic with three replicas, takes records and gives them back, and says no word of warning', async () => {
+  it('starts, elects a controller, creates a topic with three replicas, and produces and fetches without a warning', async () => {
     const { cluster, load } = await underLoad()
     expect(cluster.partition(TOPIC)).toMatchObject({ leader: 1, isr: [1, 2, 3] })
     await load.progress(300)
@@ -62,7 +62,7 @@ describe('A cluster', () => {
     expect(cluster.saidSince(0).map(formatSaid)).toEqual([])
   })
 
-  it('S6: changes nothing by itself', async () => {
+  it('S6: writes no metadata while it is idle', async () => {
     const { cluster, load } = await underLoad()
     const before = cluster.partition(TOPIC)
     await cluster.pass(6 * SESSION_MS)
@@ -71,7 +71,7 @@ describe('A cluster', () => {
   })
 
   it.each(['crash', 'power cut', 'close'] as const)(
-    'R1: loses nothing by the %s of a leader, which comes back into the in-sync set by itself',
+    'R1: loses nothing after the %s of a leader, which then rejoins the ISR',
     async (how) => {
       const { cluster, load } = await underLoad()
       const host = cluster.leader(TOPIC)!
@@ -84,7 +84,7 @@ describe('A cluster', () => {
     },
   )
 
-  it('S3: replaces a leader that was the controller, too, within a session time and one second', async () => {
+  it('S3: replaces a leader that was also the controller within the session timeout plus one second', async () => {
     const sessionMs = 9000
     const settings = {
       'broker.session.timeout.ms': String(sessionMs),
@@ -104,7 +104,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('D4: a start during which the disk fails ends with the reason, and does not wait to be let in for ever', async () => {
+  it('D4: a broker whose disk fails during startup stops with the cause instead of waiting forever', async () => {
     const cluster = await SimCluster.start()
     const controller = cluster.controller!
     const [leader, host] = cluster.hosts.filter((other) => other !== controller) as [Host, Host]
@@ -137,7 +137,7 @@ describe('A cluster', () => {
     await cluster.run(client.close())
   })
 
-  it('R6, ND-2: loses nothing by a leader that stands still for longer than its session', async () => {
+  it('R6, ND-2: loses nothing when a leader pauses for longer than its session', async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.leader(TOPIC)!
     host.node.pause()
@@ -149,7 +149,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('RP-12: loses nothing by a leader that is back after a power cut before anybody has missed it, and gives it a new epoch', async () => {
+  it('RP-12: loses nothing when a leader returns from a power cut before its session expires, and starts a new epoch', async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.leader(TOPIC)!
     const { leaderEpoch } = cluster.partition(TOPIC)
@@ -163,7 +163,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('RP-13: loses nothing when all lose power at once', async () => {
+  it('RP-13: loses nothing when all brokers lose power at once', async () => {
     const { cluster, load } = await underLoad()
     for (const host of cluster.hosts) cluster.kill(host, 'power cut')
     await cluster.pass(500)
@@ -174,7 +174,7 @@ describe('A cluster', () => {
   })
 
   it.each(['both ways', 'to the others', 'from the others'] as const)(
-    'loses nothing by a leader that is cut off %s',
+    'loses nothing when a leader is cut off %s',
     async (way) => {
       const { cluster, load } = await underLoad()
       const { network } = cluster.simulation
@@ -191,7 +191,7 @@ describe('A cluster', () => {
     },
   )
 
-  it('goes on without a follower that is cut off, and takes it back', async () => {
+  it('continues without a follower that is cut off, and adds it to the ISR again', async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.host(3)
     cluster.simulation.network.partition([host.name], others(cluster, host))
@@ -205,7 +205,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('MQ-4: has another controller when the active one is cut off, and that one has stepped down', async () => {
+  it('MQ-4: elects another controller when the active one is cut off, and the old controller resigns', async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.controller!
     cluster.simulation.network.partition([host.name], others(cluster, host))
@@ -221,7 +221,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('goes on while the leader of a partition and the controller do not see each other', async () => {
+  it("continues while a partition's leader and the controller cannot reach each other", async () => {
     const { cluster, load } = await underLoad()
     const controller = cluster.controller!
     const place = PLACES.find(({ partition }) => cluster.leader(TOPIC, partition) !== controller)!
@@ -234,7 +234,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('ND-9: is restarted broker by broker under load, and nobody waits for a session to end', async () => {
+  it('ND-9: survives a rolling restart under load without waiting for a session to expire', async () => {
     const { cluster, load } = await underLoad()
     for (const host of cluster.hosts) {
       await cluster.run(cluster.end(host, 'close'), SESSION_MS)
@@ -247,7 +247,7 @@ describe('A cluster', () => {
     expect(cluster.said.filter(({ fields }) => fields['event'] === 'controller.session_expired')).toEqual([])
   })
 
-  it('R7, R13: refuses acks=all while fewer than min.insync.replicas are in sync, and takes records again when they are back', async () => {
+  it('R7, R13: rejects acks=all below min.insync.replicas, and accepts records again when the replicas return', async () => {
     const cluster = await SimCluster.start()
     await cluster.createTopic(TOPIC, { assignments: [[1, 2]] })
     const produce = async (): Promise<string> => {
@@ -265,7 +265,7 @@ describe('A cluster', () => {
     expect(await produce()).toBe('NONE')
   })
 
-  it('F-DISK, M10: fills a broker again that has lost its disk', async () => {
+  it('F-DISK, M10: copies all data to a broker that has lost its disk', async () => {
     const { cluster, load } = await underLoad()
     const host = cluster.host(2)
     cluster.kill(host, 'power cut')
@@ -277,7 +277,7 @@ describe('A cluster', () => {
     await load.finish()
   })
 
-  it('F-DISK: takes a broker back on a new disk, however long that has waited for the others to start', async () => {
+  it('F-DISK: accepts a broker with a new disk, however long it has waited for the other brokers to start', async () => {
     const cluster = await SimCluster.start()
     for (const host of cluster.hosts) cluster.kill(host, 'crash')
     cluster.wipe(cluster.host(1))
@@ -289,7 +289,7 @@ describe('A cluster', () => {
   })
 
   it.each(['the controller', 'another'])(
-    'answers that a topic is created when every live broker serves it, though %s is slow to',
+    'reports a topic as created only when every live broker serves it, although %s is slow',
     async (which) => {
       const cluster = await SimCluster.start()
       const slow = cluster.hosts.find(
@@ -311,7 +311,7 @@ describe('A cluster', () => {
     },
   )
 
-  it('has all brokers stop at once', async () => {
+  it('shuts down all brokers at once', async () => {
     const { cluster, load } = await underLoad()
     await load.finish()
     await cluster.run(Promise.all(cluster.hosts.map(({ broker }) => broker!.close())), 10_000)
@@ -322,7 +322,7 @@ describe('A cluster', () => {
     await cluster.untilWhole()
   })
 
-  it('S7: does the same with the same seed', async () => {
+  it('S7: is deterministic for a seed', async () => {
     const life = async (): Promise<string> => {
       const { cluster, load } = await underLoad({ seed: 'twice' })
       cluster.kill(cluster.leader(TOPIC)!, 'power cut')

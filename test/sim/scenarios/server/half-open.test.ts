@@ -127,8 +127,8 @@ async function start(name: string): Promise<SimCluster> {
   return cluster
 }
 
-describe.each(TRANSPORTS)('A broker that falls silent, to clients over %s', (transport) => {
-  it('NW-1: holds up what it led for little longer than it takes the others to replace it', async () => {
+describe.each(TRANSPORTS)('A broker that stops responding, to clients over %s', (transport) => {
+  it('NW-1: delays its partitions for little longer than the failover takes', async () => {
     const cluster = await start(`replaced ${transport}`)
     const app = new App(cluster, transport)
     await app.progress()
@@ -147,7 +147,7 @@ describe.each(TRANSPORTS)('A broker that falls silent, to clients over %s', (tra
     await app.end()
   })
 
-  it('NW-1: does not stall what other brokers lead, nor administration, nor new producers', async () => {
+  it("NW-1: does not stall other brokers' partitions, admin calls or new producers", async () => {
     const cluster = await start(`beside ${transport}`)
     const app = new App(cluster, transport)
     await app.progress()
@@ -209,8 +209,8 @@ describe('An admin read over a connection that broke while it was idle', () => {
   })
 })
 
-describe('A WebSocket without a word', () => {
-  it('NW-1: is found by ping and given up in bounded time, though nothing was asked', async () => {
+describe('An unresponsive WebSocket', () => {
+  it('NW-1: is detected by pings and closed in bounded time, although no request is in flight', async () => {
     const cluster = await start('ping')
     const ports = cluster.simulation.env(APP)
     const bootstrap = parseBootstrap(`ws://b1:${PORT}`)[0]!

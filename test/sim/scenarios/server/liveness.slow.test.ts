@@ -153,7 +153,7 @@ it('S3: every API and every method of the admin works with one broker stopped', 
 })
 
 it.each(Array.from({ length: SEEDS }, (_, index) => index))(
-  'S3: two machines do everything, run %i',
+  'S3: every operation works with two of three machines, run %i',
   async (index) => {
     const cluster = await SimCluster.start({ seed: FIRST_SEED + index, settings: SETTINGS })
     const history = []

@@ -89,7 +89,7 @@ class RealProcess implements RealPorts {
 }
 
 describe('simulate()', () => {
-  it('gives a cluster that serves, in which a minute takes no time', async () => {
+  it('returns a working cluster, in which a virtual minute passes at once', async () => {
     await using world = await begin()
 
     await send(world, ['a', 'b'])
@@ -102,7 +102,7 @@ describe('simulate()', () => {
     expect(new Date(world.clock.now()).toISOString()).toMatch(/^2026-01-01T00:01/)
   })
 
-  it('S7: does the same with the same seed, and something else with another', async () => {
+  it('S7: is deterministic for a seed, and differs for another seed', async () => {
     const lives = []
     for (const seed of [7, 7, 'another']) {
       const world = await begin({ seed })
@@ -120,7 +120,7 @@ describe('simulate()', () => {
     expect(lives[2]!.fingerprint).not.toBe(lives[0]!.fingerprint)
   })
 
-  it('does the same with codecs that load in real time', async () => {
+  it('is deterministic with codecs that load in real time', async () => {
     const prints = []
     for (const compression of ['zstd', 'zstd', 'gzip', 'gzip'] as const) {
       await using world = await begin()
@@ -157,13 +157,13 @@ describe('simulate()', () => {
     [{ limitMs: -1 }, 'Cannot use limitMs: -1, expected 1 or more'],
     [{ stallMs: NaN }, 'Cannot use stallMs: NaN, expected 1 or more'],
     [{ settings: { 'no.such': '1' } }, 'no.such'],
-  ])('refuses %j and says why', async (options, message) => {
+  ])('rejects %j with the cause', async (options, message) => {
     await expect(simulate(options)).rejects.toThrow(message)
   })
 })
 
 describe('world.run()', () => {
-  it('takes a promise, a function that makes one, or a condition', async () => {
+  it('accepts a promise, a function that returns one, or a condition', async () => {
     await using world = await begin()
     const { clock } = world.machine('worker')
     const before = world.clock.elapsedMs
@@ -177,7 +177,7 @@ describe('world.run()', () => {
     expect(world.clock.elapsedMs - before).toBeCloseTo(500, 3)
   })
 
-  it('fails as the promise does, the function or the condition', async () => {
+  it('rejects with the error of the promise, the function or the condition', async () => {
     await using world = await begin()
     const error = new Error('mine')
     const fails = () => {
@@ -190,7 +190,7 @@ describe('world.run()', () => {
     await expect(world.run(() => tests++ > 3 && fails())).rejects.toBe(error)
   })
 
-  it('fails with what a timer of the code under test throws', async () => {
+  it('rejects with the error of a timer in the code under test', async () => {
     await using world = await begin()
     world.machine('worker').clock.after(5, () => {
       throw new Error('in the handler')
@@ -199,7 +199,7 @@ describe('world.run()', () => {
     await expect(world.clock.advance(10)).rejects.toThrow('in the handler')
   })
 
-  it('may be called inside of itself, and beside: whoever waits goes on at his own moment', async () => {
+  it('may be nested and concurrent, and each call resolves at its own time', async () => {
     await using world = await begin()
     const { clock } = world.machine('worker')
     const beganMs = world.clock.elapsedMs
@@ -222,7 +222,7 @@ describe('world.run()', () => {
     expect(atMs['condition']).toBeGreaterThanOrEqual(100)
   })
 
-  it('gives up in virtual time, and tells the state of the world and what to look for', async () => {
+  it('times out in virtual time, and reports the state of the world with hints', async () => {
     await using world = await begin({ limitMs: 5000 })
     const beganMs = world.clock.elapsedMs
     world.broker(2).kill()
@@ -270,7 +270,7 @@ describe('a machine of the code under test', () => {
     expect(handled).toEqual(['begun', 'begun', 'c']) // nobody has handled a and b
   })
 
-  it('stops where it is: no timer, no answer, no record comes to it any more', async () => {
+  it('receives no timer, response or record after it is killed', async () => {
     await using world = await begin()
     const machine = world.machine('worker')
     const heard: string[] = []
@@ -295,7 +295,7 @@ describe('a machine of the code under test', () => {
     expect(await world.run(machine.client().admin().listTopics())).toHaveLength(1)
   })
 
-  it('F-PAUSE: is paused until the group has given it up, cannot commit what it held, and goes on', async () => {
+  it('F-PAUSE: is paused until the group has removed it, cannot commit its records, and then continues', async () => {
     await using world = await begin()
     await send(world, ['a'])
     const machine = world.machine('worker')
@@ -314,7 +314,7 @@ describe('a machine of the code under test', () => {
     expect(again.done === true ? null : text.decode(again.value.records[0]!.value)).toBe('a')
   })
 
-  it('has a clock and draws of its own', async () => {
+  it('has its own clock and random numbers', async () => {
     const told = []
     for (const seed of [3, 3]) {
       await using world = await begin({ seed })
@@ -332,7 +332,7 @@ describe('a machine of the code under test', () => {
 })
 
 describe('a broker of the world', () => {
-  it('F-KILL: is replaced by another when it is killed, and comes back', async () => {
+  it('F-KILL: is replaced when it is killed, and can be restarted', async () => {
     await using world = await begin()
     await send(world, ['a'])
     const leader = world.leaderOf('orders')!
@@ -347,7 +347,7 @@ describe('a broker of the world', () => {
     expect(await readAll(world)).toEqual(['a', 'b'])
   })
 
-  it('F-PWR: loses nothing that was acknowledged when the power of all of them is cut', async () => {
+  it('F-PWR: loses no acknowledged record when all brokers lose power', async () => {
     await using world = await begin()
     await send(world, ['a', 'b'])
 
@@ -359,7 +359,7 @@ describe('a broker of the world', () => {
     expect(await readAll(world)).toEqual(['a', 'b'])
   })
 
-  it('hands over when it is stopped, and is stopped first when it is started again', async () => {
+  it('hands over leadership when it is stopped, and is stopped first if it is started while it runs', async () => {
     await using world = await begin()
     const leader = world.leaderOf('orders')!
 
@@ -372,7 +372,7 @@ describe('a broker of the world', () => {
     expect(world.said.filter(({ message }) => /unclean|recover/i.test(message))).toEqual([])
   })
 
-  it('F-PAUSE: is replaced while it is paused, and follows when it goes on', async () => {
+  it('F-PAUSE: is replaced while it is paused, and follows when it resumes', async () => {
     await using world = await begin()
     const leader = world.broker(world.leaderOf('orders')!)
 
@@ -385,7 +385,7 @@ describe('a broker of the world', () => {
     expect(await readAll(world)).toEqual(['a'])
   })
 
-  it('F-SLOW: delays acknowledgements by its disk, and stalls them', async () => {
+  it('F-SLOW: delays or stalls acknowledgements when its disk does', async () => {
     await using world = await begin({ brokers: 1 })
     const broker = world.broker(1)
     const timed = async () => {
@@ -404,7 +404,7 @@ describe('a broker of the world', () => {
     await world.untilWhole()
   })
 
-  it('F-EIO: goes out of service by a failing disk, others take over; it comes back', async () => {
+  it('F-EIO: goes out of service when its disk fails, is replaced, and can be restarted', async () => {
     await using world = await begin()
     await send(world, ['a'])
     const leader = world.broker(world.leaderOf('orders')!)
@@ -419,7 +419,7 @@ describe('a broker of the world', () => {
     expect(await readAll(world)).toEqual(['a', 'b'])
   })
 
-  it('F-FULL: takes no records while its disk is full, and takes them when there is room', async () => {
+  it('F-FULL: accepts no records while its disk is full, and accepts them when space is freed', async () => {
     await using world = await begin()
     const leader = world.broker(world.leaderOf('orders')!)
 
@@ -432,7 +432,7 @@ describe('a broker of the world', () => {
     expect(await readAll(world)).toEqual(['a'])
   })
 
-  it('is told by number, and its disk is wiped only when it is off', async () => {
+  it('is selected by its ID, and its disk can be wiped only while it is off', async () => {
     await using world = await begin()
 
     expect(() => world.broker(4)).toThrow('There is no broker 4: expected 1 to 3')
@@ -445,7 +445,7 @@ describe('a broker of the world', () => {
 })
 
 describe('the network of the world', () => {
-  it('F-PART: a leader that is cut off from the others is replaced, and loses what only it had', async () => {
+  it('F-PART: a leader that is cut off is replaced, and loses its unreplicated records', async () => {
     await using world = await begin()
     await send(world, ['a'])
     const leader = world.broker(world.leaderOf('orders')!)
@@ -460,7 +460,7 @@ describe('the network of the world', () => {
     expect(await readAll(world)).toEqual(['a', 'b'])
   })
 
-  it('F-NET: is slow, one-way and reset between machines that it is told', async () => {
+  it('F-NET: can be slowed, cut in one direction and reset between chosen machines', async () => {
     await using world = await begin({ brokers: 1 })
     const client = world.client('producer')
     const producer = client.producer()
@@ -488,7 +488,7 @@ describe('the network of the world', () => {
 })
 
 describe('a world that is closed', () => {
-  it('ends who waits, refuses everything, and leaves no timer', async () => {
+  it('rejects pending and new calls, and leaves no timer', async () => {
     const real = new RealProcess()
     const world = await InternalWorld.start({ seed: 1 }, real)
     const waiting = world.run(new Promise(() => undefined))
@@ -504,7 +504,7 @@ describe('a world that is closed', () => {
     await world.close()
   })
 
-  it('leaves nothing behind in the process', async () => {
+  it('leaks nothing in the process', async () => {
     const before = process.getActiveResourcesInfo()
     {
       await using world = await begin()
@@ -520,8 +520,8 @@ describe('a world that is closed', () => {
   })
 })
 
-describe('virtual time that stands still', () => {
-  it('is told to who awaits a client outside of run(), and then goes on until somebody waits in the world', async () => {
+describe('virtual time that does not advance', () => {
+  it('warns a caller that awaits a client outside run(), and then advances until the next wait in the world', async () => {
     const real = new RealProcess()
     await using world = await InternalWorld.start({ seed: 'still', stallMs: 250 }, real)
     const admin = world.client('admin').admin()
@@ -541,7 +541,7 @@ describe('virtual time that stands still', () => {
     expect(world.clock.elapsedMs).toBe(beganMs + 1000)
   })
 
-  it('is told once, and nothing moves, where a client only might be waited for', async () => {
+  it('warns once, and does not advance, if a client is only possibly awaited', async () => {
     const real = new RealProcess()
     await using world = await InternalWorld.start({ seed: 1 }, real)
     await real.pass()

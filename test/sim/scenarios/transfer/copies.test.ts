@@ -158,7 +158,7 @@ describe('a restore', () => {
     expect(world.west.partition('orders').replicas).toHaveLength(3)
   })
 
-  it('CP1: renumbers a queue, adds the schemas that its records need, and says what its dry run said', async () => {
+  it('CP1: renumbers a queue, adds the schemas that its records need, and matches its dry run', async () => {
     const world = await CopyWorld.filled()
     await world.run(world.client(world.west).schemas().setSettings(null, { compatibility: 'NONE' }))
     const reader = await world.run(save(world))

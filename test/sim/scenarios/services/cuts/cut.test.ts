@@ -55,7 +55,7 @@ describe('A cut', () => {
     expect(marks[0].isValid).toBe(false)
   })
 
-  it('T7: delays a commit until its release, whatever holds other topics', async () => {
+  it('T7: delays a commit until its release, regardless of holds on other topics', async () => {
     const { cluster, cutsOf, third, producer } = await start()
     const cuts = cutsOf(third)
     await cluster.run(cuts.hold(['other'], false))
@@ -80,7 +80,7 @@ describe('A cut', () => {
     )
   })
 
-  it('T7: fails if a commit has not reached all of its partitions, and then holds nobody', async () => {
+  it('T7: fails if a commit has not reached all of its partitions, and then delays no commit', async () => {
     const { cluster, cutsOf, coordinator, third, producer } = await start()
     await cluster.createTopic('lonely', { assignments: [[third]], configs: { 'min.insync.replicas': '1' } })
     await producer.write(0)
@@ -121,7 +121,7 @@ describe('A cut', () => {
     )
   })
 
-  it('T7: takes no mark from a leader that may have been replaced', async () => {
+  it('T7: takes no offset from a leader that may have been replaced', async () => {
     // One of them is the controller. It resigns after 3 s, which the session must exceed.
     for (const id of [1, 2, 3]) {
       const { cluster, cutsOf } = await start({

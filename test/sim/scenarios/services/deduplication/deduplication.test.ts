@@ -93,7 +93,7 @@ describe('a send with an id', () => {
     expect(offsets).toEqual([0, 1, 2])
   })
 
-  it('refuses whatever would make it inexact', async () => {
+  it('rejects every option that would make deduplication inexact', async () => {
     const { world, client, admin, producer, send, configure, depth } = await start({
       brokers: 1,
       partitions: 2,

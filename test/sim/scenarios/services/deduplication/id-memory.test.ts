@@ -57,7 +57,7 @@ it('names a topic before its memory for IDs is full, is degraded while it refuse
   expect([await health(), (await send('one more')).offset]).toEqual([['healthy'], 100])
 })
 
-it('has room for the IDs of a broker that fails', async () => {
+it('has memory for the IDs of a broker that fails', async () => {
   const { cluster, send, fill } = await start(SMALL_HEAP, [
     [1, 2, 3],
     [2, 3, 1],
@@ -72,7 +72,7 @@ it('has room for the IDs of a broker that fails', async () => {
   await expect(send('one more')).rejects.toThrow('Cannot')
 })
 
-it('notes when several topics leave no room for a failover', async () => {
+it('notes when several topics leave no memory for a failover', async () => {
   const { createTopic, fill, health } = await start(SMALL_HEAP, [[1, 2, 3]])
   await createTopic('other')
   await fill(0, 52)
@@ -82,7 +82,7 @@ it('notes when several topics leave no room for a failover', async () => {
   expect(await health()).toContainEqual(expect.stringMatching(/over half .* topic hooks/))
 })
 
-it('J1: tells IDs with one fingerprint apart, in memory and in the log', async () => {
+it('J1: distinguishes IDs with the same fingerprint, in memory and in the log', async () => {
   // At the point 1, a fingerprint is the sum of the characters.
   const { cluster, send } = await start({ random: { below: () => 0 } }, [[1]])
   const offsetsOf = async (...ids) => {

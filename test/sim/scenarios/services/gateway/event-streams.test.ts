@@ -271,7 +271,7 @@ it('HG2: a truncation is announced, also when the log has grown back', async () 
   }
 })
 
-it('HG2: a replaced leader reports no truncation, and sends its pages away', async () => {
+it('HG2: a replaced leader reports no truncation, and disconnects its pages', async () => {
   const { cluster, open, settle } = await start({}, { assignments: [[1, 2, 3]] })
   const page = await open('topic=a', 2)
   cluster.simulation.network.partition(['b1'], ['b2', 'b3'])
@@ -282,7 +282,7 @@ it('HG2: a replaced leader reports no truncation, and sends its pages away', asy
   expect([page.values, page.of('reset'), page.isConnected]).toEqual([['1'], [], false])
 })
 
-it('HG2: a leader that still takes itself for the controller reports no truncation', async () => {
+it('HG2: a leader that still considers itself the controller reports no truncation', async () => {
   const { cluster, admin, open, settle } = await start()
   const { leaderId } = await cluster.run(admin.describeQuorum())
   const others = [1, 2, 3].filter((id) => id !== leaderId)
@@ -366,7 +366,7 @@ describe('pages that catch up', () => {
     expect([metric('catch_up_reads_total') - readCount, metric('streams_behind')]).toEqual([1, 0])
   })
 
-  it('HG1: share one reading of their history, which a later page skips through', async () => {
+  it('HG1: share one scan of their history, which a later page also uses', async () => {
     const { cluster, connect, fill, send, metric } = await startOne()
     await send(['early'], { key: 'late' })
     await fill(8, KEYS)
@@ -383,7 +383,7 @@ describe('pages that catch up', () => {
     expect([late.values, metric('catch_up_reads_total') - readCount]).toEqual([['early'], 1])
   })
 
-  it('HG1: share one reading from different positions after a restart', async () => {
+  it('HG1: share one scan from different positions after a restart', async () => {
     const { cluster, connect, fill, send, metric } = await startOne()
     const pages = KEYS.map((key) => new SimPage(cluster, `topic=a&key=${key}`))
     await connect(pages)
@@ -409,7 +409,7 @@ describe('pages that catch up', () => {
     expect(page.values.at(-1)).toBe('k 9')
   })
 
-  it('HG2: skip no deleted records in silence', async () => {
+  it('HG2: never skip deleted records without a notice', async () => {
     const { cluster, admin, connect, fill, send } = await startOne()
     const [page, live] = ['k', 'live'].map((key) => new SimPage(cluster, `topic=a&key=${key}`))
     await connect([page, live])

@@ -87,7 +87,7 @@ function others(cluster: SimCluster, host: Host): Host[] {
 }
 
 describe('The coordinators of a cluster', () => {
-  it('are spread over its brokers, and every broker names the same', async () => {
+  it('are spread over its brokers, and every broker names the same coordinator', async () => {
     const cluster = await withOffsets()
     expect(cluster.partition(OFFSETS_TOPIC).replicas).toHaveLength(3)
     const found = new Map<string, Set<unknown>>()
@@ -99,7 +99,7 @@ describe('The coordinators of a cluster', () => {
   })
 
   it.each<Death>(['close', 'crash', 'power cut'])(
-    'CG-1, G4: tell of no group less than was committed, through the %s of one of them and its return',
+    'CG-1, G4: return every committed offset through the %s of one coordinator and its return',
     async (how) => {
       const cluster = await withOffsets()
       const host = cluster.leader(OFFSETS_TOPIC)!
@@ -135,7 +135,7 @@ describe('The coordinators of a cluster', () => {
     },
   )
 
-  it('CG-2, CG-3: one that was replaced and does not know it acknowledges nothing, and what it took is gone', async () => {
+  it('CG-2, CG-3: a replaced coordinator acknowledges nothing, and its uncommitted writes are discarded', async () => {
     const cluster = await withOffsets()
     const [group] = GROUPS
     const host = (await find(cluster, cluster.host(1), group!)) as Host
@@ -163,7 +163,7 @@ describe('The coordinators of a cluster', () => {
     expect(await fetch(cluster, old, group!)).toBe('NOT_COORDINATOR')
   })
 
-  it('write the commits of many groups of one connection together: one slow sync for all of them, not one for each', async () => {
+  it('write the commits of many groups on one connection with one sync', async () => {
     const cluster = await SimCluster.start({ settings: SETTINGS })
     await cluster.createTopic('events', { replicationFactor: 3 })
     const host = cluster.host(1)
@@ -184,7 +184,7 @@ describe('The coordinators of a cluster', () => {
     for (const group of groups) expect(await fetch(cluster, client, group)).toBe(2)
   })
 
-  it('do not begin with fewer replicas than the cluster could have, only since not all of it is up yet', async () => {
+  it('are not created with fewer replicas only because some brokers have not started yet', async () => {
     const cluster = await SimCluster.start({ settings: SETTINGS })
     const third = cluster.host(3)
     await cluster.run(cluster.end(third, 'crash'))
@@ -202,7 +202,7 @@ describe('The coordinators of a cluster', () => {
 })
 
 describe('A WebSocket client of any broker', () => {
-  it('is answered by the coordinators of its groups, and told of the one address', async () => {
+  it('reaches the coordinators of its groups, and is given the shared address', async () => {
     const cluster = await GatewayCluster.start({ settings: SETTINGS })
     await cluster.createTopic('events', { replicationFactor: 3 })
     const clients: RawClient[] = []
@@ -218,7 +218,7 @@ describe('A WebSocket client of any broker', () => {
     }
   })
 
-  it('learns of the groups of all brokers by one request, and of each error by its group', async () => {
+  it('lists the groups of all brokers in one request, with an error for each failed group', async () => {
     const cluster = await GatewayCluster.start({ settings: SETTINGS })
     await cluster.createTopic('events', { replicationFactor: 3 })
     const client = await cluster.webSocket(cluster.host(1))
@@ -274,7 +274,7 @@ describe('A WebSocket client of any broker', () => {
     expect(await ids(client)).toEqual([])
   })
 
-  it('joins a group by way of any broker, waits there for other members, and gives up its place by going', async () => {
+  it('joins a group through any broker, waits there for other members, and leaves when it disconnects', async () => {
     const cluster = await GatewayCluster.start({ settings: SETTINGS })
     const clients: RawClient[] = []
     for (const host of cluster.hosts) clients.push(await cluster.webSocket(host))

@@ -109,8 +109,8 @@ class Crowd {
   }
 }
 
-describe('A group of a thousand', () => {
-  it('CG-10: that join at once settles although its coordinator dies every five seconds, and costs its log little', async () => {
+describe('A group of a thousand members', () => {
+  it('CG-10: that join at once becomes stable although its coordinator dies every five seconds, and writes few records', async () => {
     const cluster = await SimCluster.start({ seed: 'crowd', settings: GROUP_SETTINGS })
     await cluster.createTopic('t', { partitions: PARTITIONS, replicationFactor: 3 })
     const crowd = new Crowd(cluster)

@@ -14,9 +14,9 @@ import type { Death } from '../../../support/sim-cluster.ts'
 const owned = ({ consumer }: GroupMember): string[] => consumer.assignment.map(logName).sort()
 const countOf = ({ history }: GroupWorld, what: string): number => history.counts.get(what) ?? 0
 
-describe('A group of own consumers', () => {
+describe('A group of Millrace consumers', () => {
   it.each<Death>(['close', 'crash', 'power cut'])(
-    'G1, G4, G5: goes on where it was after the %s of its coordinator, and nobody moves',
+    'G1, G4, G5: continues after the %s of its coordinator, and no partition moves',
     async (how) => {
       const world = await GroupWorld.begin(`coordinator ${how}`)
       const members = [
@@ -40,7 +40,7 @@ describe('A group of own consumers', () => {
     },
   )
 
-  it('G2, G8: gives the partitions of one that died to the others, within its session and a heartbeat', async () => {
+  it('G2, G8: reassigns the partitions of a dead member within its session timeout plus one heartbeat', async () => {
     const world = await GroupWorld.begin('crash')
     const [first] = [
       world.join('m1'),
@@ -54,7 +54,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('G2, G8: finds out the dead although their coordinator died with them', async () => {
+  it('G2, G8: removes dead members although their coordinator died with them', async () => {
     const world = await GroupWorld.begin('both die')
     const [first] = [world.join('m1'), world.join('m2')]
     await world.settled()
@@ -66,7 +66,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('S6: is at rest as long as nothing happens', async () => {
+  it('S6: writes nothing while it is idle', async () => {
     const world = await GroupWorld.begin('rest')
     for (const name of ['m1', 'm2', 'm3']) world.join(name)
     await world.settled()
@@ -76,7 +76,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-3, G3: is led by one coordinator of two that believe to be it', async () => {
+  it('CG-3, G3: obeys only one of two brokers that consider themselves its coordinator', async () => {
     const world = await GroupWorld.begin('two coordinators')
     const members = ['m1', 'm2', 'm3'].map((name) => world.join(name, { commit: 'manual' }))
     await world.settled()
@@ -93,7 +93,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-4, G3: refuses what one that stood still past its session commits when it goes on', async () => {
+  it('CG-4, G3: rejects the commit of a member that paused for longer than its session', async () => {
     const world = await GroupWorld.begin('SIGSTOP')
     const still = world.join('m1', { commit: 'manual', commitEvery: 1, handlingMs: [5, 5] })
     world.join('m2', { commit: 'manual' })
@@ -132,7 +132,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-6: lets a static member wait for its old self to be gone, and gives it what that one had', async () => {
+  it('CG-6: lets a static member wait until its previous instance is gone, and gives it the same assignment', async () => {
     const world = await GroupWorld.begin('static')
     const [old] = [world.join('m1', { instanceId: 'one' }), world.join('m2', { instanceId: 'two' })]
     await world.settled()
@@ -143,7 +143,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-6: of two static members of one name the later is served once the former went, which then learns that it is out', async () => {
+  it('CG-6: serves the later of two static members with one instance ID once the earlier has left, and then fences the earlier', async () => {
     const world = await GroupWorld.begin('twins')
     const former = world.join('m1', { instanceId: 'one', mayFail: true })
     await world.settled()
@@ -156,7 +156,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-7, G1: waits for one that is slow to give back, and for one that dies meanwhile', async () => {
+  it('CG-7, G1: waits for a member that is slow to revoke, and for one that dies meanwhile', async () => {
     const world = await GroupWorld.begin('slow revoker', { partitions: 2 })
     const slow = world.join('m1')
     await world.settled()
@@ -173,7 +173,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-7: puts out one that gives nothing back within its limit, which learns it before it commits', async () => {
+  it('CG-7: removes a member that does not revoke within its timeout, and the member learns that before it commits', async () => {
     const world = await GroupWorld.begin('too slow', { partitions: 2 })
     const slow = world.join('m1', { handlerTimeoutMs: 2000, commit: 'manual', commitEvery: 1 })
     await world.settled()
@@ -188,7 +188,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('CG-7, CG-8: survives answers that are lost on the way, one direction at a time', async () => {
+  it('CG-7, CG-8: survives lost responses, in one direction at a time', async () => {
     const world = await GroupWorld.begin('lost answers')
     const members = ['m1', 'm2', 'm3'].map((name) => world.join(name, { commit: 'manual', commitEvery: 1 }))
     const { network } = world.cluster.simulation
@@ -207,7 +207,7 @@ describe('A group of own consumers', () => {
     await world.end()
   })
 
-  it('G3, G4: one that is cut off from all loses what it has, and is back with what it is given when it can be', async () => {
+  it('G3, G4: a member that is cut off loses its partitions, and gets an assignment when it reconnects', async () => {
     const world = await GroupWorld.begin('cut off')
     const away = world.join('m1', { mode: 'run' })
     world.join('m2', { commit: 'manual' })

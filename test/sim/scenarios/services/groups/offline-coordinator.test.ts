@@ -55,7 +55,7 @@ async function start(hasTransactions = false) {
 }
 
 it.each([true, false])(
-  'listings say what they lack (brokers report their coverage: %s)',
+  'listings report their missing partitions (brokers report their coverage: %s)',
   async (isReported) => {
     if (!isReported) {
       const spy = vi.spyOn(Coordinators.prototype, 'coverage', 'get').mockReturnValue({})
@@ -116,7 +116,7 @@ it('a backup starts over if the state of a queue was unavailable in a topic that
   await expect(cluster.run(save({}))).rejects.toThrow('"q" are unavailable')
 })
 
-it('a mirror does not take the positions or the active groups for complete', async () => {
+it('a mirror does not treat partial lists of positions or active groups as complete', async () => {
   const { cluster, client } = await start()
   const topics = new Set(['t'])
   const { groups, isComplete, findings } = await cluster.run(readPositions(client, topics, {}))

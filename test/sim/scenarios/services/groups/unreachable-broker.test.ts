@@ -67,7 +67,7 @@ it('listings fail rather than omit a coordinator that only the client cannot rea
 it.each([
   ['every broker responds', []],
   ['the client cannot reach the new one', ['operator']],
-])('CP1: a listing is never short while a coordinator moves and %s', async (_name, blocked) => {
+])('CP1: a listing is never incomplete while a coordinator moves and %s', async (_name, blocked) => {
   const { cluster, client, admin, victim, block } = await start(IDS)
   const mover = cluster.client('mover').admin()
   const others = [1, 2, 3].filter((id) => id !== victim.id)

@@ -73,7 +73,7 @@ it.each([
   expect(await world.run(write(world)), 'K2').toBeGreaterThan(lost)
 })
 
-it('K3, K5: a restored holder cannot write or renew, and keeps others out until it has heard of that', async () => {
+it('K3, K5: a restored holder cannot write or renew, and blocks other holders until it has learned that', async () => {
   const world = await fencedWorld('leases')
   const { cluster } = world
   const [dead, live, next, heir] = [gate(), gate(), gate(), gate()]

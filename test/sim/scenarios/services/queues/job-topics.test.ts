@@ -301,7 +301,7 @@ describe('retention without a position', () => {
     expect(JSON.stringify(await world.run(admin.describeLogDirs()))).toContain('has no available coordinator')
   })
 
-  it('lets go of a deleted queue, and names a listed one that does not exist', async () => {
+  it('ignores a deleted queue, and reports a listed queue that does not exist', async () => {
     const { world, cluster, admin, fill, alter, startOffset, notes } = await start({
       brokers: 1,
       topicConfigs: SHORT,

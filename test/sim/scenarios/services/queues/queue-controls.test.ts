@@ -343,7 +343,7 @@ describe('in simulated time', () => {
     expect(pauses[30]).toBeLessThan(25)
   })
 
-  it('a job of another key starts while a key has a line', async () => {
+  it('a job of another key starts while one key has a backlog', async () => {
     const world = await QueueWorld.start({ queue: { orderByKey: true } })
     const starts = startTimes(world, {}, () => world.mirrors.sleep(5000))
     await world.send(['a', 'a'].map((key) => ({ key, value: key })))

@@ -125,7 +125,7 @@ it.each([
   expect(await describeOffsets(cluster)).toMatchObject({ startOffset: 2, deadLetteredCount: 2 })
 })
 
-it('Q1: a dead letter that takes 3 s to commit is written once, although a retention check gives up behind it', async () => {
+it('Q1: a dead letter that takes 3 s to commit is written once, although a retention check times out behind it', async () => {
   const settings = {
     'offsets.topic.num.partitions': '1',
     'broker.session.timeout.ms': '9000',

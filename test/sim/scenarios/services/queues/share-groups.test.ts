@@ -81,7 +81,7 @@ describe('membership', () => {
     expect((await describeGroup(cluster)).groupState).toBe('Empty')
   })
 
-  it('keeps a group id to one type', async () => {
+  it('allows only one type of group for a group ID', async () => {
     const cluster = await startShareCluster()
     const a = await RawMember.join(cluster, 'a')
     const commit = async (groupId) => {

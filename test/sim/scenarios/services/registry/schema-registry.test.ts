@@ -121,7 +121,7 @@ it('SR3: a deposed leader does not deny a schema that its successor has stored',
   expect(await ask(cluster, leader, `/schemas/ids/${id}`), 'SR3').toBe(500)
 })
 
-it('SR4: validation takes a new ID at once, forgets a deleted one, and outlasts the registry', async () => {
+it('SR4: validation accepts a new ID at once, forgets a deleted one, and continues without the registry', async () => {
   const cluster = await SimCluster.start({
     seed: SEED,
     settings: { 'schema.registry.replication.factor': '1' },

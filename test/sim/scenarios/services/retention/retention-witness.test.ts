@@ -226,7 +226,7 @@ describe('a size limit in the files of two brokers, of which one dies', () => {
     return { ...started, keeps, lose, restart }
   }
 
-  it('goes on, also after a restart, and never with a smaller size or by age', async () => {
+  it('still applies, also after a restart, and never with a smaller size or by age', async () => {
     const { keeps, lose, restart, notes } = await startPair(LIMIT)
     const count = await keeps()
     expect(count).toBeLessThan(COUNT)

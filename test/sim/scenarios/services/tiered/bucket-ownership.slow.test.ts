@@ -122,7 +122,7 @@ describe('a copy of the disks', () => {
   })
 })
 
-describe('a rival', () => {
+describe('a second cluster on the bucket', () => {
   it.each(['whose clock is an hour ahead', 'that finds no heartbeat'])(
     'O6: %s does not restore from a running cluster',
     async (how) => {
@@ -138,7 +138,7 @@ describe('a rival', () => {
   )
 
   it.each(['another clock', 'a slow bucket', 'a slow disk'])(
-    'O8: with %s records a conflict instead of trading generations',
+    'O8: with %s records a conflict instead of alternating generations',
     async (how) => {
       const world = await filledWorld(how)
       const disk = await swapDisk(world)
@@ -178,7 +178,7 @@ describe('a rival', () => {
   })
 })
 
-describe('a cluster that is alone', () => {
+describe("a cluster that is the bucket's only owner", () => {
   it('O6: keeps its generation through failovers, pauses and restarts', async () => {
     const world = await filledWorld('failovers', { brokers: 3 })
     const { cluster } = world

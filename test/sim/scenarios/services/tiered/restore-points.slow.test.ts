@@ -325,7 +325,7 @@ describe('a damaged point', () => {
     expect(await world.offsetsIn('t'), 'O5').toEqual(range(0, 40))
   })
 
-  it('O5: gives way to an earlier one that is intact, and keeps its own objects', async () => {
+  it('O5: is replaced by an earlier intact point, and keeps its own objects', async () => {
     const world = await lostWorld('earlier')
     remove(world, keysOf(world, '.segment').slice(-1))
     const segments = keysOf(world, '.segment')
@@ -378,7 +378,7 @@ describe('reports', () => {
     expect(await world.offsetsIn('payments')).toEqual(range(0, 5))
   })
 
-  it('of verify follow a point that expires, and still find damage', async () => {
+  it('of verify tolerate a point that expires, and still find damage', async () => {
     const world = await filledWorld('verify')
     const { openObjectStore } = world.cluster.simulation.env('verifier')
     const verifySlowly = async () => {

@@ -389,7 +389,7 @@ describe('faults', () => {
     },
   )
 
-  it('O6: a broker with another bucket writes nothing, and says so', async () => {
+  it('O6: a broker with another bucket writes nothing, and reports that', async () => {
     const world = await tieredWorld('other bucket', {
       assignments: [[2]],
       configs: { 'min.insync.replicas': '1' },
