@@ -7,6 +7,7 @@ import { groupLoad } from './load/group-load.ts'
 import { floodLoad } from './load/flood-load.ts'
 import { handlerLoad } from './load/handler-load.ts'
 import { jobLoad } from './load/job-load.ts'
+import { jobSpeedLoad } from './load/job-speed-load.ts'
 import { keyLoad } from './load/key-load.ts'
 import { nodeClientLoad } from './load/node-client-load.ts'
 import { registryLoad } from './load/registry-load.ts'
@@ -25,6 +26,7 @@ export const tasks = {
   'group-load': groupLoad,
   'handler-load': handlerLoad,
   'job-load': jobLoad,
+  'job-speed-load': jobSpeedLoad,
   'key-load': keyLoad,
   'node-client-load': nodeClientLoad,
   'rabbitmq-sustained-load': rabbitmqSustainedLoad,

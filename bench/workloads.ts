@@ -14,6 +14,7 @@ import { groups } from './workloads/groups.ts'
 import { handlers } from './workloads/handlers.ts'
 import { namedJobs } from './workloads/named-jobs.ts'
 import { jobs } from './workloads/jobs.ts'
+import { jobSpeeds } from './workloads/job-speeds.ts'
 import { keys } from './workloads/keys.ts'
 import { mirror } from './workloads/mirror.ts'
 import { resumingPages } from './workloads/resuming-pages.ts'
@@ -28,6 +29,7 @@ export const workloads: readonly Workload[] = [
   balance,
   transactions,
   jobs,
+  jobSpeeds,
   keys,
   schemas,
   tiered,

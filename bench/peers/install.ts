@@ -10,14 +10,15 @@ import { fileURLToPath } from 'node:url'
 import { findCommand } from './server-process.ts'
 
 const KAFKA_VERSION = '4.3.0'
-const BULLMQ_VERSION = '5.81.6'
+/** BullMQ, and its drivers for Redis and PostgreSQL. */
+const BULLMQ_PACKAGES = ['bullmq@6.9.0', 'ioredis', 'pg']
 
 /** In the folder of packages. */
 export const KAFKA_JARS = `kafka-${KAFKA_VERSION}-jars`
 export const PYTHON_FOLDER = 'python'
 export const FRANZ_GO_PROGRAM = 'franz-go-load'
 export const ETCD_FOLDER = 'etcd'
-export const BULLMQ_FOLDER = 'bullmq'
+const BULLMQ_FOLDER = 'bullmq'
 export const MINIO_FOLDER = 'minio'
 export const ETCD_LOAD_PROGRAM = 'etcd-load'
 
@@ -111,11 +112,15 @@ export function installPeers(packages: string, say: (text: string) => void): voi
       '--ignore-scripts',
       '--prefix',
       join(packages, BULLMQ_FOLDER),
-      `bullmq@${BULLMQ_VERSION}`,
+      ...BULLMQ_PACKAGES,
     ]),
   )
   const missing = DEBIAN_PACKAGES.filter((name) => findCommand(name) === null)
   if (missing.length > 0) say(`Still to be installed, as root: apt-get install ${missing.join(' ')}`)
+}
+
+export function bullmqPath(packages: string): string {
+  return join(packages, BULLMQ_FOLDER, 'node_modules/bullmq')
 }
 
 /** The path of a file in `bench/generators/` that the build does not copy to `dist/`. */

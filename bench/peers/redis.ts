@@ -1,4 +1,4 @@
-/** Redis with its append-only file, for BullMQ. */
+/** Redis for BullMQ. It has an append-only file, unless the durability is `memory`. */
 import { join } from 'node:path'
 import type { WorkloadContext } from '../workload.ts'
 import { findCommand, ServerProcess } from './server-process.ts'
@@ -12,7 +12,7 @@ export function startRedis(
     '--port': String(port),
     '--bind': '127.0.0.1',
     '--dir': directory,
-    '--appendonly': 'yes',
+    '--appendonly': context.durability === 'memory' ? 'no' : 'yes',
     '--appendfsync': context.durability === 'disk' ? 'always' : 'everysec',
     '--save': '',
   }

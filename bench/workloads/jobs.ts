@@ -6,7 +6,7 @@ import { BrokerProcess, findBaseline } from '../broker-process.ts'
 import { JOB_CONCURRENCY } from '../load/job-load.ts'
 import type { JobResult, JobTarget, JobWork } from '../load/job-load.ts'
 import { startLoad } from '../load/start-load.ts'
-import { BULLMQ_FOLDER } from '../peers/install.ts'
+import { bullmqPath } from '../peers/install.ts'
 import { startRedis } from '../peers/redis.ts'
 import { findCommand } from '../peers/server-process.ts'
 import { findCpuMs } from '../process-stats.ts'
@@ -27,16 +27,13 @@ const TOY: readonly JobWork[] = [
 /** The larger case compares Millrace with itself. */
 const BULLMQ_JOBS_MAX = 100_000
 
-const bullmqOf = ({ packages }: WorkloadContext): string =>
-  join(packages, BULLMQ_FOLDER, 'node_modules/bullmq')
-
 export const jobs: Workload = {
   name: 'jobs',
   summary: 'one node: the CPU time of ready and delayed jobs, beside BullMQ on Redis',
   flags: ['--durability', '--baseline'],
   warmsItself: true,
   open: async (context) => {
-    const hasBullmq = existsSync(bullmqOf(context)) && findCommand('redis-server') !== null
+    const hasBullmq = existsSync(bullmqPath(context.packages)) && findCommand('redis-server') !== null
     return (context.isToy ? TOY : FULL).flatMap((work) =>
       [
         'Millrace',
@@ -69,7 +66,7 @@ async function startServer(
   const directory = mkdtempSync(join(context.directory, 'server-'))
   if (system === 'BullMQ') {
     const redisPort = (await freePorts(1))[0]!
-    return [startRedis(context, directory, redisPort), { redisPort, bullmq: bullmqOf(context) }]
+    return [startRedis(context, directory, redisPort), { redisPort, bullmq: bullmqPath(context.packages) }]
   }
   const isBaseline = system === 'baseline'
   const broker = await BrokerProcess.start(context, {

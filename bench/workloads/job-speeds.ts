@@ -1,0 +1,107 @@
+/**
+ * The speeds of a job queue that an application feels, on one node with default settings. BullMQ takes turns with Millrace, on Redis
+ * in memory, on Redis with a sync for each write, and on PostgreSQL. A system that is not installed is reported as absent.
+ */
+import { existsSync, mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
+import { freePorts } from '../../src/env/node/launch/free-ports.ts'
+import { BrokerProcess } from '../broker-process.ts'
+import { JOB_TEXT_BYTES, type JobSpeedTarget, type JobSpeedWork } from '../load/job-speed-load.ts'
+import { startLoad } from '../load/start-load.ts'
+import { bullmqPath } from '../peers/install.ts'
+import { findPostgres, startPostgres } from '../peers/postgres.ts'
+import { startRedis } from '../peers/redis.ts'
+import { findCommand } from '../peers/server-process.ts'
+import {
+  NO_CONDITIONS,
+  type Case,
+  type Durability,
+  type Metric,
+  type Workload,
+  type WorkloadContext,
+} from '../workload.ts'
+
+const SECTIONS: Readonly<Record<string, JobSpeedWork>> = {
+  'add, 1 at a time': { kind: 'add', count: 1000, concurrency: 1 },
+  'add, 64 at a time': { kind: 'add', count: 5000, concurrency: 64 },
+  'add to start': { kind: 'start', count: 100, concurrency: 8 },
+  'empty handler, 8 at a time': { kind: 'run', count: 4000, concurrency: 8, handlerMs: 0 },
+  'handler of 5 ms, 8 at a time': { kind: 'run', count: 2000, concurrency: 8, handlerMs: 5 },
+  'handler of 20 ms, 100 at a time': { kind: 'run', count: 4000, concurrency: 100, handlerMs: 20 },
+  'handler of 15 ms, 1 at a time': { kind: 'run', count: 100, concurrency: 1, handlerMs: 15 },
+}
+const METRICS: Readonly<Record<JobSpeedWork['kind'], Omit<Metric, 'value'>>> = {
+  add: { name: 'throughput', unit: 'adds/s', better: 'higher' },
+  start: { name: 'median wait', unit: 'ms', better: 'lower' },
+  run: { name: 'throughput', unit: 'jobs/s', better: 'higher' },
+}
+const TOY_DIVISOR = 20
+
+interface QueueSystem {
+  readonly name: string
+  readonly durability: Durability
+  readonly target: JobSpeedTarget
+}
+
+export const jobSpeeds: Workload = {
+  name: 'job-speeds',
+  summary: 'one node: adds a second, add to start and jobs a second, beside BullMQ on Redis and PostgreSQL',
+  flags: [],
+  open: async (context) => {
+    const { bootstrap } = await BrokerProcess.start(context, { directory: join(context.directory, 'broker') })
+    const systems: QueueSystem[] = [
+      { name: 'Millrace', durability: 'disk', target: { bootstrap } },
+      ...(context.isToy ? [] : await startBullmqSystems(context)),
+    ]
+    const cases: Case[] = []
+    for (const { name, durability, target } of systems) {
+      const load = await startLoad(context, 'job-speed-load', target)
+      for (const [section, full] of Object.entries(SECTIONS)) {
+        const work = { ...full, count: context.isToy ? full.count / TOY_DIVISOR : full.count }
+        cases.push({
+          name: `${section}, ${name}`,
+          section,
+          conditions: {
+            ...NO_CONDITIONS,
+            durability,
+            recordBytes: JOB_TEXT_BYTES,
+            inFlightMax: work.concurrency,
+            replicas: 1,
+            transport: 'TCP',
+          },
+          run: async () => ({
+            work: `${work.count} jobs`,
+            metrics: [{ ...METRICS[work.kind], value: (await load.call('measure', work)) as number }],
+          }),
+        })
+      }
+    }
+    return cases
+  },
+}
+
+async function startBullmqSystems(context: WorkloadContext): Promise<QueueSystem[]> {
+  const bullmq = bullmqPath(context.packages)
+  const isInstalled = (system: string, isFound: boolean, remedy: string): boolean => {
+    if (!isFound) context.onAbsent({ system, why: `it is not installed. ${remedy}` })
+    return isFound
+  }
+  if (!isInstalled('BullMQ', existsSync(bullmq), 'Run install-peers')) return []
+  const newDirectory = (): string => mkdtempSync(join(context.directory, 'server-'))
+  const [memoryPort, syncedPort, postgresPort] = (await freePorts(3)) as [number, number, number]
+  const systems: QueueSystem[] = []
+  if (isInstalled('Redis', findCommand('redis-server') !== null, 'Install the package redis-server'))
+    for (const [name, durability, port] of [
+      ['BullMQ on Redis in memory', 'memory', memoryPort],
+      ['BullMQ on Redis with fsync', 'disk', syncedPort],
+    ] as const) {
+      startRedis({ ...context, durability }, newDirectory(), port)
+      systems.push({ name, durability, target: { bullmq, backend: 'redis', port } })
+    }
+  if (isInstalled('PostgreSQL', findPostgres() !== null, 'Install the package postgresql')) {
+    await startPostgres(context, newDirectory(), postgresPort)
+    const target = { bullmq, backend: 'postgres', port: postgresPort } as const
+    systems.push({ name: 'BullMQ on PostgreSQL', durability: 'disk', target })
+  }
+  return systems
+}
